@@ -1,5 +1,5 @@
-// Package connectors lists Weir's built-in connectors, each of which has its own package. The packages mysql, redis and s3
-// are not in the list, since each links a large library: a program passes those that it needs in connect.Config.Plugins.
+// Package connectors lists Weir's built-in connectors, each of which has its own package. The packages mongodb, mysql, redis
+// and s3 are not in the list, since each links a large library: a program passes those that it needs in connect.Config.Plugins.
 package connectors
 
 import (

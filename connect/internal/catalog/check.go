@@ -320,7 +320,7 @@ func (x *checker) topics() {
 	case len(topics) == 0 && regex == "":
 		both("Must configure one of topics or topics.regex")
 	}
-	dlqTopic := strings.TrimSpace(x.values["errors.deadletterqueue.topic.name"])
+	dlqTopic := ErrorSetting(x.values, "errors.deadletterqueue.topic.name")
 	if dlqTopic == "" {
 		if Tolerates(x.values) {
 			x.report.Warnings = append(x.report.Warnings, "errors.tolerance=all without errors.deadletterqueue.topic.name: records that fail are dropped")

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
@@ -85,7 +86,13 @@ func Keys(c *plugin.Connector) []plugin.Key {
 
 // Tolerates reports whether a connector's configuration lets its tasks skip failed records.
 func Tolerates(values map[string]string) bool {
-	return strings.EqualFold(strings.TrimSpace(plugin.NewConfig(nil, values).String("errors.tolerance")), "all")
+	tolerance := ErrorSetting(values, "errors.tolerance")
+	return strings.EqualFold(tolerance, "all") || strings.EqualFold(tolerance, "data")
+}
+
+// ErrorSetting returns the value of an error handling key. MongoDB's connectors have keys of their own that override the worker's.
+func ErrorSetting(values map[string]string, key string) string {
+	return strings.TrimSpace(cmp.Or(values["mongo."+key], values[key]))
 }
 
 func validateName(name string) string {

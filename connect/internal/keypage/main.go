@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors"
+	"github.com/weirstream/weir/connect/connectors/mongodb"
 	"github.com/weirstream/weir/connect/connectors/mysql"
 	"github.com/weirstream/weir/connect/connectors/redis"
 	"github.com/weirstream/weir/connect/connectors/s3"
@@ -66,7 +67,7 @@ const rendered = "Rendered from the declarations in `connect`. [Connect configur
 
 // render returns the text of each page by its path.
 func render() map[string]string {
-	c := catalog.New(append(connectors.All(env.Real(), nil), mysql.Source(), redis.Sink(), s3.Sink()), formats.All()...)
+	c := catalog.New(append(connectors.All(env.Real(), nil), mongodb.Source(), mongodb.Sink(), mysql.Source(), redis.Sink(), s3.Sink()), formats.All()...)
 	converters := newPage("Converter keys", "")
 	for _, x := range c.Formats {
 		converters.plugin("##", x.Class, x.Aliases, x.Keys)

@@ -37,9 +37,9 @@ func (w *Worker) errorPolicy(ctx context.Context, values map[string]string, info
 	c, _ := w.state.connector(info.Connector)
 	p := task.Policy{
 		Connector: info.Connector, Task: info.Number, Tolerate: catalog.Tolerates(values), MaxFailurePercent: int(maxPercent),
-		DLQTopic:       strings.TrimSpace(values["errors.deadletterqueue.topic.name"]),
+		DLQTopic:       catalog.ErrorSetting(values, "errors.deadletterqueue.topic.name"),
 		ContextHeaders: isTrue(values["errors.deadletterqueue.context.headers.enable"]),
-		Log:            isTrue(values["errors.log.enable"]), LogMessages: isTrue(values["errors.log.include.messages"]),
+		Log:            isTrue(catalog.ErrorSetting(values, "errors.log.enable")), LogMessages: isTrue(values["errors.log.include.messages"]),
 		Logger: info.Log, Redactor: w.redactor(c.Config), Counts: &w.stats.get(workItem{info.Connector, info.Number}).Counts,
 	}
 	if p.DLQTopic == "" {

@@ -184,8 +184,8 @@ func commentLength(text []byte) int {
 	return 0
 }
 
-// appendJSON prints a JSON value as Jackson does.
-func appendJSON(dst []byte, v any) []byte {
+// AppendJSON prints a JSON value as Jackson does.
+func AppendJSON(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case bool:
 		return strconv.AppendBool(dst, v)
@@ -199,19 +199,19 @@ func appendJSON(dst []byte, v any) []byte {
 			return append(dst, v...)
 		}
 		f, _ := v.Float64() // infinite if out of range, as in Java
-		return appendJSON(dst, f)
+		return AppendJSON(dst, f)
 	case float64:
 		return appendDouble(dst, v)
 	case []any:
 		dst = append(dst, '[')
 		for _, e := range v {
-			dst = appendJSON(comma(dst), e)
+			dst = AppendJSON(comma(dst), e)
 		}
 		return append(dst, ']')
 	case Object:
 		dst = append(dst, '{')
 		for _, m := range v {
-			dst = appendJSON(appendKey(dst, m.Key), m.Value)
+			dst = AppendJSON(appendKey(dst, m.Key), m.Value)
 		}
 		return append(dst, '}')
 	}
@@ -284,5 +284,5 @@ func excerpt(v any) string {
 	if s, ok := v.(string); ok {
 		return fmt.Sprintf("%.60q", s)
 	}
-	return fmt.Sprintf("%.60s", appendJSON(nil, v))
+	return fmt.Sprintf("%.60s", AppendJSON(nil, v))
 }

@@ -27,7 +27,7 @@ func (p *printer) render(root *Node) string {
 
 func (p *printer) put(c byte)               { p.out = append(p.out, c) }
 func (p *printer) key(key string)           { p.out = appendKey(p.out, key) }
-func (p *printer) member(key string, v any) { p.out = appendJSON(appendKey(p.out, key), v) }
+func (p *printer) member(key string, v any) { p.out = AppendJSON(appendKey(p.out, key), v) }
 
 func (p *printer) optional(key string, s *string) {
 	if s != nil {

@@ -4,7 +4,6 @@ package client
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -113,9 +112,8 @@ func (c *Client) Close() error {
 func newOptions(c plugin.Config) (*options.ClientOptions, error) {
 	o := options.Client().SetAppName("weir").SetServerSelectionTimeout(selectionTimeout).ApplyURI(strings.TrimSpace(c.String(URIKey)))
 	if err := o.Validate(); err != nil {
-		if _, afterUser, _ := strings.Cut(c.String(URIKey), "@"); strings.Contains(afterUser, "@") || strings.Contains(err.Error(), "password") {
-			// The driver's message may quote a part of the password.
-			err = errors.New("the user name or a password is invalid; write the characters : / ? # [ ] @ % as %3A %2F %3F %23 %5B %5D %40 %25")
+		if strings.Contains(c.String(URIKey), "@") {
+			err = fmt.Errorf("%w; in a user name or a password, write the characters : / ? # @ %% as %%3A %%2F %%3F %%23 %%40 %%25", err)
 		}
 		return nil, fmt.Errorf("%s: %w", URIKey, err)
 	}

@@ -32,7 +32,7 @@ func Keys() []plugin.Key {
 func ErrorKeys() []plugin.Key {
 	const group = "Error Handling"
 	return []plugin.Key{
-		{Name: "mongo.errors.tolerance", OneOf: []string{"none", "all"}, Group: group, Doc: "Overrides errors.tolerance."},
+		{Name: "mongo.errors.tolerance", OneOf: []string{"none", "data", "all"}, Group: group, Doc: "Overrides errors.tolerance. With all, but not with data, a source also goes on after lost changes."},
 		{Name: "mongo.errors.log.enable", Type: plugin.Flag, Group: group, Doc: "Overrides errors.log.enable."},
 		{Name: "mongo.errors.deadletterqueue.topic.name", Group: group, Doc: "Overrides errors.deadletterqueue.topic.name."},
 	}

@@ -1,0 +1,109 @@
+package source
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+func TestElectionAndRestartLoseNothing(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, testkit.Size(1, 3)))
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, nil)
+	f.server.StepDown(t)
+	f.insert("c", `{_id: 2}`)
+	want(t, task, "c insert {_id: 2}")
+	primary := f.server.Primary(t)
+	f.insert("c", `{_id: 3}`)
+	primary.Kill()
+	primary.Start(t)
+	f.server.Primary(t)
+	f.insert("c", `{_id: 4}`)
+	want(t, task, "c insert {_id: 3}", "c insert {_id: 4}")
+}
+
+func TestRestoredServer(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, 1))
+	member, backup := f.server.Members[0], filepath.Join(t.TempDir(), "backup")
+	copyDirectory := func(to, from string) {
+		member.Stop()
+		if err := os.RemoveAll(to); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+			t.Fatal(err)
+		}
+		member.Start(t)
+		f.server.Primary(t)
+	}
+	f.insert("c", `{_id: 1}`)
+	copyDirectory(backup, member.Dir)
+	running := f.streaming(1, nil)
+	f.insert("c", `{_id: 2}`)
+	want(t, running, "c insert {_id: 2}")
+	// Its position is then past its last event, and the server would accept it.
+	f.runIn("elsewhere", `{insert: "c", documents: [{}]}`)
+	atEvent := running.Offset["_id"]
+	running.ReadUntil("a later position", func() bool { return running.Offset["_id"] != atEvent })
+	withoutEvents := f.streaming(2, nil)
+	withoutEvents.Stop()
+
+	copyDirectory(member.Dir, backup)
+	f.insert("c", `{_id: 3}`)
+	for _, task := range []*cdc.Task{running, withoutEvents} {
+		cdc.WantError(t, task.Failure(), "restored from a backup", "--reset", "mongo.errors.tolerance=all")
+	}
+	running.Values["errors.tolerance"] = "all"
+	cdc.WantError(t, running.Failure(), "restored from a backup")
+	running.Values["mongo.errors.tolerance"] = "all"
+	want(t, running.MustStart(), "c insert {_id: 1}", "c insert {_id: 3}")
+	wantNote(t, running, "Copies may differ", "restored from a backup")
+}
+
+func TestAnotherReplicaSet(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	withoutEvents, task := f.streaming(1, nil), f.streaming(1, nil)
+	f.insert("c", `{_id: 2}`)
+	want(t, task, "c insert {_id: 2}")
+	other := rig.StartMongoDB(t, 1)
+	for _, task := range []*cdc.Task{task, withoutEvents} {
+		task.Stop()
+		task.Values["connection.uri"] = other.URI()
+		cdc.WantError(t, task.Failure(), "or is another one")
+	}
+}
+
+func TestOplogRollsOver(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, 1, "--oplogSize=1", "--syncdelay=1"))
+	f.insert("c", `{_id: 1}`)
+	idle, stopped := f.streaming(1, nil), f.streaming(1, nil)
+	f.insert("c", `{_id: 2}`)
+	want(t, idle, "c insert {_id: 2}")
+	want(t, stopped, "c insert {_id: 2}")
+	stopped.Stop()
+	idle.ReadUntil("the oplog has rolled over", func() bool {
+		f.runIn("elsewhere", `{insert: "c", documents: [{text: %q}]}`, strings.Repeat("x", 50_000))
+		n, err := f.Client().Database("local").Collection("oplog.rs").CountDocuments(t.Context(), bson.M{"ns": f.Name() + ".c"})
+		return err == nil && n == 0
+	})
+	before := idle.Offset["_id"]
+	idle.ReadUntil("a new position", func() bool { return idle.Offset["_id"] != before })
+	idle.Stop()
+	f.insert("c", `{_id: 3}`)
+	want(t, idle.MustStart(), "c insert {_id: 3}")
+
+	cdc.WantError(t, stopped.Failure(), "has left the oplog", "weir connect offsets shop --reset", "replSetResizeOplog")
+	stopped.Values["mongo.errors.tolerance"], stopped.Values["startup.mode"] = "all", "latest"
+	wantNote(t, stopped.MustStart(), "has left the oplog")
+	f.insert("c", `{_id: 4}`)
+	want(t, stopped, "c insert {_id: 4}")
+}

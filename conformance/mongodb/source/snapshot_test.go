@@ -1,0 +1,95 @@
+package source
+
+import (
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+func TestInterruptedSnapshotSendsEachChangeOnce(t *testing.T) {
+	for name, c := range map[string]struct{ create, pipeline, second string }{
+		"plain":     {"", "[]", "b"},
+		"pipeline":  {"", `[{$match: {operationType: {$ne: "replace"}}}]`, "b"},
+		"collation": {`collation: {locale: "en", strength: 2}`, "[]", "B"},
+		"clustered": {`clusteredIndex: {key: {_id: 1}, unique: true}`, "[]", "b"},
+		"capped":    {`capped: true, size: 100000`, "[]", "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, second := newFixture(t), `"`+c.second+`"`
+			f.run(`{create: "m", %s}`, c.create)
+			f.insert("m", `{_id: true, n: 0}, {_id: `+second+`, n: 0}, {_id: "a", n: 0}, {_id: 1, n: 0}`)
+			task := f.task(config{"poll.max.batch.size": 2, "pipeline": c.pipeline}).MustStart()
+			want(t, task, "m insert {_id: 1, n: 0}", "m insert {_id: a, n: 0}")
+			task.Stop()
+			for _, id := range []string{"true", "1", second, `"a"`} {
+				f.update("m", id, `{$inc: {n: 1}}`)
+			}
+			f.insert("z", `{_id: 1}`)
+			f.insert("before", `{_id: 1}`)
+			f.update("z", "1", `{$set: {n: 1}}`)
+			want(t, task.MustStart(), "m update {_id: 1}", "m update {_id: a}", "before insert {_id: 1}",
+				"m insert {_id: "+c.second+", n: 1}", "m insert {_id: true, n: 1}", "z insert {_id: 1, n: 1}")
+			f.update("z", "1", `{$set: {n: 2}}`)
+			want(t, task, "z update {_id: 1}")
+		})
+	}
+}
+
+// The cost of a chunk must not grow with the documents before it.
+func TestChunksUseTheIndex(t *testing.T) {
+	const n = 2000
+	for name, create := range map[string]string{"plain": "", "clustered": `clusteredIndex: {key: {_id: 1}, unique: true}`} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.run(`{create: "c", %s}`, create)
+			f.insert("c", strings.Repeat("{},", n))
+			f.run(`{profile: 2}`)
+			f.streaming(n, config{"poll.max.batch.size": 100})
+			var reads []struct {
+				Keys      int `bson:"keysExamined"`
+				Documents int `bson:"docsExamined"`
+			}
+			found, err := f.Collection("system.profile").Find(t.Context(), bson.M{"command.readConcern.level": "snapshot"})
+			if err != nil || found.All(t.Context(), &reads) != nil || len(reads) < n/100 {
+				t.Fatal(len(reads), err)
+			}
+			for _, r := range reads {
+				if max(r.Keys, r.Documents) > 110 {
+					t.Fatalf("a read of 100 documents examined %+v", r)
+				}
+			}
+		})
+	}
+}
+
+func TestCopyPipelineThatNeedsAllDocuments(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1, n: 3}, {_id: 2, n: 1}, {_id: 3, n: 4}, {_id: 4, n: 2}`)
+	f.insert("skipped", `{_id: 1}`)
+	f.run(`{create: "cview", viewOn: "c"}`)
+	task := f.task(config{"poll.max.batch.size": 1, "copy.existing.pipeline": `[{$sort: {n: 1}}, {$limit: 3}]`, "copy.existing.namespace.regex": `\.c`})
+	want(t, task.MustStart(), "c insert {_id: 2, n: 1}", "c insert {_id: 4, n: 2}", "c insert {_id: 1, n: 3}")
+	f.insert("skipped", `{_id: 2}`)
+	want(t, task, "skipped insert {_id: 2}")
+}
+
+func TestAbandonedSnapshotLeavesANote(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}, {_id: 2}`)
+	task := f.task(config{"poll.max.batch.size": 1}).MustStart()
+	task.Next(1)
+	task.Stop()
+	task.Values["startup.mode"] = "latest"
+	wantNote(t, task.MustStart(), "snapshot was unfinished")
+}
+
+func TestSnapshotWithoutHistory(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	f.runIn("admin", `{configureFailPoint: "failCommand", mode: "alwaysOn", data: {failCommands: ["aggregate"], errorCode: 239, appName: "old"}}`)
+	defer f.runIn("admin", `{configureFailPoint: "failCommand", mode: "off"}`)
+	cdc.WantError(t, f.task(config{"connection.uri": f.server.URI() + "&appName=old"}).Failure(), "minSnapshotHistoryWindowInSeconds")
+}

@@ -1,0 +1,129 @@
+package source
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+func TestDropAndRenameLeaveANote(t *testing.T) {
+	const onlyInserts = `[{$match: {operationType: "insert", "ns.coll": {$ne: "other"}}}]`
+	for name, c := range map[string]config{
+		"collection": {"collection": "c"}, "database": {},
+		"collection_pipeline": {"collection": "c", "pipeline": onlyInserts}, "database_pipeline": {"pipeline": onlyInserts},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.insert("c", `{_id: 1}`)
+			task := f.streaming(1, c)
+			if c["pipeline"] != nil {
+				f.insert("other", `{}`)
+				f.run(`{drop: "other"}`)
+			}
+			task.Stop()
+			f.run(`{drop: "c"}`)
+			f.insert("c", `{_id: 2}`)
+			f.runIn("admin", `{renameCollection: "%s.c", to: "%[1]s.d"}`, f.Name())
+			f.insert("c", `{_id: 3}`)
+			if task.MustStart(); c["pipeline"] == nil {
+				want(t, task, "c drop", "c insert {_id: 2}", "c rename", "c insert {_id: 3}")
+			} else {
+				want(t, task, "c insert {_id: 2}", "c insert {_id: 3}")
+			}
+			task.Stop()
+			task.Backlog = ""
+			wantNote(t, task.MustStart(), ".c was dropped", ".c was renamed to "+f.Name()+".d", "weir connect offsets shop --reset")
+			if strings.Contains(task.Backlog, "other") {
+				t.Errorf("the note names a collection that the pipeline omits: %s", task.Backlog)
+			}
+		})
+	}
+}
+
+func TestRestartAtEachEventOfADroppedDatabase(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, config{"poll.max.batch.size": 1})
+	f.run(`{dropDatabase: 1}`)
+	f.insert("c", `{_id: 2}`)
+	for _, operation := range []string{"drop", "dropDatabase", "insert"} {
+		if got := eventOf(t, task.Next(1)[0]).Lookup("operationType").StringValue(); got != operation {
+			t.Fatalf("got %s, want %s", got, operation)
+		}
+		task.Stop()
+		task.MustStart()
+	}
+	task.WantNoRecords()
+}
+
+func TestEventAbove16MB(t *testing.T) {
+	f := newFixture(t)
+	large := func(letter string) string { return strings.Repeat(letter, 9<<20) }
+	f.run(`{create: "c", changeStreamPreAndPostImages: {enabled: true}}`)
+	f.insert("c", fmt.Sprintf(`{_id: 1, text: %q}`, large("a")))
+	task := f.streaming(1, config{"change.stream.full.document": "updateLookup", "change.stream.full.document.before.change": "required", "pipeline": `[{$match: {}}]`})
+	f.update("c", "1", fmt.Sprintf(`{$set: {text: %q}}`, large("b")))
+	event := eventOf(t, task.Next(1)[0])
+	if event.Lookup("fullDocumentBeforeChange", "text").StringValue() != large("a") || event.Lookup("fullDocument", "text").StringValue() != large("b") ||
+		event.Lookup("updateDescription", "updatedFields", "text").StringValue() != large("b") || event.Lookup("splitEvent").Type != 0 {
+		t.Error("the event is not whole")
+	}
+	// Without its images, the same event is not split.
+	task.Stop()
+	delete(task.Values, "change.stream.full.document")
+	delete(task.Values, "change.stream.full.document.before.change")
+	f.insert("c", `{_id: 2}`)
+	want(t, task.MustStart(), "c insert {_id: 2}")
+
+	task.Stop()
+	task.Values["pipeline"] = `[{$set: {twice: ["$fullDocument", "$fullDocument"]}}]`
+	f.insert("c", fmt.Sprintf(`{_id: 3, text: %q}`, large("c")))
+	cdc.WantError(t, task.Failure(), "above 16 MB", "let the pipeline remove")
+}
+
+func TestMissingImage(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, config{"change.stream.full.document": "required"})
+	task.WantFinding(true, ".c keeps no pre- and post-images")
+	f.update("c", "1", `{$set: {n: 1}}`)
+	cdc.WantError(t, task.Failure(), "changeStreamPreAndPostImages", "whenAvailable")
+	task.Values["change.stream.full.document"] = "whenAvailable"
+	want(t, task.MustStart(), "c update {_id: 1}")
+}
+
+func TestChangedPipelineContinues(t *testing.T) {
+	f := newFixture(t)
+	task := f.streaming(0, config{"startup.mode": "latest"})
+	task.ReadUntil("the first offset", func() bool { return task.Offset != nil })
+	f.insert("c", `{_id: 1}`)
+	want(t, task, "c insert {_id: 1}")
+	task.Stop()
+	f.insert("c", `{_id: 2}`)
+	f.update("c", "1", `{$set: {n: 1}}`)
+	task.Values["pipeline"] = `[{$match: {operationType: "update"}}]`
+	want(t, task.MustStart(), "c update {_id: 1}")
+}
+
+func TestStartAtATime(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	at := time.Now().Add(-time.Hour).Format(time.RFC3339)
+	want(t, f.task(config{"startup.mode": "timestamp", "startup.mode.timestamp.start.at.operation.time": at}).MustStart(), "c insert {_id: 1}")
+}
+
+func TestOnlyADottedNameKeepsItsDisambiguatedPath(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1, a: {"0": 1}, padding: "`+strings.Repeat("x", 200)+`"}`)
+	task := f.streaming(1, nil)
+	f.update("c", "1", `{$set: {"a.0": 2}}`)
+	f.update("c", "1", `[{$replaceWith: {$setField: {field: "a.b", input: "$$ROOT", value: 3}}}]`)
+	for i, r := range task.Next(2) {
+		if text := r.Value.Data.(string); strings.Contains(text, "disambiguatedPaths") != (i == 1) || strings.Contains(text, "collectionUUID") {
+			t.Error(text)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package source
+
+import (
+	"bytes"
+
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// change is an event of a change stream.
+type change struct {
+	token token
+	event []byte // as the pipeline has left it
+	// outline has the event's operationType, ns, to and documentKey as they were before the pipeline. It is nil if they are not needed.
+	outline []byte
+	omitted bool // the snapshot is yet to read the document
+}
+
+func (c *change) is(operation string) bool {
+	return string(bsonjson.Text(bsonjson.Field(c.outline, "operationType"))) == operation
+}
+
+func (c *change) removesCollection() bool { return c.is("drop") || c.is("rename") }
+
+// namespace returns the namespace in the field ns or to.
+func (c *change) namespace(field string) string { return namespaceIn(c.outline, field) }
+
+func namespaceIn(event []byte, field string) string {
+	ns, _ := bsonjson.Field(event, field).DocumentOK()
+	return namespace(string(bsonjson.Text(bsonjson.Field(ns, "db"))), string(bsonjson.Text(bsonjson.Field(ns, "coll"))))
+}
+
+// id returns the _id of the document that has changed. Its Type is 0 for an event about a collection.
+func (c *change) id() bsoncore.Value {
+	key, _ := bsonjson.Field(c.outline, "documentKey").DocumentOK()
+	return bsonjson.Field(key, "_id")
+}
+
+func appendElement(dst, name []byte, v bsoncore.Value) []byte {
+	return append(append(append(append(dst, byte(v.Type)), name...), 0), v.Data...)
+}
+
+func endDocument(dst []byte, start int) []byte {
+	return bsoncore.UpdateLength(append(dst, 0), int32(start), int32(len(dst)+1-start))
+}
+
+// appendUnexpanded appends an event without the fields that showExpandedEvents adds. The connector always asks for them, since only
+// they tell the field "a.b" from b inside a. An update keeps disambiguatedPaths if it cannot be applied without.
+func appendUnexpanded(dst, event []byte) []byte {
+	start := len(dst)
+	dst = append(dst, 0, 0, 0, 0)
+	for name, v := range bsonjson.Elements(event) {
+		switch string(name) {
+		case "collectionUUID", "operationDescription", "commitTimestamp":
+		case "updateDescription":
+			if v.Type != bsoncore.TypeEmbeddedDocument || hasDottedName(v.Data) && bsonjson.Field(event, "fullDocument").Type != v.Type {
+				dst = appendElement(dst, name, v)
+			} else {
+				dst = appendWithout(appendElement(dst, name, bsoncore.Value{Type: v.Type}), v.Data, "disambiguatedPaths")
+			}
+		default:
+			dst = appendElement(dst, name, v)
+		}
+	}
+	return endDocument(dst, start)
+}
+
+func appendWithout(dst, document []byte, omitted string) []byte {
+	start := len(dst)
+	dst = append(dst, 0, 0, 0, 0)
+	for name, v := range bsonjson.Elements(document) {
+		if string(name) != omitted {
+			dst = appendElement(dst, name, v)
+		}
+	}
+	return endDocument(dst, start)
+}
+
+func hasDottedName(description []byte) bool {
+	paths, _ := bsonjson.Field(description, "disambiguatedPaths").DocumentOK()
+	for _, path := range bsonjson.Elements(paths) {
+		names, _ := path.ArrayOK()
+		for _, name := range bsonjson.Elements(names) {
+			if bytes.IndexByte(bsonjson.Text(name), '.') >= 0 {
+				return true
+			}
+		}
+	}
+	return false
+}

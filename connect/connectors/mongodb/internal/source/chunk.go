@@ -1,0 +1,169 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+const (
+	firstSpan = 100
+	maxSpan   = 1 << 20
+)
+
+// chunk is a range of ids, which is sent in one transaction. Its end is found first, because a pipeline may hide the ids.
+type chunk struct {
+	cursor        *mongo.Cursor
+	end           bsoncore.Value // its Type is 0 for the rest of the collection
+	began         time.Time
+	records, size int
+}
+
+func rawValue(v bsoncore.Value) bson.RawValue {
+	return bson.RawValue{Type: bson.Type(v.Type), Value: v.Data}
+}
+
+// idRange returns the stages that read the ids in (after, end] in order. A bound without a Type is open. Unlike a plain query,
+// $expr compares ids of different types.
+func idRange(after, end bsoncore.Value) []any {
+	var stages []any
+	for i, bound := range []bsoncore.Value{after, end} {
+		if bound.Type != 0 {
+			stages = append(stages, stage("$match", stage("$expr", stage([]string{"$gt", "$lte"}[i], bson.A{"$_id", literal(rawValue(bound))}))))
+		}
+	}
+	return append(stages, stage("$sort", stage("_id", 1)))
+}
+
+// aggregate runs a pipeline on the current namespace as it was at the snapshot's time.
+func (s *source) aggregate(ctx context.Context, pipeline []any) (*mongo.Cursor, error) {
+	database, collection, _ := strings.Cut(s.copier.namespaces[0], ".")
+	return s.client.Database(database).RunCommandCursor(ctx, bson.D{
+		{Key: "aggregate", Value: collection}, {Key: "pipeline", Value: pipeline},
+		{Key: "cursor", Value: stage("batchSize", s.maxBatch+1)}, {Key: "allowDiskUse", Value: s.Flag(copyKey + ".allow.disk.use")},
+		{Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": s.copier.at.timestamp()}},
+	}, s.client.CommandOptions())
+}
+
+func (s *source) startChunk(ctx context.Context) (err error) {
+	c, name := &s.copier, s.copier.namespaces[0]
+	if name != s.copied.namespace {
+		s.copied, c.span = &progress{namespace: name}, 0
+	}
+	if c.span == 0 {
+		c.span, c.done = min(firstSpan, s.maxBatch), 0
+		if c.estimated, err = s.collectionOf(name).EstimatedDocumentCount(ctx); err != nil {
+			return fmt.Errorf("count %s: %w", name, err)
+		}
+	}
+	next := &chunk{began: time.Now()}
+	if s.canCopyInChunks() {
+		next.end, err = s.findEnd(ctx)
+	}
+	if err == nil {
+		next.cursor, err = s.aggregate(ctx, slices.Concat(idRange(s.copied.lastID, next.end), s.copyPipeline, s.asInsert(name)))
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", name, err)
+	}
+	c.chunk = next
+	return s.readChunk(ctx)
+}
+
+// canCopyInChunks reports whether the copy pipeline treats each document by itself. Stages such as $sort and $group need them all.
+func (s *settings) canCopyInChunks() bool {
+	single := []string{"$match", "$project", "$addFields", "$set", "$unset", "$replaceRoot", "$replaceWith", "$redact", "$unwind", "$lookup", "$graphLookup"}
+	for _, st := range s.copyPipeline {
+		raw, _ := st.(bson.Raw)
+		for name := range bsonjson.Elements(raw) {
+			if !slices.Contains(single, string(name)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (s *source) findEnd(ctx context.Context) (bsoncore.Value, error) {
+	found, err := s.aggregate(ctx, append(idRange(s.copied.lastID, bsoncore.Value{}),
+		stage("$project", stage("_id", 1)), stage("$skip", s.copier.span-1), stage("$limit", 1)))
+	if err != nil {
+		return bsoncore.Value{}, err
+	}
+	defer closeSoon(found.Close)
+	if !found.Next(ctx) {
+		return bsoncore.Value{}, found.Err()
+	}
+	return bsonjson.Field(bytes.Clone(found.Current), "_id"), nil
+}
+
+// asInsert returns the stages that turn a document into an event, and apply the pipeline to it. MongoDB's connector has ns last.
+func (s *settings) asInsert(name string) []any {
+	database, collection, _ := strings.Cut(name, ".")
+	ns := bson.E{Key: "ns", Value: literal(bson.D{{Key: "db", Value: database}, {Key: "coll", Value: collection}})}
+	insert := bson.D{
+		{Key: "_id", Value: bson.D{{Key: "_id", Value: "$_id"}, {Key: "copyingData", Value: true}}}, {Key: "operationType", Value: "insert"},
+		{Key: "documentKey", Value: stage("_id", "$_id")}, {Key: "fullDocument", Value: "$$ROOT"},
+	}
+	if len(s.pipeline) == 0 {
+		return []any{stage("$replaceWith", append(insert, ns))}
+	}
+	moveNamespace := stage("$mergeObjects", bson.A{stage("$unsetField", bson.M{"field": "ns", "input": "$$ROOT"}), stage("ns", "$ns")})
+	return slices.Concat([]any{stage("$replaceWith", slices.Insert(insert, 2, ns))}, s.pipeline, []any{stage("$replaceWith", moveNamespace)})
+}
+
+// readChunk adds a batch of the chunk to the records, and advances the snapshot if that was the last.
+func (s *source) readChunk(ctx context.Context) error {
+	c, size := s.copier.chunk, 0
+	for c.cursor.Next(ctx) {
+		s.send(c.cursor.Current)
+		c.records, c.size, size = c.records+1, c.size+len(c.cursor.Current), size+len(c.cursor.Current)
+		if (len(s.out) >= s.maxBatch || size >= maxBatchBytes) && (c.cursor.RemainingBatchLength() > 0 || c.cursor.ID() != 0) {
+			return nil
+		}
+	}
+	if err := c.cursor.Err(); err != nil {
+		return fmt.Errorf("read %s: %w", s.copied.namespace, err)
+	}
+	s.endChunk()
+	return nil
+}
+
+func (s *source) endChunk() {
+	c, name := &s.copier, s.copied.namespace
+	ended := c.chunk
+	c.closeChunk()
+	s.lastRead, s.unsaved, s.behind = c.at, true, true
+	c.done += int64(c.span)
+	total := max(c.estimated, c.done+1)
+	if s.copied.lastID = ended.end; ended.end.Type == 0 {
+		// The least name after this one. The next collection may be one that is created later.
+		s.copied, c.namespaces, c.done = &progress{namespace: name + "\x01"}, c.namespaces[1:], total
+	}
+	if s.task.Progress != nil {
+		s.task.Progress("snapshot of "+name, c.done, total)
+	}
+	// A chunk should fill about one batch, however large the documents are, and however many the pipeline omits.
+	switch {
+	case ended.size > maxBatchBytes/2 || ended.records > s.maxBatch:
+		c.span = max(c.span/2, 1)
+	case ended.size < maxBatchBytes/4 && time.Since(ended.began) < minCopyInterval/4:
+		c.span = max(c.span, min(2*c.span, maxSpan, c.span*s.maxBatch/max(ended.records, 1)))
+	}
+}
+
+func (c *copier) closeChunk() {
+	if c.chunk != nil {
+		closeSoon(c.chunk.cursor.Close)
+		c.chunk = nil
+	}
+}

@@ -1,0 +1,133 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+)
+
+// The server's error codes.
+const (
+	noMatchingDocument = 47
+	snapshotTooOld     = 239
+	historyLost        = 286
+	documentTooLarge   = 10334
+	fragmentTooLarge   = 7182500
+)
+
+// clock is the server's time.
+type clock struct {
+	latest    clusterTime
+	committed clusterTime // by a majority
+}
+
+func readClock(ctx context.Context, cl *client.Client) (clock, error) {
+	var hello struct {
+		OperationTime bson.Timestamp `bson:"operationTime"`
+		LastWrite     struct {
+			Majority struct{ TS bson.Timestamp } `bson:"majorityOpTime"`
+		} `bson:"lastWrite"`
+	}
+	if err := cl.Run(ctx, "admin", stage("hello", 1), &hello); err != nil {
+		return clock{}, err
+	}
+	now := clock{timeOf(hello.OperationTime), timeOf(hello.LastWrite.Majority.TS)}
+	if now.committed == 0 { // on a mongos, and just after a start; a read at this time waits until it is committed
+		now.committed = now.latest
+	}
+	return now, nil
+}
+
+// errRestored means that the server lacks changes that were sent.
+var errRestored = errors.New("the server was restored from a backup, or is another one")
+
+// checkContinuity verifies that the server's history includes what was sent. MongoDB itself resumes from any time in its oplog, and
+// a new replica set even from times before it.
+func (s *source) checkContinuity(ctx context.Context) error {
+	if s.lastEvent != 0 {
+		if err := s.findLastEvent(ctx); err != nil && client.Code(err) != historyLost { // the position may be much later
+			return err
+		}
+	}
+	if s.lastRead > s.lastEvent && !s.client.IsSharded() {
+		if err := s.findLastRead(ctx); client.Code(err) != client.Unauthorized { // reading the oplog is an optional privilege
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *source) findLastEvent(ctx context.Context) error {
+	const patience = 30 * time.Second // an idle server advances its time every 10 s
+	c := s.newCursor(s.client, markAt(s.lastEvent), idleWait, stage("$project", stage("_id", 1)))
+	defer c.close()
+	c.options.SetBatchSize(1)
+	for began := time.Now(); time.Since(began) < patience; {
+		first, err := c.peek(ctx)
+		switch {
+		case err != nil || first != nil && first.token.time() == s.lastEvent:
+			return err
+		case first != nil || c.scanned > s.lastEvent:
+			return fmt.Errorf("%w: its oplog lacks the last event that was read, of %s", errRestored, s.lastEvent)
+		}
+	}
+	return fmt.Errorf("the server has not reached the last event that was read, of %s; check that a majority of its members run, "+
+		"and that their clocks are right", s.lastEvent)
+}
+
+func (s *source) findLastRead(ctx context.Context) error {
+	oplog, fields := s.collectionOf("local.oplog.rs"), options.FindOne().SetProjection(bson.M{"ts": 1, "o.msg": 1})
+	if err := oplog.FindOne(ctx, stage("ts", s.lastRead.timestamp()), fields).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
+		return err
+	}
+	var first struct {
+		TS bson.Timestamp
+		O  struct{ Msg any }
+	}
+	if err := oplog.FindOne(ctx, bson.D{}, fields).Decode(&first); err != nil {
+		return err
+	}
+	if timeOf(first.TS) < s.lastRead || first.O.Msg == "initiating set" {
+		return fmt.Errorf("%w: its oplog lacks the time at which the snapshot was read, %s", errRestored, s.lastRead)
+	}
+	return nil
+}
+
+// lossIn describes the loss of changes that an error stands for, or returns "".
+func (s *source) lossIn(err error) string {
+	switch {
+	case errors.Is(err, errRestored):
+		return err.Error()
+	case client.Code(err) == historyLost:
+		return fmt.Sprintf("the resume token of %s has left the oplog, so the changes after it are lost", s.position.time())
+	}
+	return ""
+}
+
+// explain adds the way past an error.
+func (s *source) explain(err error) error {
+	advice := ""
+	switch loss := s.lossIn(err); {
+	case loss != "":
+		return fmt.Errorf("%s. To rebuild the copies, %s. To go on with copies that differ, set mongo.errors.tolerance=all. "+
+			"The oplog must outlast the longest stop; see replSetResizeOplog", loss, s.howToCopyAgain())
+	case client.Code(err) == noMatchingDocument:
+		advice = "the event has no pre- or post-image; enable changeStreamPreAndPostImages with collMod, and use whenAvailable " +
+			"instead of required until the connector has passed the changes before that"
+	case client.Code(err) == documentTooLarge || client.Code(err) == fragmentTooLarge:
+		advice = "an event is above 16 MB, and the server cannot split it; let the pipeline remove a part of it, " +
+			`as in [{"$unset": "updateDescription"}] with change.stream.full.document=updateLookup`
+	case client.Code(err) == snapshotTooOld:
+		advice = "raise the server's minSnapshotHistoryWindowInSeconds, or remove stages such as $sort from " + copyKey + ".pipeline"
+	default:
+		return client.Explain(err)
+	}
+	return fmt.Errorf("%w; %s", err, advice)
+}

@@ -1,0 +1,116 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// state is the decoded form of an offset. Its partition and its fields _id and copy are those of MongoDB's connector.
+type state struct {
+	position token
+	// The times of the last event and of the last snapshot read. A server that lacks them is not the one that the records came from.
+	lastEvent, lastRead clusterTime
+	copied              *progress // nil unless a snapshot is unfinished
+	gaps
+}
+
+// progress is how far a snapshot has come. It copies namespaces in the order of their names, and documents in that of their ids.
+type progress struct {
+	namespace string         // those before it are complete
+	lastID    bsoncore.Value // in namespace; its Type is 0 before the first
+}
+
+func (s *state) offset() map[string]any {
+	offset := map[string]any{"_id": s.position.json()}
+	for name, t := range map[string]clusterTime{"last_event": s.lastEvent, "last_read": s.lastRead} {
+		if t != 0 {
+			offset[name] = fmt.Sprintf("%d:%d", t>>32, uint32(t))
+		}
+	}
+	if p := s.copied; p != nil {
+		offset["copy"], offset["copy_namespace"] = "true", p.namespace
+		if p.lastID.Type != 0 {
+			offset["copy_last_id"] = string(bsonjson.Canonical.AppendValue(nil, p.lastID))
+		}
+	}
+	s.gaps.addTo(offset)
+	return offset
+}
+
+// parseOffset decodes an offset. It returns nil if there is none, or if it is from the middle of a copy by MongoDB's connector,
+// which cannot be continued.
+func parseOffset(offset map[string]any) (s *state, err error) {
+	text := func(name string) string { value, _ := offset[name].(string); return value }
+	if offset == nil || offset["copy"] != nil && offset["copy_namespace"] == nil {
+		return nil, nil
+	}
+	s = &state{gaps: parseGaps(offset)}
+	if s.position, err = parseToken(text("_id")); err != nil {
+		return nil, fmt.Errorf("_id must be a string: %w", err)
+	}
+	for name, t := range map[string]*clusterTime{"last_event": &s.lastEvent, "last_read": &s.lastRead} {
+		var seconds, counter uint32
+		if _, err := fmt.Sscanf(text(name), "%d:%d", &seconds, &counter); err != nil && offset[name] != nil {
+			return nil, fmt.Errorf("%s must be a cluster time, such as \"1900000000:1\"", name)
+		}
+		*t = clusterTime(seconds)<<32 | clusterTime(counter)
+	}
+	if s.lastEvent == 0 && s.position.isEvent() {
+		s.lastEvent = s.position.time()
+	}
+	if offset["copy"] != nil {
+		s.copied = &progress{namespace: text("copy_namespace")}
+	}
+	if id := text("copy_last_id"); id != "" && s.copied != nil {
+		if s.copied.lastID, err = bsonjson.ParseValue([]byte(id)); err != nil {
+			return nil, fmt.Errorf("copy_last_id: %w", err)
+		}
+	}
+	return s, nil
+}
+
+// scopePosition records the partition that has the offset of the scope. The default name of that partition contains the hosts, and
+// without this record, a connector would skip changes after a host is added to connection.uri.
+func (s *settings) scopePosition() plugin.Position {
+	return plugin.Position{Partition: map[string]any{"scope": s.scope()}, Offset: map[string]any{"ns": s.partitionName()}}
+}
+
+// loadState returns the stored state, or nil.
+func (s *settings) loadState(position func(partition map[string]any) map[string]any) (latest *state, err error) {
+	names := []string{s.partitionName()}
+	if before, _ := position(s.scopePosition().Partition)["ns"].(string); strings.HasPrefix(before, "mongodb") && !s.Has("offset.partition.name") {
+		names = append(names, before)
+	}
+	for _, name := range names {
+		found, err := parseOffset(position(map[string]any{"ns": name}))
+		if err != nil {
+			return nil, fmt.Errorf("the stored offset: %w; alter or reset the connector's offsets", err)
+		}
+		if found != nil && (latest == nil || found.isAfter(latest)) {
+			latest = found
+		}
+	}
+	return latest, nil
+}
+
+func (s *state) isAfter(o *state) bool {
+	return s.position.after(o.position) || s.position == o.position && o.copied != nil
+}
+
+// checkOffset rejects an offset that a task cannot resume from.
+func checkOffset(_ plugin.Config, p plugin.Position) error {
+	if _, ok := p.Partition["scope"].(string); ok && len(p.Partition) == 1 {
+		return nil
+	}
+	if _, ok := p.Partition["ns"].(string); !ok || len(p.Partition) != 1 {
+		return errors.New(`the source partition of this connector must be like {"ns":"mongodb://HOSTS/DATABASE.COLLECTION"}`)
+	}
+	_, err := parseOffset(p.Offset)
+	return err
+}

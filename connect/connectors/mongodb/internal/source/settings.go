@@ -1,0 +1,143 @@
+package source
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// settings are a connector's configuration, parsed.
+type settings struct {
+	plugin.Config
+	database, collection   string
+	pipeline, copyPipeline []any // of bson.Raw
+	collation              bson.Raw
+	copies                 bool
+	copyFilter             *regexp.Regexp
+	startAt                clusterTime // 0 for now
+	postImages, preImages  string
+	expanded               bool
+	maxBatch               int
+	records                *event.Builder
+}
+
+func newSettings(c plugin.Config) (s *settings, err error) {
+	s = &settings{
+		Config: c, database: strings.TrimSpace(c.String("database")), collection: strings.TrimSpace(c.String("collection")),
+		copies:     c.String("startup.mode") == "copy_existing" || !c.Has("startup.mode") && c.Flag("copy.existing"),
+		postImages: c.String(postImagesKey), preImages: c.String(preImagesKey),
+		expanded: c.Flag("change.stream.show.expanded.events"), maxBatch: int(c.Int("poll.max.batch.size")),
+	}
+	if c.Flag(event.FullDocumentOnlyKey) && s.postImages != "required" {
+		s.postImages = "updateLookup" // otherwise an update might send nothing
+	}
+	if s.database == "" && s.collection != "" {
+		return nil, errors.New("collection is set, so database must be set too")
+	}
+	for _, setting := range []struct {
+		key   string
+		parse func(text string) error
+	}{
+		{"pipeline", func(text string) (err error) { s.pipeline, err = parsePipeline(text); return err }},
+		{copyKey + ".pipeline", func(text string) (err error) { s.copyPipeline, err = parsePipeline(text); return err }},
+		{copyKey + ".namespace.regex", func(text string) (err error) { s.copyFilter, err = regexp.Compile(text); return err }},
+		{"collation", s.parseCollation},
+		{startAtKey, s.parseStart},
+	} {
+		if text := strings.TrimSpace(c.String(setting.key)); text != "" {
+			if err := setting.parse(text); err != nil {
+				return nil, fmt.Errorf("%s: %w", setting.key, err)
+			}
+		}
+	}
+	s.records, err = event.NewBuilder(c)
+	return s, err
+}
+
+func parsePipeline(text string) (stages []any, err error) {
+	errShape := errors.New(`want an array of stages, such as [{"$match": {"operationType": "insert"}}]`)
+	list, err := event.ParseSetting(text)
+	if err != nil || list.Type != bsoncore.TypeArray {
+		return nil, cmp.Or(err, errShape)
+	}
+	for _, stage := range bsonjson.Elements(list.Data) {
+		if stage.Type != bsoncore.TypeEmbeddedDocument {
+			return nil, errShape
+		}
+		if bsonjson.Field(stage.Data, splitStage).Type == 0 { // the connector adds it by itself
+			stages = append(stages, bson.Raw(stage.Data))
+		}
+	}
+	return stages, nil
+}
+
+func (s *settings) parseCollation(text string) error {
+	v, err := event.ParseSetting(text)
+	if err != nil || v.Type != bsoncore.TypeEmbeddedDocument {
+		return cmp.Or(err, errors.New(`want an object such as {"locale": "en"}`))
+	}
+	if len(v.Data) > bsoncore.EmptyDocumentLength {
+		s.collation = v.Data
+	}
+	return nil
+}
+
+func (s *settings) parseStart(text string) error {
+	if s.String("startup.mode") != "timestamp" {
+		return nil // the doctor warns of it
+	}
+	seconds, err := strconv.ParseInt(text, 10, 64)
+	if date, invalid := bsonjson.ParseDate(text); invalid == nil {
+		seconds, err = date.Unix(), nil
+	}
+	if err == nil && seconds >= 0 && seconds <= math.MaxUint32 {
+		s.startAt = max(clusterTime(seconds)<<32, 1)
+		return nil
+	}
+	if v, err := bsonjson.ParseValue([]byte(text)); err == nil && v.Type == bsoncore.TypeTimestamp {
+		t, i := v.Timestamp()
+		s.startAt = max(timeOf(bson.Timestamp{T: t, I: i}), 1)
+		return nil
+	}
+	return errors.New(`want seconds since 1970, a time such as 2030-01-31T12:00:00Z, or {"$timestamp": {"t": 30, "i": 0}}`)
+}
+
+// scope returns the namespace or the database that is watched, or "" for the deployment.
+func (s *settings) scope() string { return namespace(s.database, s.collection) }
+
+func namespace(database, collection string) string {
+	if collection == "" {
+		return database
+	}
+	return database + "." + collection
+}
+
+// copiesNamespace reports whether the snapshot includes a namespace of the scope.
+func (s *settings) copiesNamespace(name string) bool {
+	return (s.collection == "" || name == s.scope()) && (s.copyFilter == nil || s.copyFilter.MatchString(name))
+}
+
+// partitionName returns the name under which MongoDB's connector stores its offset.
+func (s *settings) partitionName() string {
+	if name := s.String("offset.partition.name"); name != "" {
+		return name
+	}
+	scheme, rest, _ := strings.Cut(strings.TrimSpace(s.String(client.URIKey)), "://")
+	rest = rest[:strings.IndexAny(rest+"/", "/?")]
+	hosts := strings.Split(rest[strings.LastIndexByte(rest, '@')+1:], ",")
+	slices.Sort(hosts)
+	return scheme + "://" + strings.Join(hosts, ",") + "/" + s.scope()
+}

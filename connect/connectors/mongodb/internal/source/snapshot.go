@@ -1,0 +1,170 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+)
+
+// A snapshot alternates with the change stream. It picks a time, reads the stream up to that time, and then reads documents as they
+// were at that time. Events of documents that it has not reached are omitted, since a later read includes their effect. So a document
+// has one insert and then each later change, and neither the oplog nor the server's history has to last for the whole snapshot.
+const (
+	minCopyInterval = 2 * time.Second
+	maxCopyInterval = time.Minute // the server keeps five minutes of history by default
+)
+
+// copier is the part of a snapshot that is not stored.
+type copier struct {
+	at         clusterTime // 0 if a new time is due
+	pickedAt   time.Time
+	until      time.Time // the end of the reads at this time; zero until the stream has reached it
+	namespaces []string  // those that remain, sorted
+
+	span      int    // documents in a chunk
+	chunk     *chunk // nil between chunks
+	done      int64  // documents of the current namespace, in this run
+	estimated int64
+}
+
+// readSnapshot takes one step of the snapshot.
+func (s *source) readSnapshot(ctx context.Context) (err error) {
+	c := &s.copier
+	switch {
+	case c.chunk != nil:
+		return s.readChunk(ctx)
+	case c.at == 0 || !c.until.IsZero() && time.Now().After(c.until):
+		if err := s.pickTime(ctx); err != nil {
+			return err
+		}
+	}
+	if c.until.IsZero() {
+		return s.catchUp(ctx)
+	}
+	if len(c.namespaces) == 0 {
+		s.task.Log.Info("the snapshot is complete")
+		s.copied, s.unsaved = nil, true
+		s.openStreams()
+		return nil
+	}
+	return s.startChunk(ctx)
+}
+
+// pickTime chooses the time of the next reads.
+func (s *source) pickTime(ctx context.Context) error {
+	now, err := readClock(ctx, s.client)
+	if err != nil {
+		return err
+	}
+	at := max(now.committed, s.lastRead, s.lastEvent)
+	// Readers see a commit a little later than hello does. Until then, the stream would seem to have no event of that time.
+	if err := s.client.Run(ctx, cmp.Or(s.database, "test"), bson.D{
+		{Key: "find", Value: cmp.Or(s.collection, "any")}, {Key: "filter", Value: stage("_id", bson.NewObjectID())},
+		{Key: "readConcern", Value: bson.M{"level": "majority", "afterClusterTime": at.timestamp()}},
+	}, &struct{}{}); err != nil {
+		return err
+	}
+	s.copier.at, s.copier.pickedAt, s.copier.until = at, time.Now(), time.Time{}
+	return nil
+}
+
+// catchUp reads events up to the snapshot's time, and then lists the namespaces to copy.
+func (s *source) catchUp(ctx context.Context) error {
+	c := &s.copier
+	if s.position != markAt(c.at+1) {
+		if reached, err := s.readChanges(ctx, c.at); err != nil || !reached || len(s.out) > 0 {
+			return err
+		}
+	}
+	all, err := s.listNamespaces(ctx, s.client)
+	if err != nil {
+		return fmt.Errorf("list the collections: %w", err)
+	}
+	c.namespaces = slices.DeleteFunc(all, func(name string) bool { return name < s.copied.namespace || !s.copiesNamespace(name) })
+	// An idle sharded cluster takes many seconds to confirm a time, so that must not happen often.
+	c.until = time.Now().Add(min(max(5*time.Since(c.pickedAt), minCopyInterval), maxCopyInterval))
+	return nil
+}
+
+// listNamespaces returns the collections of the scope that have change events, sorted.
+func (s *settings) listNamespaces(ctx context.Context, cl *client.Client) (names []string, err error) {
+	databases, filter := []string{s.database}, stage("type", "collection")
+	if s.collection != "" {
+		filter = append(filter, bson.E{Key: "name", Value: s.collection})
+	} else if s.database == "" {
+		users := stage("name", stage("$nin", []string{"admin", "config", "local"}))
+		if databases, err = cl.ListDatabaseNames(ctx, users, options.ListDatabases().SetAuthorizedDatabases(true)); err != nil {
+			return nil, err
+		}
+	}
+	for _, database := range databases {
+		collections, err := cl.Database(database).ListCollectionNames(ctx, filter, options.ListCollections().SetAuthorizedCollections(true))
+		if err != nil {
+			return nil, err
+		}
+		for _, collection := range collections {
+			if !strings.HasPrefix(collection, "system.") {
+				names = append(names, namespace(database, collection))
+			}
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// isUncopied reports whether a snapshot is yet to begin a namespace.
+func (s *source) isUncopied(name string) bool {
+	p := s.copied
+	return p != nil && (name > p.namespace || name == p.namespace && p.lastID.Type == 0) && s.copiesNamespace(name)
+}
+
+// omitUncopied marks the changes of the documents that the snapshot has not reached.
+func (s *source) omitUncopied(ctx context.Context, changes []change) error {
+	var undecided []*change
+	var ids []any
+	for i := range changes {
+		c := &changes[i]
+		if id, name := c.id(), c.namespace("ns"); id.Type == 0 {
+			continue
+		} else if c.omitted = s.isUncopied(name); !c.omitted && name == s.copied.namespace && s.copiesNamespace(name) {
+			undecided, ids = append(undecided, c), append(ids, rawValue(id))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	// The server compares the ids, since their order depends on the collection's collation. $facet makes a document even if there is none.
+	compare := stage("$map", bson.M{"input": literal(ids), "in": stage("$gt", bson.A{"$$this", literal(rawValue(s.copied.lastID))})})
+	found, err := s.collectionOf(s.copied.namespace).Aggregate(ctx, bson.A{
+		stage("$limit", 1), stage("$facet", stage("any", bson.A{stage("$count", "n")})), stage("$project", stage("ahead", compare)),
+	})
+	var results []struct{ Ahead []bool }
+	if err == nil {
+		err = found.All(ctx, &results)
+	}
+	if err != nil {
+		return fmt.Errorf("compare ids in %s: %w", s.copied.namespace, err)
+	}
+	for _, r := range results { // a mongos returns none after the database was dropped, which is noted as a gap
+		for i, ahead := range r.Ahead {
+			undecided[i].omitted = ahead
+		}
+	}
+	return nil
+}
+
+func (s *source) collectionOf(name string) *mongo.Collection {
+	database, collection, _ := strings.Cut(name, ".")
+	return s.client.Database(database).Collection(collection)
+}
+
+func literal(v any) bson.D { return stage("$literal", v) }

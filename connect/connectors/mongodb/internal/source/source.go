@@ -1,0 +1,242 @@
+// Package source reads MongoDB's change streams. The main files are:
+//
+//	source.go      the lifecycle of a task
+//	offset.go      the state that a task stores
+//	stream.go      batches of events
+//	snapshot.go    the copy of the existing documents, which alternates with the stream
+//	continuity.go  lost history and restored servers
+//	gaps.go        drops and renames
+//	doctor.go      the checks of the server and the user
+package source
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// Connector returns the source connector.
+func Connector() plugin.Connector {
+	return plugin.Connector{
+		Class:   "com.mongodb.kafka.connect.MongoSourceConnector",
+		Aliases: []string{"mongodb-cdc"},
+		Doc:     "Copies MongoDB collections, then streams their changes.",
+		Keys:    keys(),
+		Check:   check, CheckOffset: checkOffset,
+		Source: open,
+	}
+}
+
+const (
+	// maxBatchBytes limits the size of the events in a batch.
+	maxBatchBytes = 4 << 20
+	// saveInterval is how often a position is stored that has moved without records, so that it stays in the oplog.
+	saveInterval = time.Second
+)
+
+// source is one task.
+type source struct {
+	*settings
+	state
+	task plugin.Task
+	// The context of a Read may end with each batch, and canceling a request would close its cursor.
+	lifetime context.Context //nolint:containedctx // see above
+	client   *client.Client
+
+	events, outlines *cursor
+	copier           copier
+	changes          []change // reused
+	scratch          []byte
+	marked           []byte // the field ns of the last record
+
+	out     []*plugin.Record // the next batch
+	behind  bool
+	partial bool // the worker has a part of a chunk
+	missing bool // the status says that the scope has no collection
+
+	unsaved     bool // the offset is to be stored without waiting for a record
+	saved       token
+	savedAt     time.Time
+	heartbeatAt time.Time
+}
+
+func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
+	settings, err := newSettings(t.Config)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := settings.loadState(t.Position)
+	if err != nil {
+		return nil, err
+	}
+	s := &source{settings: settings, task: t, lifetime: ctx, unsaved: true}
+	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
+		return nil, err
+	}
+	s.records.OmitShardKey = s.client.IsSharded() && !strings.Contains(s.String("pipeline"), "documentKey")
+	if err = checkServer(s.client.Hello); err == nil {
+		err = s.start(ctx, stored)
+	}
+	if err != nil {
+		return nil, errors.Join(s.explain(err), s.Close())
+	}
+	return s, nil
+}
+
+// start continues from a stored state, which may be nil.
+func (s *source) start(ctx context.Context, stored *state) error {
+	if cause, err := s.findMissing(ctx, s.client); err != nil {
+		return err
+	} else if s.missing = cause.Text != ""; s.missing {
+		stall.Report(ctx, cause)
+	}
+	if stored == nil {
+		return s.begin(ctx, s.startAt)
+	}
+	s.state = *stored
+	s.reportGaps()
+	if s.copied != nil && !s.copies {
+		s.copied = nil
+		s.addGap("the snapshot was unfinished when startup.mode was changed")
+	}
+	return s.handleLoss(ctx, s.resume(ctx))
+}
+
+// begin starts at a time, or now if that is 0, as if there were no offset.
+func (s *source) begin(ctx context.Context, at clusterTime) error {
+	now, err := readClock(ctx, s.client)
+	if err != nil {
+		return err
+	}
+	s.copier.closeChunk()
+	s.state, s.copier, s.unsaved = state{gaps: s.gaps}, copier{}, true
+	switch {
+	case s.copies:
+		at, s.copied = now.committed+1, &progress{}
+	case at == 0:
+		at = now.latest + 1
+	}
+	s.position = markAt(at)
+	s.openStreams()
+	return nil
+}
+
+// resume opens the streams at the position, after a restart or an error.
+func (s *source) resume(ctx context.Context) error {
+	s.copier.closeChunk()
+	s.copier.at = 0
+	s.openStreams()
+	return s.checkContinuity(ctx)
+}
+
+// handleLoss starts again if err says that changes are lost, and the configuration accepts that. Unlike MongoDB's connector, it
+// does not take errors.tolerance as consent, since users set that for single records.
+func (s *source) handleLoss(ctx context.Context, err error) error {
+	loss := s.lossIn(err)
+	if loss == "" || s.String("mongo.errors.tolerance") != "all" || s.partial {
+		return err
+	}
+	if err := s.begin(ctx, 0); err != nil {
+		return err
+	}
+	s.addGap(loss)
+	return nil
+}
+
+// Read implements plugin.Source.
+func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
+	if ctx.Err() != nil {
+		return plugin.Batch{}, ctx.Err()
+	}
+	if !s.savedAt.IsZero() { // the first batch only stores where the task has started
+		if err := s.read(s.lifetime); err != nil {
+			return plugin.Batch{}, s.explain(err)
+		}
+	}
+	return s.takeBatch(s.lifetime), nil
+}
+
+// read takes one step. It repeats a step that fails once, so that an election does not fail the task.
+func (s *source) read(ctx context.Context) error {
+	defer stall.Watch(ctx, "a request to MongoDB")()
+	err := s.step(ctx)
+	if err != nil && ctx.Err() == nil && !s.partial {
+		s.task.Log.Info("reading again after an error", slog.Any("error", client.Explain(err)))
+		if s.out, err = nil, s.resume(ctx); err == nil {
+			err = s.step(ctx)
+		}
+	}
+	if err != nil {
+		s.out = nil
+	}
+	return s.handleLoss(ctx, err)
+}
+
+func (s *source) step(ctx context.Context) (err error) {
+	if s.copied != nil {
+		return s.readSnapshot(ctx)
+	}
+	_, err = s.readChanges(ctx, noLimit)
+	return err
+}
+
+// send adds the record of an event to the batch.
+func (s *source) send(event []byte) {
+	r := s.records.Record(event)
+	if r == nil {
+		return
+	}
+	s.out = append(s.out, r)
+	if len(s.pipeline) == 0 || s.collection != "" {
+		return
+	}
+	if ns := bsonjson.Field(event, "ns").Data; !bytes.Equal(ns, s.marked) {
+		s.marked = append(s.marked[:0], ns...)
+		s.markSent(namespaceIn(event, "ns"))
+	}
+}
+
+// takeBatch returns the records read so far, with the offset after them.
+func (s *source) takeBatch(ctx context.Context) plugin.Batch {
+	batch := plugin.Batch{Records: s.out, More: s.copier.chunk != nil, Behind: s.behind}
+	s.out, s.partial, s.behind = make([]*plugin.Record, 0, len(s.out)), batch.More, false
+	if s.missing && len(batch.Records) > 0 {
+		s.missing = false
+		stall.Report(ctx, stall.Cause{Kind: stall.MissingSource})
+	}
+	if batch.More || len(batch.Records) == 0 && !s.unsaved && (s.position == s.saved || time.Since(s.savedAt) < saveInterval) {
+		return batch
+	}
+	if interval := s.Duration("heartbeat.interval.ms"); interval > 0 && len(batch.Records) == 0 && s.copied == nil && time.Since(s.heartbeatAt) >= interval {
+		s.heartbeatAt, batch.Records = time.Now(), []*plugin.Record{s.heartbeat()}
+	}
+	if s.savedAt.IsZero() && !s.Has("offset.partition.name") {
+		batch.Positions = append(batch.Positions, s.scopePosition())
+	}
+	batch.Positions = append(batch.Positions, plugin.Position{Partition: map[string]any{"ns": s.partitionName()}, Offset: s.offset()})
+	s.unsaved, s.saved, s.savedAt = false, s.position, time.Now()
+	return batch
+}
+
+func (s *source) heartbeat() *plugin.Record {
+	return &plugin.Record{
+		Topic: s.String("heartbeat.topic.name"), Partition: plugin.AnyPartition,
+		Key:   plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: s.position.json()},
+		Value: plugin.Value{Schema: &plugin.Schema{Kind: plugin.Bytes, Optional: true}},
+	}
+}
+
+// Close implements plugin.Source.
+func (s *source) Close() error {
+	s.copier.closeChunk()
+	s.closeStreams()
+	return s.client.Close()
+}

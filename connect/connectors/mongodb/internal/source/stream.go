@@ -1,0 +1,177 @@
+package source
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+const (
+	// idleWait is how long the server waits for an event before it reports how far it has scanned.
+	idleWait = 500 * time.Millisecond
+	// briefWait is for streams that are only read up to a time that has passed.
+	briefWait = 5 * time.Millisecond
+	noLimit   = clusterTime(math.MaxUint64)
+)
+
+func (s *settings) newCursor(cl *client.Client, from token, wait time.Duration, pipeline ...any) *cursor {
+	var scope watcher = cl
+	if s.collection != "" {
+		scope = cl.Database(s.database).Collection(s.collection)
+	} else if s.database != "" {
+		scope = cl.Database(s.database)
+	}
+	size := int32(cmp.Or(s.Int("batch.size"), int64(s.maxBatch)))
+	return &cursor{
+		scope: scope, pipeline: pipeline, position: from,
+		options: options.ChangeStream().SetShowExpandedEvents(true).SetMaxAwaitTime(wait).SetBatchSize(size),
+	}
+}
+
+func matchOperations(names ...string) bson.D {
+	return stage("$match", stage("operationType", stage("$in", names)))
+}
+
+// eventCursor returns the stream of the events that become records.
+func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration) *cursor {
+	const firstSplitting = 21 // the wire version of MongoDB 7.0
+	pipeline := slices.Clone(s.pipeline)
+	if !s.expanded {
+		pipeline = slices.Insert(pipeline, 0, any(matchOperations("insert", "update", "replace", "delete", "drop", "rename", "dropDatabase")))
+	}
+	if cl.MaxWireVersion >= firstSplitting {
+		pipeline = append(pipeline, stage(splitStage, bson.D{}))
+	}
+	c := s.newCursor(cl, from, wait, append([]any{}, pipeline...)...)
+	if s.postImages != "" {
+		c.options.SetFullDocument(options.FullDocument(s.postImages))
+	}
+	if s.preImages != "" && s.preImages != "default" {
+		c.options.SetFullDocumentBeforeChange(options.FullDocument(s.preImages))
+	}
+	if s.collation != nil {
+		c.options.SetCustom(bson.M{"collation": s.collation})
+	}
+	return c
+}
+
+// openStreams opens the events at the position. A pipeline may remove or change anything but their tokens, so a second stream
+// then has the outlines: of drops and renames, and during a snapshot of all events.
+func (s *source) openStreams() {
+	s.closeStreams()
+	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1})}
+	if s.copied == nil {
+		wait, outline = idleWait, []any{matchOperations("drop", "rename")}
+	}
+	if s.events = s.eventCursor(s.client, s.position, wait); len(s.pipeline) > 0 {
+		s.outlines = s.newCursor(s.client, s.position, briefWait, outline...)
+	}
+}
+
+func (s *source) closeStreams() {
+	s.events.close()
+	s.outlines.close()
+	s.events, s.outlines = nil, nil
+}
+
+// readChanges adds one batch of events up to a time to the records, and reports whether there are no more up to that time.
+// After an error, the state is unchanged.
+func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bool, err error) {
+	changes, reached, err := s.takeChanges(ctx, limit)
+	if err != nil {
+		return false, err
+	}
+	defer clear(changes) // they refer to the server's response
+	removals, err := s.addOutlines(ctx, changes)
+	if err == nil && s.copied != nil {
+		err = s.omitUncopied(ctx, changes)
+	}
+	if err != nil {
+		return false, err
+	}
+	for i := range changes {
+		if c := &changes[i]; !c.omitted {
+			s.sendChange(c)
+		}
+		s.lastEvent = changes[i].token.time()
+	}
+	for _, c := range removals {
+		s.noteRemoval(&c, slices.ContainsFunc(changes, func(passed change) bool { return passed.token == c.token }))
+	}
+	s.position = s.events.position
+	return reached, nil
+}
+
+// takeChanges waits for events, and returns those that the server has sent at once.
+func (s *source) takeChanges(ctx context.Context, limit clusterTime) (changes []change, reached bool, err error) {
+	changes, size := s.changes[:0], 0
+	for len(changes) < s.maxBatch && size < maxBatchBytes && (len(changes) == 0 || s.events.buffered()) {
+		next, err := s.events.peek(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		if next == nil {
+			// A mongos may wait for a shard in the middle of the events of one time.
+			reached = s.events.scanned > limit || s.events.scanned == limit && !s.client.IsSharded()
+			break
+		}
+		if reached = next.token.time() > limit; reached {
+			break
+		}
+		size += len(next.event)
+		changes = append(changes, s.events.take())
+	}
+	s.changes, s.behind = changes, len(changes) == s.maxBatch || size >= maxBatchBytes
+	return changes, reached, nil
+}
+
+// addOutlines sets the outlines of changes, and returns the drops and renames up to the position of the events.
+func (s *source) addOutlines(ctx context.Context, changes []change) (removals []change, err error) {
+	if s.outlines == nil {
+		for i := range changes {
+			if changes[i].outline = changes[i].event; changes[i].removesCollection() {
+				removals = append(removals, changes[i])
+			}
+		}
+		return removals, nil
+	}
+	end := s.events.position
+	for end.after(s.outlines.position) && (s.outlines.buffered() || s.outlines.scanned < end.time() || s.copied != nil && len(changes) > 0) {
+		next, err := s.outlines.peek(ctx)
+		if err != nil || next != nil && next.token.after(end) {
+			return removals, err
+		}
+		if next == nil {
+			continue
+		}
+		o := s.outlines.take()
+		o.outline = bytes.Clone(o.event) // few are kept of a large response
+		for len(changes) > 0 && !changes[0].token.after(o.token) {
+			changes[0].outline, changes = o.outline, changes[1:]
+		}
+		if o.removesCollection() {
+			removals = append(removals, o)
+		}
+	}
+	return removals, nil
+}
+
+func (s *source) sendChange(c *change) {
+	event := c.event
+	if !s.expanded {
+		s.scratch = appendUnexpanded(s.scratch[:0], event)
+		event = s.scratch
+	} else if string(bsonjson.Text(bsonjson.Field(event, "operationType"))) == "invalidate" {
+		return // it has no namespace, and so no topic
+	}
+	s.send(event)
+}
