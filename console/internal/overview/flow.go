@@ -128,7 +128,7 @@ func (b *builder) classifyTopics() {
 		b.hidden[t.Target] = b.isUnused(t.Target) && !slices.Contains(b.delays.targets, t.Target)
 	}
 	for _, c := range b.connectors {
-		b.letters[c.Info.Config["errors.deadletterqueue.topic.name"]] = nil
+		b.letters[c.deadLetterTopic()] = nil
 	}
 	for _, t := range b.deadLetters {
 		b.letters[t.Name] = new(t.States["open"] + t.States["quarantined"])
@@ -228,7 +228,7 @@ func (b *builder) addConnector(c *connector) {
 		v.Lag, topics = g.Lag, slices.Compact(slices.Sorted(slices.Values(slices.Concat(topics, g.Topics))))
 		b.addInputs(v, c.group())
 	}
-	letters, tables := c.Info.Config["errors.deadletterqueue.topic.name"], map[string]*float64{}
+	letters, tables := c.deadLetterTopic(), map[string]*float64{}
 	for _, topic := range topics {
 		rate := b.rate(topic)
 		switch {

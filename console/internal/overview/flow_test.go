@@ -32,11 +32,17 @@ func TestTables(t *testing.T) {
 	t.Parallel()
 	const router = " transforms=r transforms.r.type=org.apache.kafka.connect.transforms.RegexRouter"
 	for settings, want := range map[string]string{
-		"source database.hostname=h topic.prefix=db":                                  "shop.orders",
-		"source database.hostname=h topic.prefix=other":                               "",
-		`source database.hostname=h topic.prefix=db table.include.list=a\.b` + router: "a.b",
-		"source connection.url=u topic.prefix=db.shop.":                               "orders",
-		"source connection.url=u topic.prefix=db query=q":                             "",
+		"source database.hostname=h topic.prefix=db":                                                      "shop.orders",
+		"source database.hostname=h topic.prefix=other":                                                   "",
+		`source database.hostname=h topic.prefix=db table.include.list=a\.b` + router:                     "a.b",
+		"source connection.url=u topic.prefix=db.shop.":                                                   "orders",
+		"source connection.url=u topic.prefix=db query=q":                                                 "",
+		"source connector.class=MongoSourceConnector topic.prefix=db":                                     "shop.orders",
+		"source connector.class=mongodb-cdc database=a collection=b":                                      "a.b",
+		"source connector.class=mongodb-cdc database=a topic.namespace.map={}":                            "a",
+		"source connector.class=mongodb-cdc heartbeat.topic.name=db.shop.orders":                          "",
+		"sink connector.class=mongodb database=a":                                                         "a.db.shop.orders",
+		"sink connector.class=mongodb database=a collection=b topic.override.db.shop.orders.collection=c": "a.c",
 		"source file=f":         "",
 		"sink file=f":           "",
 		"sink connection.url=u": "db.shop.orders",
