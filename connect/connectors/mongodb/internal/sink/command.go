@@ -25,6 +25,9 @@ const (
 // write sends the writes of the batch in order. It leaves them unchanged, since a transaction may be retried.
 func (b *batch) write(ctx context.Context) error {
 	b.planned = append(b.planned[:0], b.writes...)
+	if err := b.fillOlderRows(ctx); err != nil {
+		return err
+	}
 	for from, to := 0, 0; from < len(b.planned); from = to {
 		for to < len(b.planned) && b.planned[to].target == b.planned[from].target {
 			to++
@@ -177,7 +180,7 @@ func (b *batch) failure(err error, sent []int) error {
 		return fmt.Errorf("write to %s: %w", t.name, err)
 	}
 	for i := 0; i < at && !b.atomic; i++ {
-		b.applied[*b.planned[i].origin] = true
+		b.applied[b.planned[i].record.Origin] = true
 	}
 	if b.atomic && len(b.planned) > maxRepeatedWrites || !isWriteError && len(sent) > 1 {
 		return errSplit

@@ -22,8 +22,6 @@ const (
 	copyAgain    = "; copy the collection again, as with startup.mode=copy_existing in the source"
 	missingNote  = "lacks documents that the source has updated, and those updates were skipped" + copyAgain
 	mismatchNote = "has documents that differ from the source's, so parts of their updates were skipped" + copyAgain
-	truncateNote = "keeps rows that the source has truncated, because its records come from several partitions, whose order is unknown; " +
-		"delete them, or drop the collection and take a snapshot"
 )
 
 // version follows one document through a batch. Its bytes are nil while it does not exist.
@@ -184,51 +182,4 @@ func (t *target) query(writes []*write) bson.M {
 		query[t.timeField] = bson.M{"$gte": bson.DateTime(first), "$lte": bson.DateTime(last)}
 	}
 	return query
-}
-
-// truncate deletes all documents, in pieces that fit in a transaction, and leaves nothing of w to write.
-func (b *batch) truncate(ctx context.Context, w *write, spans []plugin.Span) error {
-	const piece = 1000
-	w.Kind = mapping.Skip
-	if ordered, err := b.hasOnePartition(ctx, w); err != nil || !ordered {
-		if err == nil {
-			b.status.keep(w.Namespace, truncateNote)
-		}
-		return err
-	}
-	for found := piece; found == piece; {
-		err := b.fenced(ctx, spans, false, func(ctx context.Context) error {
-			var documents []bson.Raw
-			cursor, err := w.target.Find(ctx, bson.M{}, options.Find().SetLimit(piece).SetProjection(bson.M{"_id": 1}))
-			if err == nil {
-				err = cursor.All(ctx, &documents)
-			}
-			var deletes []*write
-			for _, raw := range documents {
-				deletes = append(deletes, &write{Write: mapping.Write{ID: bsonjson.Field(raw, "_id")}})
-			}
-			if found = len(deletes); err == nil {
-				_, err = w.target.DeleteMany(ctx, w.target.query(deletes))
-			}
-			return client.Explain(err)
-		})
-		if err != nil {
-			return fmt.Errorf("truncate %s: %w", w.Namespace, err)
-		}
-	}
-	return nil
-}
-
-// hasOnePartition reports whether only the partition of a write leads to its collection. Otherwise a truncation could delete later rows,
-// or those of another table.
-func (b *batch) hasOnePartition(ctx context.Context, w *write) (bool, error) {
-	stored, err := b.all(ctx)
-	for p := range stored {
-		other := b.mapper.For(p.Topic)
-		shares := p.Topic == w.origin.Topic || other.Namespace == w.Namespace && !other.FromFields
-		if shares && p != w.origin.Place && p.Topic != b.retryTopic {
-			return false, err
-		}
-	}
-	return !w.origin.Replay, err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -56,7 +57,7 @@ type sink struct {
 type write struct {
 	mapping.Write
 	index    int // of the record
-	origin   *plugin.Origin
+	record   *plugin.Record
 	target   *target
 	repeated bool // it may have been written before
 }
@@ -76,7 +77,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	s := &sink{
 		server: server, session: session, mapper: m, targets: map[mapping.Namespace]*target{}, applied: map[plugin.Origin]bool{},
-		status: status{notes: notes.New(t.Log, "the collection may differ from its source", t.Backlog), stored: map[string]bool{}},
+		status: status{notes: notes.New(t.Log, "the collection may differ from its source", t.Backlog), kept: map[string]bool{}, changes: map[string]bool{}},
 		offsets: &offsets{
 			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
 			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
@@ -115,6 +116,9 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 			return err
 		}
 	}
+	if err := b.followMigrations(ctx); err != nil {
+		return err
+	}
 	if err := b.fenced(ctx, spans, true, b.write); err != nil {
 		if atomic && b.splittable && isTooLarge(client.Code(err)) {
 			return errSplit
@@ -151,7 +155,7 @@ func (s *sink) mapRecords(records []*plugin.Record) error {
 		if size += len(w.Document); len(records) > 1 && (size > maxBatchBytes || w.Kind == mapping.Truncate) {
 			return errSplit
 		}
-		s.writes = append(s.writes, write{Write: w, index: i, origin: &r.Origin, repeated: r.Origin.Offset < partition.Attempted})
+		s.writes = append(s.writes, write{Write: w, index: i, record: r, repeated: r.Origin.Offset < partition.Attempted})
 	}
 	return errors.Join(bad...)
 }
@@ -168,25 +172,24 @@ func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
 	if len(s.targets) > maxTargets {
 		clear(s.targets)
 	}
+	if len(s.status.kept) > 0 { // a user may follow a note's advice, and drop the collection
+		maps.DeleteFunc(s.targets, func(n mapping.Namespace, _ *target) bool { return len(s.status.about(n)) > 0 })
+	}
 	atomic = !s.server.IsStandalone()
 	var t *target
 	for i := range s.writes {
 		w := &s.writes[i]
-		if w.Note != "" {
-			s.status.keep(w.Namespace, w.Note)
-		}
-		if w.Kind == mapping.Skip {
-			continue
-		}
-		if t == nil || t.name != w.Namespace {
+		if w.Kind != mapping.Skip && (t == nil || t.name != w.Namespace) {
 			if t, err = s.target(ctx, w); err != nil {
 				return false, err
 			}
 			atomic = atomic && t.note() == ""
 		}
-		w.target = t
+		if w.target = t; w.Note != "" {
+			s.status.keep(w.Namespace, w.Note)
+		}
 	}
-	s.writes = slices.DeleteFunc(s.writes, func(w write) bool { return w.target == nil })
+	s.writes = slices.DeleteFunc(s.writes, func(w write) bool { return w.Kind == mapping.Skip })
 	// Grouping the writes by collection makes the commands larger, and keeps the order of each document's writes.
 	if slices.ContainsFunc(s.writes, func(w write) bool { return w.target != t }) {
 		slices.SortStableFunc(s.writes, func(a, b write) int {
@@ -205,6 +208,9 @@ func (s *sink) target(ctx context.Context, w *write) (*target, error) {
 		return nil, plugin.BadRecord(w.index, err)
 	} else if err != nil {
 		return nil, err
+	}
+	if !t.exists {
+		s.status.forget(t.name)
 	}
 	if s.targets[w.Namespace] = t; t.note() != "" {
 		s.status.show(t.name.String() + " " + t.note())

@@ -16,53 +16,79 @@ const (
 	maxNotes = 100
 )
 
-// status has the notes of a task. Those about written documents outlast restarts, until the connector's offsets are reset.
+// status has the notes of a task. Those about a collection's documents outlast restarts, until the sink creates the collection again
+// or the connector's offsets are reset.
 type status struct {
-	notes  *notes.Notes
-	stored map[string]bool
-	last   mapping.Write // has the namespace and the text of the latest note, which most records repeat
-	dirty  bool          // the state of the connector lacks some of stored
+	notes   *notes.Notes
+	kept    map[string]bool
+	changes map[string]bool // the notes to add to the connector's state, and with false to remove from it
+
+	lastNamespace mapping.Namespace // most records repeat the latest note
+	lastText      string
 }
 
 func (s *status) show(text string) { s.notes.Set(notes.Key{Kind: text}, text) }
 
+func prefixOf(n mapping.Namespace) string { return strings.ReplaceAll(n.String(), "\n", " ") + " " }
+
 func (s *status) keep(n mapping.Namespace, text string) {
-	if s.last.Namespace == n && s.last.Note == text {
+	if s.lastNamespace == n && s.lastText == text {
 		return
 	}
-	s.last.Namespace, s.last.Note = n, text
-	if text = strings.ReplaceAll(n.String(), "\n", " ") + " " + text; !s.stored[text] && len(s.stored) < maxNotes {
-		s.stored[text], s.dirty = true, true
+	s.lastNamespace, s.lastText = n, text
+	if text = strings.ReplaceAll(prefixOf(n)+text, "\n", " "); !s.kept[text] && len(s.kept) < maxNotes {
+		s.kept[text], s.changes[text] = true, true
 		s.show(text)
 	}
 }
 
-// UseState implements sinkstate.User.
-func (s *sink) UseState(ctx context.Context, state sinkstate.Store) error {
-	s.state = state
-	return s.status.load(ctx, state)
+func (s *status) about(n mapping.Namespace) []string {
+	prefix := prefixOf(n)
+	return slices.DeleteFunc(slices.Collect(maps.Keys(s.kept)), func(text string) bool { return !strings.HasPrefix(text, prefix) })
 }
 
-func (s *status) load(ctx context.Context, state sinkstate.Store) error {
+func (s *status) forget(n mapping.Namespace) {
+	s.lastText = ""
+	for _, text := range s.about(n) {
+		delete(s.kept, text)
+		s.changes[text] = false
+		s.notes.Set(notes.Key{Kind: text}, "")
+	}
+}
+
+func loadNotes(ctx context.Context, state sinkstate.Store) (map[string]bool, error) {
 	lines, err := state.Get(ctx, notesKey)
-	for text := range strings.SplitSeq(lines, "\n") {
-		if text != "" {
-			s.stored[text] = true
-			s.show(text)
-		}
+	stored := map[string]bool{}
+	for text := range strings.Lines(lines) {
+		stored[strings.TrimSuffix(text, "\n")] = true
+	}
+	return stored, err
+}
+
+// UseState implements sinkstate.User.
+func (s *sink) UseState(ctx context.Context, state sinkstate.Store) (err error) {
+	s.state = state
+	s.status.kept, err = loadNotes(ctx, state)
+	for text := range s.status.kept {
+		s.status.show(text)
 	}
 	return err
 }
 
 // save must precede the commit of the offsets, after which the records are not read again.
 func (s *status) save(ctx context.Context, state sinkstate.Store) error {
-	if !s.dirty || state == nil {
+	if len(s.changes) == 0 || state == nil {
 		return nil
 	}
-	err := s.load(ctx, state) // other tasks add theirs
-	if err == nil {
-		err = state.Set(ctx, notesKey, strings.Join(slices.Sorted(maps.Keys(s.stored)), "\n"))
+	stored, err := loadNotes(ctx, state) // other tasks add theirs
+	if err != nil {
+		return err
 	}
-	s.dirty = err != nil
-	return err
+	maps.Copy(stored, s.changes)
+	maps.DeleteFunc(stored, func(_ string, kept bool) bool { return !kept })
+	if err := state.Set(ctx, notesKey, strings.Join(slices.Sorted(maps.Keys(stored)), "\n")); err != nil {
+		return err
+	}
+	clear(s.changes)
+	return nil
 }

@@ -35,9 +35,9 @@ func Unchanged() Value { return New(bsoncore.TypeBinary, []byte(unchanged)) }
 
 // Encoder converts keys and values to BSON. It is not safe for concurrent use.
 type Encoder struct {
-	Defaults bool // a null becomes the default of its field
-	Decimals bool // Debezium's VariableScaleDecimal becomes a decimal
-	Dates    bool // Debezium's dates and timestamps become dates
+	Defaults bool          // a null becomes the default of its field
+	Decimals bool          // Debezium's VariableScaleDecimal becomes a decimal
+	DateUnit time.Duration // Debezium's dates and timestamps in this or a larger unit become dates; 0 for none
 
 	// Placeholder is looked for in the fields at RowDepth, which is 1 for the top level and 0 for none.
 	Placeholder toast.Placeholder
@@ -228,10 +228,10 @@ func (e *Encoder) logical(s *plugin.Schema, data any) any {
 			return retype.DecimalOf(raw, int(scale))
 		}
 	}
-	if !e.Dates || !strings.HasPrefix(s.Name, "io.debezium.time.") {
+	if e.DateUnit == 0 || !strings.HasPrefix(s.Name, "io.debezium.time.") {
 		return data
 	}
-	at, ok := instant(s, data)
+	at, ok := e.instant(s, data)
 	if !ok {
 		return data
 	}
@@ -239,9 +239,9 @@ func (e *Encoder) logical(s *plugin.Schema, data any) any {
 	return at
 }
 
-func instant(s *plugin.Schema, data any) (time.Time, bool) {
+func (e *Encoder) instant(s *plugin.Schema, data any) (time.Time, bool) {
 	counts, unit := retype.TimeType(s)
-	if counts != "timestamp" && !strings.HasSuffix(s.Name, ".IsoDate") {
+	if (counts != "timestamp" || unit < e.DateUnit) && !strings.HasSuffix(s.Name, ".IsoDate") {
 		return time.Time{}, false
 	}
 	switch x := data.(type) {

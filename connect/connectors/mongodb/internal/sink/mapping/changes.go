@@ -81,6 +81,9 @@ func (m *Mapper) mapRow(w *Write) (err error) {
 	op := string(bsonjson.Text(m.value.Get("op").Value))
 	switch op {
 	case "t":
+		if m.record.Origin.Replay {
+			return errors.New("a truncation cannot be replayed, since it would delete later rows")
+		}
 		w.Kind = Truncate
 		return nil
 	case "d":
@@ -102,7 +105,7 @@ func (m *Mapper) mapRow(w *Write) (err error) {
 			return err
 		}
 	}
-	if w.Kind == Delete {
+	if w.Table = m.table(); w.Kind == Delete {
 		return nil
 	}
 	return m.setRow(w, key)
@@ -133,7 +136,7 @@ func (m *Mapper) setRow(w *Write, key document.Value) error {
 		fields.List = slices.Insert(fields.List, 0, document.Field{Name: m.idName, Value: document.Value{Value: w.ID}})
 	}
 	if m.rules.values.Rounded {
-		w.Note = "has times that were cut to milliseconds; change.data.capture.dates=false keeps all digits, as numbers or text"
+		w.Note = "has times that were cut to milliseconds; " + datesKey + "=exact keeps all digits, as numbers or text"
 	}
 	return m.setDocument(w, row)
 }

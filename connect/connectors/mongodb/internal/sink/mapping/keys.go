@@ -16,6 +16,7 @@ const (
 	modelKey     = "writemodel.strategy"
 	chainKey     = "post.processor.chain"
 	handlerKey   = "change.data.capture.handler"
+	datesKey     = "change.data.capture.dates"
 	mapperKey    = "namespace.mapper"
 	deleteKey    = "delete.on.null.values"
 	timeFieldKey = "timeseries.timefield"
@@ -113,8 +114,8 @@ func writeKeys() []plugin.Key {
 		classKey(handlerKey, "Format of the change events to apply", "cdc.", "", changeStreamHandler, "debezium.rdbms.RdbmsHandler",
 			"debezium.rdbms.postgres.PostgresHandler", "debezium.rdbms.mysql.MysqlHandler"),
 		{
-			Name: "change.data.capture.dates", Type: plugin.Flag, Default: "true",
-			Doc: "Whether Debezium's dates and timestamps become BSON dates, which have milliseconds. Otherwise they stay numbers or text.",
+			Name: datesKey, Default: "exact", OneOf: []string{"none", "exact", "all"},
+			Doc: "Which of Debezium's dates and timestamps become BSON dates: none, the types without digits below a millisecond (exact), or all.",
 		},
 		unchanged.Key(),
 		{

@@ -41,6 +41,7 @@ type Write struct {
 	Document  []byte
 	OnInsert  []byte // the fields that an Update sets only in a new document; may be nil
 	Delta     document.Delta
+	Table     *Table // nil unless it is a row with a schema
 	Note      string // why the collection may differ from its source; the same for all records with that cause
 }
 
@@ -55,6 +56,7 @@ type Mapper struct {
 	hashed            plugin.Origin
 	hash              []byte
 	idName            []byte
+	tables            map[tableKey]*Table
 	buffer            []byte // has the bytes of the writes; it only grows until Reset, so slices of it stay valid
 
 	// The current record.
@@ -73,7 +75,7 @@ func New(connector string, c plugin.Config, reserved Namespace) (*Mapper, error)
 		return nil, err
 	}
 	m := &Mapper{connector: connector, reserved: reserved, Overrides: map[string]*Rules{}, idName: []byte(idName)}
-	m.checked = Namespace{"any", "valid"}
+	m.checked, m.tables = Namespace{"any", "valid"}, map[tableKey]*Table{}
 	if m.Default, err = newRules(values, nil); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/unchanged"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
@@ -158,7 +159,8 @@ func (r *Rules) readEncoders(c plugin.Config) (err error) {
 		r.values.RowDepth = 1
 	case changeStreamHandler:
 	default: // the key keeps its types, since rounded times could give two rows the same _id
-		r.values.RowDepth, r.values.Decimals, r.values.Dates = 2, true, c.Flag("change.data.capture.dates")
+		r.values.RowDepth, r.values.Decimals = 2, true
+		r.values.DateUnit = map[string]time.Duration{"exact": time.Millisecond, "all": time.Nanosecond}[text(c, datesKey)]
 	}
 	return nil
 }

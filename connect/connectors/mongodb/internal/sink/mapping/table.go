@@ -1,0 +1,76 @@
+package mapping
+
+import (
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/retype"
+)
+
+// Table is the definition of a source table, as far as the schemas of a change event tell it.
+type Table struct {
+	Row      *plugin.Schema
+	KeyTypes string
+	// Fills has the value that the existing rows got when a column was added, for each column that has one.
+	Fills []document.Field
+}
+
+type tableKey struct {
+	rules      *Rules
+	key, value *plugin.Schema
+}
+
+// table returns the table of the current change event, or nil if it has no schema.
+func (m *Mapper) table() *Table {
+	const maxTables = 1000 // a converter may create a schema for every record
+	at := tableKey{m.rules, m.record.Key.Schema, m.record.Value.Schema}
+	if t, known := m.tables[at]; known || at.value == nil || at.value.Index("after") < 0 {
+		return t
+	}
+	t := &Table{Row: at.value.Fields[at.value.Index("after")].Schema}
+	for i := 0; at.key != nil && i < len(at.key.Fields); i++ {
+		s := at.key.Fields[i].Schema
+		t.KeyTypes += s.Kind.String() + s.Params[plugin.ScaleParam] + s.Name + " "
+	}
+	e := m.rules.values
+	e.RowDepth = 0
+	for _, f := range t.Row.Fields {
+		if data := fillValue(f.Schema); data != nil && (at.key == nil || at.key.Index(f.Name) < 0) && !strings.Contains(f.Name, "\x00") {
+			// A value that does not fit cannot be in any document.
+			if raw, kind, err := e.Scalar(nil, plugin.Value{Schema: f.Schema, Data: data}); err == nil && kind != bsoncore.TypeNull {
+				t.Fills = append(t.Fills, document.Field{Name: []byte(f.Name), Value: document.New(kind, raw)})
+			}
+		}
+	}
+	if len(m.tables) >= maxTables {
+		clear(m.tables)
+	}
+	m.tables[at] = t
+	return t
+}
+
+// fillValue returns nil for a default such as now() or gen_random_uuid(), which change capture describes by the zero of its type.
+func fillValue(s *plugin.Schema) any {
+	if value, stated := fill.Get(s); stated {
+		return value
+	}
+	var isZero bool
+	switch value := s.Default.(type) {
+	case time.Time:
+		isZero = value.Unix() == 0
+	case string:
+		at, isTime := retype.ParseTime(value)
+		isZero = isTime && at.Unix() == 0 || strings.Trim(value, "0-") == ""
+	default:
+		isZero = value == int32(0) || value == int64(0)
+	}
+	if isZero && (strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp") || strings.HasSuffix(s.Name, ".Uuid")) {
+		return nil
+	}
+	return s.Default
+}
