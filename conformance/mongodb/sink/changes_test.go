@@ -1,0 +1,135 @@
+package sink
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+func update(description string) string {
+	return `{operationType: "update", documentKey: {_id: 1}, fullDocument: null, updateDescription: {` + description + `}}`
+}
+
+func TestChangeStream(t *testing.T) {
+	onBoth(t, func(_ *testing.T, d *database) {
+		k := d.open()
+		k.write(values(`{operationType: "insert", documentKey: {_id: 1}, fullDocument: {_id: NumberLong(1), list: [1, 2, 3], "a.b": 1, a: {b: 1}}}`)...)
+		k.write(values(
+			update(`updatedFields: {"list.1": 5, "a.b": 2}, truncatedArrays: [{field: "list", newSize: 1}], disambiguatedPaths: {"a.b": ["a.b"]}`),
+			update(`updatedFields: '{"$[]": "$a"}', removedFields: ["a.b"]`))...)
+		d.expect(`{_id: NumberLong(1), list: [1, 5], "a.b": 2, a: {}, "$[]": "$a"}`)
+
+		k.write(values(update(`updatedFields: {"list.x": 1}`), `{operationType: "delete", documentKey: {_id: 1}}`, update(`updatedFields: {n: 1}`))...)
+		d.expect()
+		k.expectNote("parts of their updates were skipped")
+		d.open().expectNote("lacks documents")
+
+		d.run(`{drop: "t"}`)
+		k.write(values(`{operationType: "delete", documentKey: {_id: 1}}`, `{operationType: "rename"}`)...)
+		if k = d.open(); strings.Contains(k.note, "skipped") {
+			d.tb.Errorf("a new collection has the note %s", k.note)
+		}
+		k.expectNote("in a rename")
+	}, changeStream)
+}
+
+// table makes the change events of a table with the key id.
+type table struct {
+	key     plugin.Kind
+	columns []plugin.Field
+}
+
+var text = &plugin.Schema{Kind: plugin.String, Optional: true}
+
+func (x table) event(millis int64, op string, id int32, row ...any) *plugin.Record {
+	key := plugin.Field{Name: "id", Schema: &plugin.Schema{Kind: x.key}}
+	var keyData any = id
+	if x.key == plugin.Int64 {
+		keyData = int64(id)
+	}
+	after := &plugin.Schema{Kind: plugin.Object, Fields: append([]plugin.Field{key}, x.columns...)}
+	return &plugin.Record{
+		Time: time.UnixMilli(millis),
+		Key:  plugin.Value{Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{key}}, Data: plugin.Struct{keyData}},
+		Value: plugin.Value{
+			Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "after", Schema: after}, {Name: "op", Schema: text}}},
+			Data:   plugin.Struct{append(plugin.Struct{keyData}, row...), op},
+		},
+	}
+}
+
+func TestUnchangedValues(t *testing.T) {
+	onBoth(t, func(_ *testing.T, d *database) {
+		const unchanged = "__debezium_unavailable_value"
+		x, k := table{plugin.Int32, []plugin.Field{{Name: "long", Schema: text}, {Name: "n", Schema: text}}}, d.open(debezium)
+		k.write(x.event(1, "c", 1, "kept", "a"), x.event(2, "u", 1, unchanged, "b"))
+		k.write(x.event(3, "u", 1, unchanged, "c"), x.event(4, "c", 2, unchanged, "d"))
+		d.expect(`{_id: {id: 1}, long: "kept", n: "c"}`, `{_id: {id: 2}, n: "d"}`)
+		k.expectNote("may lack long values")
+		d.open().write(values(`{_id: {id: 1}, long: "` + unchanged + `"}`)...)
+		d.expect(`{_id: {id: 1}, long: "kept"}`, `{_id: {id: 2}, n: "d"}`)
+	})
+}
+
+func TestRowsWithoutAKey(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		d.open().write(values(`{op: "c", after: {a: 1}}`, `{op: "c", after: {a: 1}}`, `{op: "u", before: {a: 1}, after: {a: 2}}`,
+			`{op: "d", before: {a: {$ne: null}}}`, `{op: "d", before: {a: 1}}`)...)
+		if d.count(`{}`) != 1 || d.count(`{a: 2}`) != 1 {
+			t.Errorf("got %v", d.documents("t"))
+		}
+	}, debezium)
+}
+
+func TestTruncate(t *testing.T) {
+	onBoth(t, func(_ *testing.T, d *database) {
+		var records []*plugin.Record
+		for i := range 1001 {
+			records = append(records, record(fmt.Sprintf(`{id: %d}`, i), `{op: "c", after: {}}`))
+		}
+		k := d.open()
+		k.write(append(records, record(nil, `{op: "t"}`), record(`{id: 5}`, `{op: "c", after: {}}`))...)
+		d.expect(`{_id: {id: 5}}`)
+		k.partition = 1
+		k.write(record(nil, `{op: "t"}`))
+		d.expect(`{_id: {id: 5}}`)
+		k.expectNote("has truncated")
+	}, debezium)
+}
+
+func TestMigrations(t *testing.T) {
+	onBoth(t, func(_ *testing.T, d *database) {
+		old := table{key: plugin.Int32}
+		added := table{plugin.Int32, []plugin.Field{{Name: "$c.d", Schema: &plugin.Schema{Kind: plugin.String, Optional: true, Default: "$x"}}}}
+		k := d.open()
+		k.write(old.event(1, "c", 1))
+		k.write(old.event(2, "c", 2), added.event(5, "c", 3, nil))
+		k = d.open()
+		k.partition = 1
+		k.write(old.event(3, "c", 4), old.event(9, "c", 5)) // the column was dropped before the second
+		d.expect(`{_id: {id: 1}, "$c.d": "$x"}`, `{_id: {id: 2}, "$c.d": "$x"}`, `{_id: {id: 3}, "$c.d": null}`,
+			`{_id: {id: 4}, "$c.d": "$x"}`, `{_id: {id: 5}}`)
+
+		if k.write(table{key: plugin.Int64}.event(20, "d", 1)); d.count(`{}`) != 4 || strings.Contains(k.note, "outdated") {
+			d.tb.Errorf("got %v and the note %s", d.documents("t"), k.note)
+		}
+		k.partition = 2
+		k.write(old.event(10, "u", 1))
+		k.expectNote("table t may have outdated rows")
+	}, debezium)
+}
+
+func TestSharedCollectionIsNotFilled(t *testing.T) {
+	t.Parallel()
+	d := use(t, replicaSet, debezium, "collection=t")
+	k := d.open()
+	_, err := k.Kept(t.Context(), []plugin.Place{{Topic: "other"}})
+	must(t, err)
+	k.write(table{key: plugin.Int32}.event(1, "c", 1))
+	k.write(table{plugin.Int32, []plugin.Field{{Name: "c", Schema: &plugin.Schema{Kind: plugin.String, Default: "x"}}}}.event(2, "c", 2, "y"))
+	d.expect(`{_id: {id: 1}}`, `{_id: {id: 2}, c: "y"}`)
+	k.expectNote("several tables")
+}

@@ -1,0 +1,52 @@
+package sink
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/sinks"
+)
+
+// TestKilledWorkers inserts documents with their own ids, so a repeated record would fail the task.
+func TestKilledWorkers(t *testing.T) {
+	testkit.Soak(t, "the oracle kills workers too")
+	onBoth(t, func(t *testing.T, d *database) {
+		_, sent := sinks.Kill(t, sinks.Target{Config: func(string) map[string]string { return d.config() }})
+		if got := d.count(`{}`); got != len(sent) {
+			t.Errorf("got %d documents, want %d", got, len(sent))
+		}
+	}, "collection=t", models+"InsertOneDefaultStrategy", ids+"FullKeyStrategy")
+}
+
+func TestWorker(t *testing.T) {
+	t.Parallel()
+	d, p := use(t, replicaSet, ids+"FullKeyStrategy", deletes), sinks.Start(t)
+	d.run(uniqueIndex)
+	produce := func(pairs ...string) {
+		for _, pair := range pairs {
+			key, value, _ := strings.Cut(pair, "=")
+			r := &kgo.Record{Key: []byte(key)}
+			if value != "" {
+				r.Value = fmt.Appendf(nil, `{"u":%q}`, value)
+			}
+			p.Produce("t", r)
+		}
+	}
+	p.CreateTopic("t", 1)
+	produce("a=1", "b=1", "c=2", "a=", "d=1")
+	p.Create("t", d.config("errors.tolerance=all", "errors.deadletterqueue.topic.name=dead"))
+	p.AwaitCommitted("t", "t")
+	d.expect(`{_id: "c", u: "2"}`, `{_id: "d", u: "1"}`)
+	if dead := p.Read("dead", 1); string(dead[0].Key) != "b" {
+		t.Errorf("got the dead letter %s", dead[0].Key)
+	}
+
+	d.run(`{dropDatabase: 1}`)
+	produce("e=3")
+	p.AwaitCommitted("t", "t")
+	d.expect(`{_id: "b", u: "1"}`, `{_id: "c", u: "2"}`, `{_id: "d", u: "1"}`, `{_id: "e", u: "3"}`)
+}
