@@ -97,7 +97,7 @@ func (m *Mapper) newID() (document.Value, error) {
 // providedID shares the fields of the _id with its origin, so that later processors edit the _id of a value and of a tombstone alike.
 func providedID(from document.Value, part string) (document.Value, error) {
 	i := from.Open().Index(idName)
-	if i < 0 || from.Open().List[i].IsNull() {
+	if i < 0 {
 		return document.Value{}, fmt.Errorf("the %s has no _id; choose another %s", part, idKey)
 	}
 	id := &from.Open().List[i].Value
