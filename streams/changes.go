@@ -10,7 +10,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// RowChange is an event that changes one row of a table. The type Change of package schema/rows implements it.
+// RowChange is an event that changes one row of a table. The types Change of the packages schema/rows and schema/mongodb
+// implement it.
 type RowChange[V any] interface {
 	// NeedsOld reports whether the event lacks columns that have not changed.
 	NeedsOld() bool
@@ -28,6 +29,9 @@ type RowChange[V any] interface {
 // The table always has a store, which holds rows and not events. [ValueSerde] sets their serde. The default is the lossless
 // encoding of package schema/rows for its events, and JSON for others. [TimestampFromValue] receives the event.
 // The other options are those of [TableFrom].
+//
+// For the events of package schema/mongodb, the store holds whole documents, of which V may read a part. [ValueSerde] and
+// [Migrate] do not apply to it.
 func TableFromChanges[K, V any, C RowChange[V]](
 	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
 ) *Table[K, V] {
@@ -51,7 +55,11 @@ func TableFromChanges[K, V any, C RowChange[V]](
 	if s.Check(err); s.Failed {
 		return &Table[K, V]{}
 	}
-	in, state := &flow[K, V]{Name: source.Name}, &op.State[K, V]{Operator: s.Name, Store: o.Store, Key: key, Value: value}
+	state := &op.State[K, V]{Operator: s.Name, Store: o.Store, Key: key, Value: value}
+	if _, ok := any(new(C)).(documentChange); ok {
+		return documentTable(s, source, state, generated)
+	}
+	in := &flow[K, V]{Name: source.Name}
 	wiring.Connect(source, in, func(a *assembly, next op.Next[K, V]) (op.Next[K, changeEvent[C]], error) {
 		rows, err := op.OpenRows(a.Env, *state)
 		return func(r processor.Record[K, changeEvent[C]]) error {
@@ -103,6 +111,12 @@ func changedRow[K, V any, C RowChange[V]](r processor.Record[K, changeEvent[C]],
 type changeEvent[C any] struct {
 	change  C
 	encoded []byte // belongs to the message; an event is never stored, so it does not outlive that
+}
+
+// Keyless implements op.Keyless.
+func (e changeEvent[C]) Keyless() bool {
+	change, ok := any(&e.change).(op.Keyless)
+	return ok && change.Keyless()
 }
 
 // changeSerde is the serde of a changeEvent.

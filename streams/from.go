@@ -131,11 +131,16 @@ func tableSource[K, V any](
 // tableOf returns a table of the latest value of each key of in. If state has no store, one is added under the generated
 // name when a downstream operator needs lookups.
 func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], generated string) *Table[K, V] {
-	s.SetRole(graph.TableInput)
 	out := &flow[K, op.Change[V]]{Name: s.Name}
 	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
 		return op.Table(a.Env, *state, next)
 	})
+	return inputTable(s, out, state, generated)
+}
+
+// inputTable returns the table whose operator writes the store of state and forwards its changes to out. See [tableOf].
+func inputTable[K, V any](s *build.Step, out *flow[K, op.Change[V]], state *op.State[K, V], generated string) *Table[K, V] {
+	s.SetRole(graph.TableInput)
 	build.RecordSerdes(s.Builder, cmp.Or(state.Store, generated), state.Key, state.Value)
 	materialize := func(reader *build.Step) []string {
 		if state.Store == "" {

@@ -28,7 +28,10 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 		var err error
 		if !r.NullKey {
 			if r.Key, err = key.Decode(m, m.Key); err != nil {
-				return deserializeError(name, "key", m, err)
+				if !isKeyless(value, m) {
+					return deserializeError(name, "key", m, err)
+				}
+				r.Key, r.NullKey = *new(K), true
 			}
 		}
 		if !r.NullValue && value != nil {
@@ -38,6 +41,20 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 		}
 		return next(r)
 	}
+}
+
+// Keyless is a value that may concern no single row, such as the event of a dropped collection. MongoDB's connector gives such
+// a record a key all the same, which is not of the type of the other keys.
+type Keyless interface{ Keyless() bool }
+
+// isKeyless reports whether the value of m says that its record has no key.
+func isKeyless[V any](value *Decoder[V], m *processor.Message) bool {
+	if _, ok := any(new(V)).(Keyless); !ok || value == nil || m.Value == nil {
+		return false
+	}
+	v, err := value.Decode(m, m.Value)
+	keyless, _ := any(&v).(Keyless)
+	return err == nil && keyless.Keyless()
 }
 
 // CheckKeyless fails a record of a source if it has no key and check rejects its value.
