@@ -6,9 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
+	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"

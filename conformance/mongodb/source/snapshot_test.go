@@ -21,16 +21,18 @@ func TestInterruptedSnapshotSendsEachChangeOnce(t *testing.T) {
 			f, second := newFixture(t), `"`+c.second+`"`
 			f.run(`{create: "m", %s}`, c.create)
 			f.insert("m", `{_id: true, n: 0}, {_id: `+second+`, n: 0}, {_id: "a", n: 0}, {_id: 1, n: 0}`)
+			f.insert("z", `{_id: 1}`)
+			f.run(`{create: "outbox"}`)
 			task := f.task(config{"poll.max.batch.size": 2, "pipeline": c.pipeline}).MustStart()
 			want(t, task, "m insert {_id: 1, n: 0}", "m insert {_id: a, n: 0}")
 			task.Stop()
 			for _, id := range []string{"true", "1", second, `"a"`} {
 				f.update("m", id, `{$inc: {n: 1}}`)
 			}
-			f.insert("z", `{_id: 1}`)
-			f.insert("before", `{_id: 1}`)
+			f.insert("outbox", `{_id: 1}`)
+			f.run(`{delete: "outbox", deletes: [{q: {}, limit: 0}]}`)
 			f.update("z", "1", `{$set: {n: 1}}`)
-			want(t, task.MustStart(), "m update {_id: 1}", "m update {_id: a}", "before insert {_id: 1}",
+			want(t, task.MustStart(), "m update {_id: 1}", "m update {_id: a}", "outbox insert {_id: 1}", "outbox delete {_id: 1}",
 				"m insert {_id: "+c.second+", n: 1}", "m insert {_id: true, n: 1}", "z insert {_id: 1, n: 1}")
 			f.update("z", "1", `{$set: {n: 2}}`)
 			want(t, task, "z update {_id: 1}")

@@ -31,7 +31,7 @@ func Parse(dst, text []byte) ([]byte, error) {
 
 // ParseString is Parse for a string.
 func ParseString(dst []byte, text string) ([]byte, error) {
-	return Parse(dst, unsafe.Slice(unsafe.StringData(text), len(text))) // the parser only reads it
+	return Parse(dst, unsafe.Slice(unsafe.StringData(text), len(text))) //nolint:gosec // the parser only reads it
 }
 
 // ParseValue is Parse for a value of any type.

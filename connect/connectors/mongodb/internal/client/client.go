@@ -24,7 +24,7 @@ const (
 	selectionTimeout = 15 * time.Second
 	// discoveryTimeout is how long the members of a replica set may take to answer before its only seed is used directly.
 	discoveryTimeout = 3 * time.Second
-	closeTimeout     = 2 * time.Second
+	closeTimeout     = time.Second
 )
 
 // Client is a connected client.
@@ -33,6 +33,8 @@ type Client struct {
 	Hello
 	// Options are those of the connection string, such as its write concern.
 	Options *options.ClientOptions
+	// Close disconnects.
+	Close func() error
 }
 
 // Hello is the server's description of itself.
@@ -81,7 +83,7 @@ func open(ctx context.Context, o *options.ClientOptions) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", URIKey, err)
 	}
-	c := &Client{Client: driver, Options: o}
+	c := &Client{Client: driver, Options: o, Close: Closer(ctx, driver.Disconnect)}
 	if err := c.Run(ctx, "admin", bson.D{{Key: "hello", Value: 1}}, &c.Hello); err != nil {
 		_ = c.Close() // the first error is the cause
 		return nil, fmt.Errorf("connect to %s: %w", strings.Join(o.Hosts, ","), Explain(err))
@@ -102,11 +104,13 @@ func (c *Client) CommandOptions() *options.RunCmdOptionsBuilder {
 	return options.RunCmd().SetReadPreference(c.Options.ReadPreference)
 }
 
-// Close disconnects.
-func (c *Client) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
-	return c.Disconnect(ctx)
+// Closer returns a function that closes a client or a cursor, also after ctx has ended. It does not wait long for a server that is down.
+func Closer(ctx context.Context, closeIt func(context.Context) error) func() error {
+	return func() error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+		defer cancel()
+		return closeIt(ctx)
+	}
 }
 
 func newOptions(c plugin.Config) (*options.ClientOptions, error) {

@@ -63,7 +63,8 @@ func TestKeysAndValues(t *testing.T) {
 		{config{only: "true", "change.stream.document.key.as.key": "false"}, inserted("{n: 1}"), "{_id: {_data: 82}} {n: 1}"},
 		{config{only: "true", "output.format.key": "schema", "output.format.value": "bson"}, inserted("{}"), "Struct{_id={_data: 82}} BQAAAAA="},
 		{
-			config{"output.format.value": "schema"}, inserted("{n: 1}"),
+			config{"output.format.value": "schema"},
+			inserted("{n: 1}"),
 			"{zone: eu, _id: 1} Struct{_id={_data: 82},operationType=insert,fullDocument={n: 1},ns=Struct{db=shop,coll=orders},documentKey={zone: eu, _id: 1}}",
 		},
 		{nil, `{_id: {_data: "82"}}`, "failed: the event has no ns.db, from which its topic is named; let the pipeline keep the field ns"},

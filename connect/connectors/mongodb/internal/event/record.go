@@ -96,7 +96,7 @@ func (b *Builder) keep(data []byte) []byte {
 
 func (b *Builder) keepText(text []byte) string {
 	kept := b.keep(text)
-	return unsafe.String(unsafe.SliceData(kept), len(kept)) // nothing else refers to these bytes
+	return unsafe.String(unsafe.SliceData(kept), len(kept)) //nolint:gosec // nothing else refers to these bytes
 }
 
 var errNoNamespace = errors.New("the event has no ns.db, from which its topic is named; let the pipeline keep the field ns")

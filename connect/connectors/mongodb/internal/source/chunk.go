@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -23,6 +24,7 @@ const (
 // chunk is a range of ids, which is sent in one transaction. Its end is found first, because a pipeline may hide the ids.
 type chunk struct {
 	cursor        *mongo.Cursor
+	close         func() error
 	end           bsoncore.Value // its Type is 0 for the rest of the collection
 	began         time.Time
 	records, size int
@@ -44,20 +46,22 @@ func idRange(after, end bsoncore.Value) []any {
 	return append(stages, stage("$sort", stage("_id", 1)))
 }
 
-// aggregate runs a pipeline on the current namespace as it was at the snapshot's time.
-func (s *source) aggregate(ctx context.Context, pipeline []any) (*mongo.Cursor, error) {
-	database, collection, _ := strings.Cut(s.copier.namespaces[0], ".")
+// aggregate runs a pipeline on a namespace as it was at a time.
+func (s *source) aggregate(ctx context.Context, name string, at clusterTime, pipeline []any) (*mongo.Cursor, error) {
+	database, collection, _ := strings.Cut(name, ".")
 	return s.client.Database(database).RunCommandCursor(ctx, bson.D{
-		{Key: "aggregate", Value: collection}, {Key: "pipeline", Value: pipeline},
-		{Key: "cursor", Value: stage("batchSize", s.maxBatch+1)}, {Key: "allowDiskUse", Value: s.Flag(copyKey + ".allow.disk.use")},
-		{Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": s.copier.at.timestamp()}},
+		{Key: "aggregate", Value: collection},
+		{Key: "pipeline", Value: pipeline},
+		{Key: "cursor", Value: stage("batchSize", s.maxBatch+1)},
+		{Key: "allowDiskUse", Value: s.Flag(copyKey + ".allow.disk.use")},
+		{Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": at.timestamp()}},
 	}, s.client.CommandOptions())
 }
 
 func (s *source) startChunk(ctx context.Context) (err error) {
 	c, name := &s.copier, s.copier.namespaces[0]
 	if name != s.copied.namespace {
-		s.copied, c.span = &progress{namespace: name}, 0
+		s.copied.namespace, s.copied.lastID, c.span = name, bsoncore.Value{}, 0
 	}
 	if c.span == 0 {
 		c.span, c.done = min(firstSpan, s.maxBatch), 0
@@ -67,15 +71,15 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 	}
 	next := &chunk{began: time.Now()}
 	if s.canCopyInChunks() {
-		next.end, err = s.findEnd(ctx)
+		next.end, err = s.firstID(ctx, name, c.at, append(idRange(s.copied.lastID, bsoncore.Value{}), stage("$skip", c.span-1))...)
 	}
 	if err == nil {
-		next.cursor, err = s.aggregate(ctx, slices.Concat(idRange(s.copied.lastID, next.end), s.copyPipeline, s.asInsert(name)))
+		next.cursor, err = s.aggregate(ctx, name, c.at, slices.Concat(idRange(s.copied.lastID, next.end), s.copyPipeline, s.asInsert(name)))
 	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
-	c.chunk = next
+	c.chunk, next.close = next, client.Closer(ctx, next.cursor.Close)
 	return s.readChunk(ctx)
 }
 
@@ -93,13 +97,13 @@ func (s *settings) canCopyInChunks() bool {
 	return true
 }
 
-func (s *source) findEnd(ctx context.Context) (bsoncore.Value, error) {
-	found, err := s.aggregate(ctx, append(idRange(s.copied.lastID, bsoncore.Value{}),
-		stage("$project", stage("_id", 1)), stage("$skip", s.copier.span-1), stage("$limit", 1)))
+// firstID returns the _id of the first document that passes some stages. Its Type is 0 if there is none.
+func (s *source) firstID(ctx context.Context, name string, at clusterTime, stages ...any) (bsoncore.Value, error) {
+	found, err := s.aggregate(ctx, name, at, append(stages, stage("$limit", 1), stage("$project", stage("_id", 1))))
 	if err != nil {
 		return bsoncore.Value{}, err
 	}
-	defer closeSoon(found.Close)
+	defer found.Close(ctx)
 	if !found.Next(ctx) {
 		return bsoncore.Value{}, found.Err()
 	}
@@ -111,8 +115,10 @@ func (s *settings) asInsert(name string) []any {
 	database, collection, _ := strings.Cut(name, ".")
 	ns := bson.E{Key: "ns", Value: literal(bson.D{{Key: "db", Value: database}, {Key: "coll", Value: collection}})}
 	insert := bson.D{
-		{Key: "_id", Value: bson.D{{Key: "_id", Value: "$_id"}, {Key: "copyingData", Value: true}}}, {Key: "operationType", Value: "insert"},
-		{Key: "documentKey", Value: stage("_id", "$_id")}, {Key: "fullDocument", Value: "$$ROOT"},
+		{Key: "_id", Value: bson.D{{Key: "_id", Value: "$_id"}, {Key: "copyingData", Value: true}}},
+		{Key: "operationType", Value: "insert"},
+		{Key: "documentKey", Value: stage("_id", "$_id")},
+		{Key: "fullDocument", Value: "$$ROOT"},
 	}
 	if len(s.pipeline) == 0 {
 		return []any{stage("$replaceWith", append(insert, ns))}
@@ -146,14 +152,19 @@ func (s *source) endChunk() {
 	c.done += int64(c.span)
 	total := max(c.estimated, c.done+1)
 	if s.copied.lastID = ended.end; ended.end.Type == 0 {
-		// The least name after this one. The next collection may be one that is created later.
-		s.copied, c.namespaces, c.done = &progress{namespace: name + "\x01"}, c.namespaces[1:], total
+		c.namespaces, c.done = c.namespaces[1:], total
+		if len(c.namespaces) > 0 {
+			s.copied.namespace, c.span = c.namespaces[0], 0
+		} else {
+			s.endSnapshot()
+		}
 	}
 	if s.task.Progress != nil {
 		s.task.Progress("snapshot of "+name, c.done, total)
 	}
 	// A chunk should fill about one batch, however large the documents are, and however many the pipeline omits.
 	switch {
+	case c.span == 0:
 	case ended.size > maxBatchBytes/2 || ended.records > s.maxBatch:
 		c.span = max(c.span/2, 1)
 	case ended.size < maxBatchBytes/4 && time.Since(ended.began) < minCopyInterval/4:
@@ -163,7 +174,7 @@ func (s *source) endChunk() {
 
 func (c *copier) closeChunk() {
 	if c.chunk != nil {
-		closeSoon(c.chunk.cursor.Close)
+		_ = c.chunk.close() // the server closes an abandoned cursor by itself
 		c.chunk = nil
 	}
 }

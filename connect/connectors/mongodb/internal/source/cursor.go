@@ -3,13 +3,13 @@ package source
 import (
 	"context"
 	"errors"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -28,9 +28,10 @@ type cursor struct {
 	options  *options.ChangeStreamOptionsBuilder
 	position token // all events up to it were taken
 
-	stream *mongo.ChangeStream // nil before the first read, and after an invalidation
-	id     int64
-	head   change // the next event, if it has a token
+	stream      *mongo.ChangeStream // nil before the first read, and after an invalidation
+	closeStream func() error
+	id          int64
+	head        change // the next event, if it has a token
 	// scanned is the time up to which the server had no more events when it last returned none.
 	scanned clusterTime
 }
@@ -80,7 +81,7 @@ func (c *cursor) next(ctx context.Context) (_ []byte, err error) {
 		if c.stream, err = c.scope.Watch(ctx, c.pipeline, c.options, options.ChangeStream().SetStartAtOperationTime(&start)); err != nil {
 			return nil, err
 		}
-		c.id = c.stream.ID()
+		c.id, c.closeStream = c.stream.ID(), client.Closer(ctx, c.stream.Close)
 	}
 	found := c.stream.TryNext(ctx)
 	switch id := c.stream.ID(); {
@@ -138,16 +139,9 @@ func (c *cursor) join(ctx context.Context, t token, fragment []byte) (_ []byte, 
 // close may be called on nil.
 func (c *cursor) close() {
 	if c != nil && c.stream != nil {
-		closeSoon(c.stream.Close)
+		_ = c.closeStream() // the server closes an abandoned cursor by itself
 		c.stream = nil
 	}
-}
-
-// closeSoon closes a cursor without waiting for a server that is down. The server closes an abandoned cursor by itself.
-func closeSoon(closeCursor func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = closeCursor(ctx)
 }
 
 // stage returns a document with one field.

@@ -23,7 +23,7 @@ type gaps struct {
 	sent []string
 }
 
-func (g *gaps) addTo(offset map[string]any) {
+func (g *gaps) addGapsTo(offset map[string]any) {
 	for name, list := range map[string][]string{"gaps": g.causes, "namespaces": g.sent} {
 		if len(list) > 0 {
 			offset[name] = strings.Join(list, "\n") // Kafka Connect allows no lists in an offset

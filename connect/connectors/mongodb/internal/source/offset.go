@@ -3,10 +3,14 @@ package source
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"slices"
+	"strconv"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
@@ -24,6 +28,21 @@ type state struct {
 type progress struct {
 	namespace string         // those before it are complete
 	lastID    bsoncore.Value // in namespace; its Type is 0 before the first
+	// filled has the hashes of the namespaces that had documents when the snapshot began. The others are not copied and keep all
+	// their events, as an outbox needs. A collision only makes the snapshot copy one more.
+	filled []string
+}
+
+// filledField has [progress.filled]. It may be long, and does not change.
+const filledField = "copy_collections"
+
+func hashOf(namespace string) string {
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(namespace))), 36)
+}
+
+func (p *progress) includes(namespace string) bool {
+	_, found := slices.BinarySearch(p.filled, hashOf(namespace))
+	return found
 }
 
 func (s *state) offset() map[string]any {
@@ -35,11 +54,12 @@ func (s *state) offset() map[string]any {
 	}
 	if p := s.copied; p != nil {
 		offset["copy"], offset["copy_namespace"] = "true", p.namespace
+		offset[filledField] = strings.Join(p.filled, " ")
 		if p.lastID.Type != 0 {
 			offset["copy_last_id"] = string(bsonjson.Canonical.AppendValue(nil, p.lastID))
 		}
 	}
-	s.gaps.addTo(offset)
+	s.addGapsTo(offset)
 	return offset
 }
 
@@ -65,7 +85,7 @@ func parseOffset(offset map[string]any) (s *state, err error) {
 		s.lastEvent = s.position.time()
 	}
 	if offset["copy"] != nil {
-		s.copied = &progress{namespace: text("copy_namespace")}
+		s.copied = &progress{namespace: text("copy_namespace"), filled: strings.Fields(text(filledField))}
 	}
 	if id := text("copy_last_id"); id != "" && s.copied != nil {
 		if s.copied.lastID, err = bsonjson.ParseValue([]byte(id)); err != nil {
@@ -82,13 +102,17 @@ func (s *settings) scopePosition() plugin.Position {
 }
 
 // loadState returns the stored state, or nil.
-func (s *settings) loadState(position func(partition map[string]any) map[string]any) (latest *state, err error) {
+func (s *settings) loadState(t plugin.Task) (latest *state, err error) {
 	names := []string{s.partitionName()}
-	if before, _ := position(s.scopePosition().Partition)["ns"].(string); strings.HasPrefix(before, "mongodb") && !s.Has("offset.partition.name") {
+	if before, _ := t.Position(s.scopePosition().Partition)["ns"].(string); strings.HasPrefix(before, "mongodb") && !s.Has("offset.partition.name") {
 		names = append(names, before)
 	}
 	for _, name := range names {
-		found, err := parseOffset(position(map[string]any{"ns": name}))
+		offset := (&debezium.LargeField{Name: filledField}).Offset(t, map[string]any{"ns": name})
+		found, err := parseOffset(offset)
+		if found != nil && found.copied != nil && offset[filledField] == nil {
+			err = errors.New("it is from a snapshot, but lacks " + filledField)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("the stored offset: %w; alter or reset the connector's offsets", err)
 		}
@@ -105,7 +129,7 @@ func (s *state) isAfter(o *state) bool {
 
 // checkOffset rejects an offset that a task cannot resume from.
 func checkOffset(_ plugin.Config, p plugin.Position) error {
-	if _, ok := p.Partition["scope"].(string); ok && len(p.Partition) == 1 {
+	if _, ok := p.Partition["scope"].(string); ok && len(p.Partition) == 1 || debezium.IsLargeField(p.Partition) {
 		return nil
 	}
 	if _, ok := p.Partition["ns"].(string); !ok || len(p.Partition) != 1 {

@@ -41,7 +41,7 @@ func TestTokensAreOrderedAcrossVersions(t *testing.T) {
 func TestOffsetRoundTrip(t *testing.T) {
 	id, _ := bsonjson.ParseValue([]byte(`{a: NumberLong(1), b: 1.0}`))
 	before := &state{
-		position: markAt(9), lastEvent: 1<<32 + 7, lastRead: 8, copied: &progress{"a.b", id},
+		position: markAt(9), lastEvent: 1<<32 + 7, lastRead: 8, copied: &progress{"a.b", id, []string{"x", "y"}},
 		gaps: gaps{causes: []string{"one", "two"}, sent: []string{"a.b"}},
 	}
 	if after, err := parseOffset(before.offset()); err != nil || !reflect.DeepEqual(after, before) {
@@ -64,17 +64,17 @@ func TestOffsetsOfTheJavaConnector(t *testing.T) {
 
 func TestOffsetSurvivesNewHosts(t *testing.T) {
 	stored := map[string]map[string]any{}
-	position := func(partition map[string]any) map[string]any { return stored[fmt.Sprint(partition)] }
+	task := plugin.Task{Position: func(partition map[string]any) map[string]any { return stored[fmt.Sprint(partition)] }}
 	for i, hosts := range []string{"a", "a,b", "a"} {
 		s := mustSettings(t, map[string]string{"connection.uri": "mongodb://" + hosts, "database": "d"})
-		if found, err := s.loadState(position); err != nil || i > 0 && (found == nil || found.position != markAt(clusterTime(i))) {
+		if found, err := s.loadState(task); err != nil || i > 0 && (found == nil || found.position != markAt(clusterTime(i))) {
 			t.Fatalf("with %s: %+v, %v", hosts, found, err)
 		}
 		stored[fmt.Sprint(s.scopePosition().Partition)] = s.scopePosition().Offset
 		stored[fmt.Sprint(map[string]any{"ns": s.partitionName()})] = (&state{position: markAt(clusterTime(i + 1))}).offset()
 	}
 	for _, values := range []map[string]string{{"database": "d", "offset.partition.name": "again"}, {"database": "other"}} {
-		if found, err := mustSettings(t, values).loadState(position); err != nil || found != nil {
+		if found, err := mustSettings(t, values).loadState(task); err != nil || found != nil {
 			t.Errorf("%v: got %+v, %v; want a new start", values, found, err)
 		}
 	}

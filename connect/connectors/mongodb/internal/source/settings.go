@@ -127,7 +127,7 @@ func namespace(database, collection string) string {
 
 // copiesNamespace reports whether the snapshot includes a namespace of the scope.
 func (s *settings) copiesNamespace(name string) bool {
-	return (s.collection == "" || name == s.scope()) && (s.copyFilter == nil || s.copyFilter.MatchString(name))
+	return s.copyFilter == nil || s.copyFilter.MatchString(name)
 }
 
 // partitionName returns the name under which MongoDB's connector stores its offset.

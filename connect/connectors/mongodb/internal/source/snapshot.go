@@ -36,6 +36,26 @@ type copier struct {
 	estimated int64
 }
 
+// planSnapshot returns the start of a snapshot of the collections that have documents at a time.
+func (s *source) planSnapshot(ctx context.Context, at clusterTime) (*progress, error) {
+	names, err := s.listNamespaces(ctx, s.client)
+	if err != nil {
+		return nil, fmt.Errorf("list the collections: %w", err)
+	}
+	p := &progress{}
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !s.copiesNamespace(name) }) {
+		id, err := s.firstID(ctx, name, at)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", name, err)
+		}
+		if id.Type != 0 {
+			p.filled = append(p.filled, hashOf(name))
+		}
+	}
+	slices.Sort(p.filled)
+	return p, nil
+}
+
 // readSnapshot takes one step of the snapshot.
 func (s *source) readSnapshot(ctx context.Context) (err error) {
 	c := &s.copier
@@ -51,12 +71,16 @@ func (s *source) readSnapshot(ctx context.Context) (err error) {
 		return s.catchUp(ctx)
 	}
 	if len(c.namespaces) == 0 {
-		s.task.Log.Info("the snapshot is complete")
-		s.copied, s.unsaved = nil, true
-		s.openStreams()
+		s.endSnapshot()
 		return nil
 	}
 	return s.startChunk(ctx)
+}
+
+func (s *source) endSnapshot() {
+	s.task.Log.Info("the snapshot is complete")
+	s.copied, s.unsaved = nil, true
+	s.openStreams()
 }
 
 // pickTime chooses the time of the next reads.
@@ -68,7 +92,8 @@ func (s *source) pickTime(ctx context.Context) error {
 	at := max(now.committed, s.lastRead, s.lastEvent)
 	// Readers see a commit a little later than hello does. Until then, the stream would seem to have no event of that time.
 	if err := s.client.Run(ctx, cmp.Or(s.database, "test"), bson.D{
-		{Key: "find", Value: cmp.Or(s.collection, "any")}, {Key: "filter", Value: stage("_id", bson.NewObjectID())},
+		{Key: "find", Value: cmp.Or(s.collection, "any")},
+		{Key: "filter", Value: stage("_id", bson.NewObjectID())},
 		{Key: "readConcern", Value: bson.M{"level": "majority", "afterClusterTime": at.timestamp()}},
 	}, &struct{}{}); err != nil {
 		return err
@@ -89,7 +114,9 @@ func (s *source) catchUp(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the collections: %w", err)
 	}
-	c.namespaces = slices.DeleteFunc(all, func(name string) bool { return name < s.copied.namespace || !s.copiesNamespace(name) })
+	c.namespaces = slices.DeleteFunc(all, func(name string) bool {
+		return name != s.copied.namespace && !s.isUncopied(name) || !s.copiesNamespace(name)
+	})
 	// An idle sharded cluster takes many seconds to confirm a time, so that must not happen often.
 	c.until = time.Now().Add(min(max(5*time.Since(c.pickedAt), minCopyInterval), maxCopyInterval))
 	return nil
@@ -124,7 +151,7 @@ func (s *settings) listNamespaces(ctx context.Context, cl *client.Client) (names
 // isUncopied reports whether a snapshot is yet to begin a namespace.
 func (s *source) isUncopied(name string) bool {
 	p := s.copied
-	return p != nil && (name > p.namespace || name == p.namespace && p.lastID.Type == 0) && s.copiesNamespace(name)
+	return p != nil && (name > p.namespace || name == p.namespace && p.lastID.Type == 0) && p.includes(name) && s.copiesNamespace(name)
 }
 
 // omitUncopied marks the changes of the documents that the snapshot has not reached.
@@ -135,7 +162,7 @@ func (s *source) omitUncopied(ctx context.Context, changes []change) error {
 		c := &changes[i]
 		if id, name := c.id(), c.namespace("ns"); id.Type == 0 {
 			continue
-		} else if c.omitted = s.isUncopied(name); !c.omitted && name == s.copied.namespace && s.copiesNamespace(name) {
+		} else if c.omitted = s.isUncopied(name); !c.omitted && name == s.copied.namespace && s.copied.lastID.Type != 0 {
 			undecided, ids = append(undecided, c), append(ids, rawValue(id))
 		}
 	}

@@ -11,12 +11,14 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -63,6 +65,7 @@ type source struct {
 	missing bool // the status says that the scope has no collection
 
 	unsaved     bool // the offset is to be stored without waiting for a record
+	filled      debezium.LargeField
 	saved       token
 	savedAt     time.Time
 	heartbeatAt time.Time
@@ -73,11 +76,11 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := settings.loadState(t.Position)
+	stored, err := settings.loadState(t)
 	if err != nil {
 		return nil, err
 	}
-	s := &source{settings: settings, task: t, lifetime: ctx, unsaved: true}
+	s := &source{settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}}
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
 	}
@@ -116,15 +119,15 @@ func (s *source) begin(ctx context.Context, at clusterTime) error {
 	if err != nil {
 		return err
 	}
-	s.copier.closeChunk()
-	s.state, s.copier, s.unsaved = state{gaps: s.gaps}, copier{}, true
-	switch {
-	case s.copies:
-		at, s.copied = now.committed+1, &progress{}
-	case at == 0:
-		at = now.latest + 1
+	var copied *progress
+	if s.copies {
+		if copied, err = s.planSnapshot(ctx, now.committed); err != nil {
+			return err
+		}
+		at = now.committed + 1
 	}
-	s.position = markAt(at)
+	s.copier.closeChunk()
+	s.state, s.copier, s.unsaved = state{position: markAt(cmp.Or(at, now.latest+1)), copied: copied, gaps: s.gaps}, copier{}, true
 	s.openStreams()
 	return nil
 }
@@ -156,12 +159,16 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	if ctx.Err() != nil {
 		return plugin.Batch{}, ctx.Err()
 	}
+	return s.nextBatch(s.lifetime) //nolint:contextcheck // see lifetime; a step waits only briefly for events
+}
+
+func (s *source) nextBatch(ctx context.Context) (plugin.Batch, error) {
 	if !s.savedAt.IsZero() { // the first batch only stores where the task has started
-		if err := s.read(s.lifetime); err != nil {
+		if err := s.read(ctx); err != nil {
 			return plugin.Batch{}, s.explain(err)
 		}
 	}
-	return s.takeBatch(s.lifetime), nil
+	return s.takeBatch(ctx), nil
 }
 
 // read takes one step. It repeats a step that fails once, so that an election does not fail the task.
@@ -222,6 +229,7 @@ func (s *source) takeBatch(ctx context.Context) plugin.Batch {
 		batch.Positions = append(batch.Positions, s.scopePosition())
 	}
 	batch.Positions = append(batch.Positions, plugin.Position{Partition: map[string]any{"ns": s.partitionName()}, Offset: s.offset()})
+	batch.Positions = s.filled.Split(batch.Positions)
 	s.unsaved, s.saved, s.savedAt = false, s.position, time.Now()
 	return batch
 }

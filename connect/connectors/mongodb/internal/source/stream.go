@@ -91,7 +91,12 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		return false, err
 	}
 	defer clear(changes) // they refer to the server's response
-	removals, err := s.addOutlines(ctx, changes)
+	var removals []change
+	if s.outlines == nil {
+		removals = useEventsAsOutlines(changes)
+	} else {
+		removals, err = s.readOutlines(ctx, changes)
+	}
 	if err == nil && s.copied != nil {
 		err = s.omitUncopied(ctx, changes)
 	}
@@ -134,16 +139,18 @@ func (s *source) takeChanges(ctx context.Context, limit clusterTime) (changes []
 	return changes, reached, nil
 }
 
-// addOutlines sets the outlines of changes, and returns the drops and renames up to the position of the events.
-func (s *source) addOutlines(ctx context.Context, changes []change) (removals []change, err error) {
-	if s.outlines == nil {
-		for i := range changes {
-			if changes[i].outline = changes[i].event; changes[i].removesCollection() {
-				removals = append(removals, changes[i])
-			}
+// useEventsAsOutlines is readOutlines without a pipeline.
+func useEventsAsOutlines(changes []change) (removals []change) {
+	for i := range changes {
+		if changes[i].outline = changes[i].event; changes[i].removesCollection() {
+			removals = append(removals, changes[i])
 		}
-		return removals, nil
 	}
+	return removals
+}
+
+// readOutlines sets the outlines of changes, and returns the drops and renames up to the position of the events.
+func (s *source) readOutlines(ctx context.Context, changes []change) (removals []change, err error) {
 	end := s.events.position
 	for end.after(s.outlines.position) && (s.outlines.buffered() || s.outlines.scanned < end.time() || s.copied != nil && len(changes) > 0) {
 		next, err := s.outlines.peek(ctx)
