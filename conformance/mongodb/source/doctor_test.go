@@ -40,7 +40,7 @@ func TestLoginWithTLS(t *testing.T) {
 		"requires a login":                           {"connection.uri": uri("", trusting)},
 		"check the user and the password":            {"connection.uri": uri("ann:wrong@", trusting)},
 		"name the CA's certificate":                  {"connection.uri": uri(login, "tls=true")},
-		"check that tls":                             {"connection.uri": uri(login, "tls=false")},
+		"that tls in":                                {"connection.uri": uri(login, "tls=false")},
 	} {
 		f.task(c).WantFinding(false, advice)
 	}

@@ -36,7 +36,7 @@ func Explain(err error) error {
 		{"x509:", "use a host name that the server's certificate has, and check its dates"},
 		{"connection refused", "check the host and the port in connection.uri, and that the server runs"},
 		{"no such host", "check the hosts in connection.uri; the worker must also resolve the names in the replica set's configuration"},
-		{"EOF", "if the server runs, check that tls in connection.uri matches it, and whether it needs a client certificate"},
+		{"server selection error", "check that a primary runs, that tls in connection.uri matches it, and whether it needs a client certificate"},
 	} {
 		if strings.Contains(err.Error(), known[0]) {
 			return fmt.Errorf("%w; %s", err, known[1])

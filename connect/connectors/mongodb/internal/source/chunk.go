@@ -103,7 +103,7 @@ func (s *source) firstID(ctx context.Context, name string, at clusterTime, stage
 	if err != nil {
 		return bsoncore.Value{}, err
 	}
-	defer found.Close(ctx)
+	defer func() { _ = found.Close(ctx) }() // the server has closed it already, unless it failed
 	if !found.Next(ctx) {
 		return bsoncore.Value{}, found.Err()
 	}
