@@ -63,6 +63,7 @@ func (ref *reference) compare(copied, source content) (problems []string, reorde
 		case got == nil:
 			problems = append(problems, fmt.Sprintf("%v is missing in the copy: %v", id, want))
 		case bytes.Equal(got, want):
+		case ref.updates == postImages && bytes.Equal(got, ref.lastImage(id)) && bytes.Equal(deduplicated(got), want):
 		case ref.mayReorder(id) && bytes.Equal(sorted(got), sorted(want)):
 			reordered++
 		default:
@@ -76,6 +77,14 @@ func (ref *reference) compare(copied, source content) (problems []string, reorde
 func (ref *reference) mayReorder(id identity) bool {
 	history := ref.histories[id]
 	return ref.updates == deltas && len(history) > 0 && history[len(history)-1].operation == "update"
+}
+
+// lastImage returns a document's last post-image as the server has sent it.
+func (ref *reference) lastImage(id identity) (image bson.Raw) {
+	if history := ref.histories[id]; len(history) > 0 {
+		image, _ = history[len(history)-1].event.Lookup("fullDocument").DocumentOK()
+	}
+	return image
 }
 
 // lastUpdates lists the updates since a document was last written as a whole.
@@ -92,27 +101,45 @@ func (ref *reference) lastUpdates(id identity) (text string) {
 
 // sorted returns a document with the fields in the order of their names, at all depths.
 func sorted(document bson.Raw) bson.Raw {
-	return must(bson.Marshal(sortFields(bson.RawValue{Type: bson.TypeEmbeddedDocument, Value: document})))
-}
-
-func sortFields(v bson.RawValue) any {
-	switch v.Type {
-	case bson.TypeEmbeddedDocument:
-		d := bson.D{}
-		for _, e := range must(v.Document().Elements()) {
-			d = append(d, bson.E{Key: e.Key(), Value: sortFields(e.Value())})
-		}
+	return rearrange(document, func(d bson.D) bson.D {
 		slices.SortStableFunc(d, func(a, b bson.E) int { return strings.Compare(a.Key, b.Key) })
 		return d
-	case bson.TypeArray:
-		list := bson.A{}
-		for _, element := range must(v.Array().Values()) {
-			list = append(list, sortFields(element))
+	})
+}
+
+// deduplicated returns a document with only the last field of each name, at all depths.
+func deduplicated(document bson.Raw) bson.Raw {
+	return rearrange(document, func(d bson.D) bson.D {
+		kept := bson.D{}
+		for _, e := range d {
+			kept = append(slices.DeleteFunc(kept, func(earlier bson.E) bool { return earlier.Key == e.Key }), e)
 		}
-		return list
-	default:
-		return v
+		return kept
+	})
+}
+
+// rearrange applies a function to a document and to all that it contains.
+func rearrange(document bson.Raw, arrange func(bson.D) bson.D) bson.Raw {
+	var visit func(v bson.RawValue) any
+	visit = func(v bson.RawValue) any {
+		switch v.Type {
+		case bson.TypeEmbeddedDocument:
+			d := bson.D{}
+			for _, e := range must(v.Document().Elements()) {
+				d = append(d, bson.E{Key: e.Key(), Value: visit(e.Value())})
+			}
+			return arrange(d)
+		case bson.TypeArray:
+			list := bson.A{}
+			for _, element := range must(v.Array().Values()) {
+				list = append(list, visit(element))
+			}
+			return list
+		default:
+			return v
+		}
 	}
+	return must(bson.Marshal(visit(bson.RawValue{Type: bson.TypeEmbeddedDocument, Value: document})))
 }
 
 // summary returns the number of problems and the first ones.

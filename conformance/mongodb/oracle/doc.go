@@ -4,7 +4,7 @@
 //
 //   - The copy has the source's documents, byte for byte.
 //   - In its topic, a document has one insert with its state at some time, and then each later change once, in order.
-//   - There are no dead letters, and no task fails.
+//   - There are no dead letters, and every task recovers without help.
 //
 // The formats cannot carry everything, so the oracle makes these exceptions:
 //
@@ -13,6 +13,8 @@
 //   - DefaultJson writes a dbPointer as a document with $ref and $id, so it gets none.
 //   - An update event without the full document does not say that a field has moved. On that route, the order of fields is ignored
 //     in documents whose last change was an update.
+//   - If an update moves a field, the post-image of MongoDB 8.0 has it twice, first with its old value. The last one is right. On the
+//     route with post-images, the record and the copy may have both.
 //   - MongoDB treats the ids 1 and 1.0 as equal, and under a collation also "a" and "A", but as keys they may go to different
 //     partitions. A deleted document returns under another form of its id only if the topics have one partition.
 //

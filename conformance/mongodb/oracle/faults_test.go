@@ -1,8 +1,6 @@
 package oracle
 
 import (
-	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -58,8 +56,10 @@ func (s *site) disturb(faults int) {
 			pause = s.start()
 		}
 	}
-	s.awaitProgress(int64(s.batch))
 	pause()
+	for range 200 { // on a busy machine, the background makes few writes
+		s.step()
+	}
 }
 
 // awaitProgress waits until the topics have grown by some offsets, so that the next fault hits a source that is running.
@@ -71,15 +71,11 @@ func (s *site) awaitProgress(offsets int64) (ends kadm.ListedOffsets) {
 		return sum
 	}
 	goal := total() + offsets
-	s.await(func(context.Context) error {
-		for range 20 { // more often than await polls, since a snapshot is short
-			if total() >= goal {
-				return nil
-			}
-			time.Sleep(10 * time.Millisecond)
+	for deadline := time.Now().Add(*patience); total() < goal; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.t.Fatal("the source sends no records: ", s.worker.Status("source"))
 		}
-		return errors.New("the source sends no records")
-	})
+	}
 	return ends
 }
 

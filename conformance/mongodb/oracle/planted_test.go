@@ -44,6 +44,8 @@ func idealRecords(ref *reference) (records []*kgo.Record) {
 				r.Value = encode(withField(event, "_id", doc("_id", id.value(), "copyingData", true)))
 			case ref.updates == deltas && c.operation == "update":
 				r.Value = encode(slices.DeleteFunc(event, func(e bson.E) bool { return e.Key == "fullDocument" }))
+			case c.operation == "update":
+				r.Value = encode(withField(event, "fullDocument", c.state))
 			default:
 				r.Value = encode(event)
 			}

@@ -92,6 +92,9 @@ func (ref *reference) add(position int, event bson.Raw) {
 	c := change{position: position, operation: event.Lookup("operationType").StringValue(), event: event}
 	c.time.T, c.time.I = event.Lookup("clusterTime").Timestamp()
 	c.state, _ = event.Lookup("fullDocument").DocumentOK()
+	if c.operation == "update" {
+		c.state = deduplicated(c.state) // see the package's documentation
+	}
 	id := identify(n.topic(), event.Lookup("documentKey", "_id"))
 	ref.histories[id], ref.slots[id.slot()] = append(ref.histories[id], c), append(ref.slots[id.slot()], c)
 }
@@ -109,6 +112,9 @@ func (ref *reference) count(c *counts) {
 			}
 			if list, _ := change.event.Lookup("updateDescription", "truncatedArrays").ArrayOK(); len(list) > emptyLength {
 				c.add("event: truncated array")
+			}
+			if len(change.event.Lookup("fullDocument").Value) > len(change.state) {
+				c.add("event: post-image with a field twice")
 			}
 			if hasDottedName(change.event) {
 				c.add("event: update of a name with a dot")

@@ -3,6 +3,7 @@ package oracle
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -56,7 +57,7 @@ func startSite(t *testing.T, r route, c *counts) *site {
 	return s
 }
 
-// await polls until pending returns nil. It fails at once if a task has failed or there is a dead letter.
+// await polls until pending returns nil and no task has the state FAILED, which it has during an outage. It fails at once on a dead letter.
 func (s *site) await(pending func(context.Context) error) {
 	s.t.Helper()
 	for deadline := time.Now().Add(*patience); ; time.Sleep(100 * time.Millisecond) {
@@ -64,8 +65,8 @@ func (s *site) await(pending func(context.Context) error) {
 		err := pending(ctx)
 		cancel()
 		statuses := s.worker.Status("source") + "\n" + s.worker.Status("sink")
-		if strings.Contains(statuses, `"FAILED"`) {
-			s.t.Fatalf("a task has failed:\n%s", statuses)
+		if err == nil && strings.Contains(statuses, `"FAILED"`) {
+			err = errors.New("a task has not recovered")
 		}
 		if s.checkDeadLetters(); err == nil {
 			return

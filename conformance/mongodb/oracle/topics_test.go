@@ -165,14 +165,15 @@ func (ref *reference) eventDifference(id identity, c change, event bson.Raw) str
 	}
 	got, want := eventFields(event), eventFields(c.event)
 	optional := []string{"collectionUUID"} // the reference has expanded events
-	if !hasDottedName(c.event) {
+	if !hasDottedName(c.event) || got["fullDocument"].Type == bson.TypeEmbeddedDocument {
 		optional = append(optional, "updateDescription.disambiguatedPaths")
 	}
 	if c.operation == "update" && ref.updates == deltas {
 		delete(want, "fullDocument")
 	}
-	if found, ok := got["fullDocument"]; ok && c.operation == "update" && ref.updates == lookup {
-		if state, _ := found.DocumentOK(); ref.lookupFinds(id, c, state) {
+	if found, ok := got["fullDocument"]; ok && c.operation == "update" {
+		state, _ := found.DocumentOK()
+		if ref.updates == lookup && ref.lookupFinds(id, c, state) || ref.updates == postImages && bytes.Equal(state, c.state) {
 			want["fullDocument"] = found
 		}
 	}
@@ -226,8 +227,10 @@ func (ref *reference) describe(id identity, records []record, explained int) str
 			fmt.Fprintf(&text, "\nits event, which differs in %q: %v", ref.eventDifference(id, c, r.value), c.event)
 		}
 	}
-	if history := ref.histories[id]; len(history) == 1 {
-		fmt.Fprintf(&text, "\nthe document: %v", history[0].state)
+	if history := ref.histories[id]; explained == 0 || ref.updates == documents {
+		for _, c := range history[max(0, len(history)-3):] {
+			fmt.Fprintf(&text, "\nthe document at %d.%d: %v", c.time.T, c.time.I, c.state)
+		}
 	}
 	return text.String()
 }

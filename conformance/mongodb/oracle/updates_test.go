@@ -21,7 +21,7 @@ func (g generator) update(stored bson.D) any {
 			changed = g.changeFields(changed)
 		}
 		return bson.A{doc("$replaceWith", doc("$literal", slices.Concat(stored[:len(stored)-len(fields)], changed)))}
-	case 3:
+	case 3, 4:
 		return g.stages()
 	}
 	update := bson.D{}

@@ -83,7 +83,7 @@ var edgeIDs = []any{
 var (
 	plainNames = []string{"a", "b", "c", "d", "e", "f", "list", "n"}
 	// There is no field "x", because an update event cannot describe changes of both "x.y" and y in x.
-	oddNames = []string{"", "0", "1", "01", "-1", "x.y", "x.0", "$p", "$", "$[]", "é 😀", `"\`, "__proto__", "fullDocument"}
+	oddNames = []string{"", "0", "1", "01", "-1", "x.y", "x.0", "x.z.", "x..z", "$p", "$", "$[]", "é 😀", `"\`, "__proto__", "fullDocument"}
 )
 
 // generator makes the values that a route can carry.

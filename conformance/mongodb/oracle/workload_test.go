@@ -138,7 +138,7 @@ func (w *workload) start() (pause func()) {
 			select {
 			case <-stop:
 				return
-			case <-time.After(8 * time.Millisecond):
+			case <-time.After(4 * time.Millisecond):
 				w.step()
 			}
 		}
