@@ -71,9 +71,12 @@ func (e *Encoder) Append(dst []byte, v plugin.Value) (out []byte, err error) {
 	return dst, fmt.Errorf("a %T is not a document; wrap it in one with the transform HoistField", v.Data)
 }
 
-// Scalar appends a key that is not a document. Text that is not UTF-8, such as a key with a window, becomes binary data.
+// IsBinary reports whether a key only came as text. A window, for example, is a 64-bit number after the key, so it has a zero byte.
+func IsBinary(key string) bool { return strings.IndexByte(key, 0) >= 0 || !utf8.ValidString(key) }
+
+// Scalar appends a key that is not a document.
 func (e *Encoder) Scalar(dst []byte, v plugin.Value) ([]byte, bsoncore.Type, error) {
-	if text, ok := v.Data.(string); ok && !utf8.ValidString(text) {
+	if text, ok := v.Data.(string); ok && IsBinary(text) {
 		v.Data = []byte(text)
 	}
 	return e.value(dst, v.Schema, v.Data, 1)

@@ -185,7 +185,7 @@ func (m *Mapper) key() document.Value {
 func isDocument(key plugin.Value) bool {
 	switch x := key.Data.(type) {
 	case string:
-		return strings.HasPrefix(strings.TrimSpace(x), "{")
+		return strings.HasPrefix(strings.TrimSpace(x), "{") && !document.IsBinary(x)
 	case []byte:
 		return document.Validate(x) == nil
 	case plugin.Struct, map[string]any, []plugin.Entry:

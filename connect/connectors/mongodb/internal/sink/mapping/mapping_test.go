@@ -95,6 +95,7 @@ func TestIDs(t *testing.T) {
 		{ids + fullKey, "k", `{_id: 1}`, "{_id:1}"},
 		{ids + fullKey + " " + idKey + ".overwrite.existing=true", "k", `{_id: 1}`, "{_id:k}"},
 		{ids + fullKey, []byte{1}, `{}`, "{_id:{$binary:AQ==,$type:00}}"},
+		{ids + fullKey, "{}\x00", `{}`, "{_id:{$binary:e30A,$type:00}}"}, // a JSON key with a window
 		{ids + fullKey, nil, `{}`, "error: no key"},
 		{ids + fullKey, `{k`, `{}`, "error: key: the text is not a JSON object"},
 		{ids + providedInKey, `{_id: null}`, `{}`, "{_id:null}"},
