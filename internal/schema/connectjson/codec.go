@@ -57,7 +57,7 @@ func (c Codec) ReadSchema(text []byte) (*data.Schema, error) {
 
 // AppendSchema appends the schema of an envelope.
 func (c Codec) AppendSchema(out []byte, s *data.Schema) ([]byte, error) {
-	return c.appendSchema(out, s, "")
+	return c.appendSchema(out, s, nil)
 }
 
 // Parse parses JSON, keeping numbers as json.Number so that no digits are lost.

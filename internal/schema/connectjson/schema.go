@@ -12,8 +12,8 @@ import (
 )
 
 // appendSchema appends a schema, with its properties in the same order as Kafka's converter. field is the name of
-// the struct field that has this schema, or "".
-func (c Codec) appendSchema(out []byte, s *data.Schema, field string) ([]byte, error) {
+// the struct field that has this schema, or nil.
+func (c Codec) appendSchema(out []byte, s *data.Schema, field *string) ([]byte, error) {
 	if s == nil {
 		return append(out, "null"...), nil
 	}
@@ -47,8 +47,8 @@ func (c Codec) appendSchema(out []byte, s *data.Schema, field string) ([]byte, e
 			return nil, fmt.Errorf("default: %w", err)
 		}
 	}
-	if field != "" {
-		out = AppendString(append(out, `,"field":`...), field)
+	if field != nil {
+		out = AppendString(append(out, `,"field":`...), *field)
 	}
 	return append(out, '}'), nil
 }
@@ -58,19 +58,19 @@ func (c Codec) appendChildren(out []byte, s *data.Schema) ([]byte, error) {
 	var err error
 	switch s.Kind {
 	case data.List:
-		return c.appendSchema(append(out, `,"items":`...), s.Elem, "")
+		return c.appendSchema(append(out, `,"items":`...), s.Elem, nil)
 	case data.Map:
-		if out, err = c.appendSchema(append(out, `,"keys":`...), s.Key, ""); err != nil {
+		if out, err = c.appendSchema(append(out, `,"keys":`...), s.Key, nil); err != nil {
 			return nil, err
 		}
-		return c.appendSchema(append(out, `,"values":`...), s.Elem, "")
+		return c.appendSchema(append(out, `,"values":`...), s.Elem, nil)
 	case data.Object:
 		out = append(out, `,"fields":[`...)
 		for i := range s.Fields {
 			if i > 0 {
 				out = append(out, ',')
 			}
-			if out, err = c.appendSchema(out, s.Fields[i].Schema, s.Fields[i].Name); err != nil {
+			if out, err = c.appendSchema(out, s.Fields[i].Schema, &s.Fields[i].Name); err != nil {
 				return nil, fmt.Errorf("field %s: %w", s.Fields[i].Name, err)
 			}
 		}

@@ -45,3 +45,10 @@ func TestFloatsAreAppendedAsJavaWritesThem(t *testing.T) {
 		}
 	}
 }
+
+func TestAFieldMayHaveAnEmptyName(t *testing.T) {
+	got, err := Codec{}.appendSchema(nil, &data.Schema{Kind: data.Object, Fields: []data.Field{{Schema: &data.Schema{Kind: data.Bool}}}}, nil)
+	if want := `{"type":"struct","fields":[{"type":"boolean","optional":false,"field":""}],"optional":false}`; err != nil || string(got) != want {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
