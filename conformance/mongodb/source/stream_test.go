@@ -127,3 +127,12 @@ func TestOnlyADottedNameKeepsItsDisambiguatedPath(t *testing.T) {
 		}
 	}
 }
+
+func TestPostImageOfAMovedField(t *testing.T) {
+	f, padding := newFixture(t), strings.Repeat("x", 200)
+	f.run(`{create: "c", changeStreamPreAndPostImages: {enabled: true}}`)
+	f.insert("c", `{_id: 1, padding: "`+padding+`", list: [{a: 1, b: 2}]}`)
+	task := f.streaming(1, config{"change.stream.full.document": "required"})
+	f.update("c", "1", `[{$set: {list: [{b: 2, a: 3}]}}]`)
+	want(t, task, "c update {_id: 1, padding: "+padding+", list: [{b: 2, a: 3}]}")
+}

@@ -148,6 +148,7 @@ func describe(s *plugin.Schema) string {
 func TestInferredSchemas(t *testing.T) {
 	b := newBuilder(t, config{"publish.full.document.only": "true", "output.format.value": "schema", "output.schema.infer.value": "true"})
 	for document, want := range map[string]string{
+		`{"\uff5e": 1, "😀": 2}`:                                                              "default{😀:int32 \uff5e:int32 }",
 		`{b: null, A: {c: {d: 1.5}}, _id: true}`:                                             "default{_id:boolean A:A{c:A_c{d:double } } b:string }",
 		`{a: [null, {y: [], x: 1}, {y: [NumberLong(1)]}]}`:                                   "default{a:[a{x:int32 y:[int64] }] }",
 		`{a: [[], ["x"], [1]], b: [1, 1, 1.5], c: [], d: [1]}`:                               "default{a:[[string]] b:[string] c:[string] d:[int32] }",

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
-	"strings"
+	"unicode/utf16"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
@@ -116,7 +116,7 @@ func inferFields(path string, document []byte) (fields []plugin.Field) {
 	return mergeFields(fields)
 }
 
-// mergeFields sorts fields by name, with _id first, and merges those that have the same name.
+// mergeFields sorts fields by name as Java does, with _id first, and merges those that have the same name.
 func mergeFields(fields []plugin.Field) (merged []plugin.Field) {
 	slices.SortStableFunc(fields, func(a, b plugin.Field) int {
 		switch {
@@ -125,7 +125,7 @@ func mergeFields(fields []plugin.Field) (merged []plugin.Field) {
 		case a.Name != b.Name && b.Name == "_id":
 			return 1
 		}
-		return strings.Compare(a.Name, b.Name)
+		return slices.Compare(utf16.Encode([]rune(a.Name)), utf16.Encode([]rune(b.Name)))
 	})
 	for _, f := range fields {
 		if last := len(merged) - 1; last >= 0 && merged[last].Name == f.Name {

@@ -119,7 +119,7 @@ func (s *settings) findWarnings(ctx context.Context, cl *client.Client) (warning
 	if s.copies && len(names) > 0 && !slices.ContainsFunc(names, s.copiesNamespace) {
 		warn(copyKey+".namespace.regex", "it matches no collection, such as "+names[0]+", so no existing document is copied")
 	}
-	if err != nil || !slices.ContainsFunc([]string{s.postImages, s.preImages}, func(v string) bool { return v == "required" || v == "whenAvailable" }) {
+	if err != nil || !usesImages(s.postImages) && !usesImages(s.preImages) {
 		return warnings, err
 	}
 	without, err := withoutImages(ctx, cl, names)

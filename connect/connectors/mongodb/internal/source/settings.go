@@ -115,6 +115,8 @@ func (s *settings) parseStart(text string) error {
 	return errors.New(`want seconds since 1970, a time such as 2030-01-31T12:00:00Z, or {"$timestamp": {"t": 30, "i": 0}}`)
 }
 
+func usesImages(setting string) bool { return setting == "required" || setting == "whenAvailable" }
+
 // scope returns the namespace or the database that is watched, or "" for the deployment.
 func (s *settings) scope() string { return namespace(s.database, s.collection) }
 

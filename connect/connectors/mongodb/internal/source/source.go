@@ -55,6 +55,7 @@ type source struct {
 
 	events, outlines *cursor
 	copier           copier
+	repair           postImageRepair
 	changes          []change // reused
 	scratch          []byte
 	marked           []byte // the field ns of the last record

@@ -174,6 +174,9 @@ func (s *source) readOutlines(ctx context.Context, changes []change) (removals [
 
 func (s *source) sendChange(c *change) {
 	event := c.event
+	if usesImages(s.postImages) {
+		event = s.repair.apply(event)
+	}
 	if !s.expanded {
 		s.scratch = appendUnexpanded(s.scratch[:0], event)
 		event = s.scratch
