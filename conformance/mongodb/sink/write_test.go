@@ -105,6 +105,21 @@ func TestRejectedDocuments(t *testing.T) {
 	})
 }
 
+// TestRepeatedName has a document that the server can store, but cannot put in a pipeline.
+func TestRepeatedName(t *testing.T) {
+	t.Parallel()
+	twice, err := bson.Marshal(bson.D{{Key: "_id", Value: 1}, {Key: "$x", Value: 1}, {Key: "f", Value: 1}, {Key: "g", Value: 1}, {Key: "f", Value: 2}})
+	must(t, err)
+	use(t, replicaSet).open().expectDead(map[int]string{1: "already has a field"}, record(nil, `{_id: 1, f: 1}`), record(nil, twice))
+}
+
+func TestUnknownWriteError(t *testing.T) {
+	t.Parallel()
+	d := use(t, replicaSet)
+	d.run(`{create: "t", timeseries: {timeField: "at"}}`)
+	d.open().expectFailure("offset for t-0 past 0", values(`{_id: 1, at: {$date: 1}}`)...)
+}
+
 func TestRejectionsInALargeBatch(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		var records []*plugin.Record

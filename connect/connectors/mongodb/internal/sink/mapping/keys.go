@@ -10,6 +10,7 @@ import (
 
 const (
 	classPrefix    = "com.mongodb.kafka.connect.sink."
+	modelPackage   = "writemodel.strategy."
 	overridePrefix = "topic.override."
 
 	idKey        = "document.id.strategy"
@@ -104,13 +105,12 @@ func idKeys() []plugin.Key {
 }
 
 func writeKeys() []plugin.Key {
-	const models = "writemodel.strategy."
 	return []plugin.Key{
-		classKey(modelKey, "Write for a record", models, defaultModel, "ReplaceOneDefaultStrategy", "InsertOneDefaultStrategy",
+		classKey(modelKey, "Write for a record", modelPackage, defaultModel, "ReplaceOneDefaultStrategy", "InsertOneDefaultStrategy",
 			"UpdateOneDefaultStrategy", "UpdateOneTimestampsStrategy", "ReplaceOneBusinessKeyStrategy", "UpdateOneBusinessKeyTimestampStrategy",
 			"DeleteOneBusinessKeyStrategy", deleteByKey),
 		{Name: deleteKey, Type: plugin.Flag, Default: "false", Importance: plugin.High, Doc: "Whether a tombstone deletes its document. Otherwise it fails."},
-		classKey("delete."+modelKey, "Write for a tombstone", models, deleteByKey, "DeleteOneTombstoneBusinessKeyStrategy"),
+		classKey("delete."+modelKey, "Write for a tombstone", modelPackage, deleteByKey, "DeleteOneTombstoneBusinessKeyStrategy"),
 		classKey(handlerKey, "Format of the change events to apply", "cdc.", "", changeStreamHandler, "debezium.rdbms.RdbmsHandler",
 			"debezium.rdbms.postgres.PostgresHandler", "debezium.rdbms.mysql.MysqlHandler"),
 		{

@@ -125,7 +125,9 @@ func newRules(values, overrides map[string]string) (_ *Rules, err error) {
 		}
 	}
 	r := &Rules{handler: className(c.String(handlerKey), "cdc.")}
-	for _, read := range []func(plugin.Config) error{r.readNamespace, r.readTimeSeries, r.readEncoders, r.id.read, r.readModels, r.readChain} {
+	for _, read := range []func(plugin.Config) error{
+		r.readNamespace, r.readTimeSeries, r.readEncoders, r.id.read, r.readModels, r.readTombstones, r.readChain,
+	} {
 		if err := read(c); err != nil {
 			return nil, err
 		}
@@ -166,8 +168,7 @@ func (r *Rules) readEncoders(c plugin.Config) (err error) {
 }
 
 func (r *Rules) readModels(c plugin.Config) error {
-	const pkg = "writemodel.strategy."
-	class := cmp.Or(className(c.String(modelKey), pkg), defaultModel)
+	class := cmp.Or(className(c.String(modelKey), modelPackage), defaultModel)
 	if r.model = newModel(class); class == defaultModel && r.TimeSeries.TimeField != "" {
 		r.model.kind = Insert
 	}
@@ -179,10 +180,14 @@ func (r *Rules) readModels(c plugin.Config) error {
 		return nil
 	}
 	r.Inserts, r.Deletes = r.model.kind == Insert, r.model.kind == Delete || c.Flag(deleteKey)
-	if !c.Flag(deleteKey) {
+	return nil
+}
+
+func (r *Rules) readTombstones(c plugin.Config) error {
+	if !c.Flag(deleteKey) || r.handler != "" {
 		return nil
 	}
-	r.tombstones = new(newModel(cmp.Or(className(c.String("delete."+modelKey), pkg), deleteByKey)))
+	r.tombstones = new(newModel(cmp.Or(className(c.String("delete."+modelKey), modelPackage), deleteByKey)))
 	switch id := r.id.class; {
 	case r.tombstones.byFields && id != partialKey:
 		return keyError("delete."+modelKey, "it needs "+idKey+"="+partialKey)
