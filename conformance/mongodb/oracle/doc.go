@@ -10,7 +10,6 @@
 //
 //   - JSON has one NaN for doubles and one for decimals, and writes a decimal with an invalid coefficient as zero. It cannot tell a
 //     document such as {"$date": 1} from the value that it looks like. Only the format bson gets such values.
-//   - DefaultJson writes a dbPointer as a document with $ref and $id, so it gets none.
 //   - An update event without the full document does not say that a field has moved. On that route, the order of fields is ignored
 //     in documents whose last change was an update.
 //   - If an update moves a field, the post-image of MongoDB 8.0 has it twice, first with its old value. The last one is right. On the

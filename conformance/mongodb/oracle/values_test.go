@@ -59,12 +59,11 @@ var edgeValues = []any{
 	bson.Binary{Subtype: 4, Data: []byte("0123456789abcdef")}, bson.Binary{Subtype: 5, Data: []byte("0123456789abcdef")},
 	bson.Binary{Subtype: 9, Data: []byte{3, 0, 1}}, bson.Binary{Subtype: 0x80, Data: []byte{1}}, bson.Binary{Subtype: 0xff, Data: []byte{1, 2}},
 	bson.Regex{}, bson.Regex{Pattern: `^a/"\d+é$`, Options: "imsx"}, bson.Symbol(""), bson.Symbol("symbol"),
+	bson.DBPointer{DB: "shop.orders", Pointer: someID},
 	bson.JavaScript(`f("é")`), bson.CodeWithScope{Code: "x", Scope: doc("x", int64(1), "y", bson.A{1.0})}, bson.CodeWithScope{Scope: bson.D{}},
 	"", "null", "NaN", "1", "$a", "$$ROOT", "$$REMOVE", `{"$date": 1}`, "a\x00b", "\"\\/\b\f\n\r\t\x7f", "\u2028\ufeff\ufffd\uffff\U0010ffff", "订单 😀",
 	doc("$ref", "plain", "$id", int32(1)), doc("$set", doc("a", int32(1))), doc("$literal", "$a"), doc("$gt", int32(0)), doc("$each", bson.A{"a"}),
 }
-
-var dbPointer = bson.DBPointer{DB: "shop.orders", Pointer: someID}
 
 // binaryValues has the values that only BSON carries.
 var binaryValues = []any{
@@ -95,9 +94,6 @@ type generator struct {
 
 func newGenerator(r route) generator {
 	g := generator{rand: rand.New(rand.NewPCG(r.seed, 2)), values: slices.Clone(edgeValues), twins: r.partitions == 1}
-	if r.format != defaultJSON {
-		g.values = append(g.values, dbPointer)
-	}
 	if r.format == rawBSON {
 		g.values = append(g.values, binaryValues...)
 	}
