@@ -129,11 +129,10 @@ func bsonValue(kind string, v bson.RawValue) string {
 		if kind == "instant" || kind == "json" {
 			return sqlValue(kind, v.StringValue())
 		}
+		return strconv.Quote(v.StringValue())
+	default:
+		return v.String()
 	}
-	if text, ok := v.StringValueOK(); ok {
-		return strconv.Quote(text)
-	}
-	return v.String()
 }
 
 func formatTime(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }

@@ -145,7 +145,8 @@ func (m *MongoDB) StepDown(t testing.TB) {
 	// The server refuses while no secondary has caught up.
 	if err := RetryFor(t.Context(), time.Minute, func(ctx context.Context) error {
 		return m.Client.Database("admin").RunCommand(ctx, bson.D{
-			{Key: "replSetStepDown", Value: 2}, {Key: "secondaryCatchUpPeriodSecs", Value: min(1, len(m.Members)-1)},
+			{Key: "replSetStepDown", Value: 2},
+			{Key: "secondaryCatchUpPeriodSecs", Value: min(1, len(m.Members)-1)},
 			{Key: "force", Value: len(m.Members) == 1},
 		}).Err()
 	}); err != nil {

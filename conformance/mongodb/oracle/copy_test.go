@@ -63,7 +63,6 @@ func (ref *reference) compare(copied, source content) (problems []string, reorde
 		case got == nil:
 			problems = append(problems, fmt.Sprintf("%v is missing in the copy: %v", id, want))
 		case bytes.Equal(got, want):
-		case ref.updates == postImages && bytes.Equal(got, ref.lastImage(id)) && bytes.Equal(deduplicated(got), want):
 		case ref.mayReorder(id) && bytes.Equal(sorted(got), sorted(want)):
 			reordered++
 		default:
@@ -77,14 +76,6 @@ func (ref *reference) compare(copied, source content) (problems []string, reorde
 func (ref *reference) mayReorder(id identity) bool {
 	history := ref.histories[id]
 	return ref.updates == deltas && len(history) > 0 && history[len(history)-1].operation == "update"
-}
-
-// lastImage returns a document's last post-image as the server has sent it.
-func (ref *reference) lastImage(id identity) (image bson.Raw) {
-	if history := ref.histories[id]; len(history) > 0 {
-		image, _ = history[len(history)-1].event.Lookup("fullDocument").DocumentOK()
-	}
-	return image
 }
 
 // lastUpdates lists the updates since a document was last written as a whole.

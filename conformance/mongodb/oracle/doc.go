@@ -12,8 +12,6 @@
 //     document such as {"$date": 1} from the value that it looks like. Only the format bson gets such values.
 //   - An update event without the full document does not say that a field has moved. On that route, the order of fields is ignored
 //     in documents whose last change was an update.
-//   - If an update moves a field, the post-image of MongoDB 8.0 has it twice, first with its old value. The last one is right. On the
-//     route with post-images, the record and the copy may have both.
 //   - MongoDB treats the ids 1 and 1.0 as equal, and under a collation also "a" and "A", but as keys they may go to different
 //     partitions. A deleted document returns under another form of its id only if the topics have one partition.
 //

@@ -93,7 +93,8 @@ func (ref *reference) add(position int, event bson.Raw) {
 	c.time.T, c.time.I = event.Lookup("clusterTime").Timestamp()
 	c.state, _ = event.Lookup("fullDocument").DocumentOK()
 	if c.operation == "update" {
-		c.state = deduplicated(c.state) // see the package's documentation
+		// If an update moves a field, the post-image of MongoDB 8.0 has it twice, first with its old value.
+		c.state = deduplicated(c.state)
 	}
 	id := identify(n.topic(), event.Lookup("documentKey", "_id"))
 	ref.histories[id], ref.slots[id.slot()] = append(ref.histories[id], c), append(ref.slots[id.slot()], c)

@@ -2,7 +2,6 @@ package oracle
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -147,24 +146,9 @@ func (s *site) awaitMarker(marker string) {
 func (s *site) awaitSink(records []*kgo.Record) {
 	s.t.Helper()
 	s.await(func(ctx context.Context) error {
-		var sink struct {
-			Offsets []struct {
-				Partition struct {
-					Topic  string `json:"kafka_topic"`
-					Number int32  `json:"kafka_partition"`
-				}
-				Offset struct {
-					Next int64 `json:"kafka_offset"`
-				}
-			}
-		}
-		_, text := s.worker.Request("GET", "/connectors/sink/offsets", nil)
-		if err := json.Unmarshal([]byte(text), &sink); err != nil {
+		committed, err := kadm.NewClient(s.kafka).FetchOffsets(ctx, "connect-sink")
+		if err != nil {
 			return err
-		}
-		committed := kadm.Offsets{}
-		for _, p := range sink.Offsets {
-			committed.AddOffset(p.Partition.Topic, p.Partition.Number, p.Offset.Next, -1)
 		}
 		for _, r := range records {
 			if next, _ := committed.Lookup(r.Topic, r.Partition); next.At <= r.Offset {

@@ -54,8 +54,11 @@ func (r route) byDocument(records []*kgo.Record) (map[identity][]record, error) 
 	grouped := map[identity][]record{}
 	for _, raw := range records {
 		key, err := r.decode(raw.Key)
-		if err != nil || key == nil || key.Lookup("_id").IsZero() {
-			return nil, fmt.Errorf("%s has the key %q, which is not a document with an id (%v)", raw.Topic, raw.Key, err)
+		if err == nil {
+			_, err = key.LookupErr("_id")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s has the key %q: %w", raw.Topic, raw.Key, err)
 		}
 		value, err := r.decode(raw.Value)
 		if err != nil {
@@ -168,13 +171,15 @@ func (ref *reference) eventDifference(id identity, c change, event bson.Raw) str
 	if !hasDottedName(c.event) || got["fullDocument"].Type == bson.TypeEmbeddedDocument {
 		optional = append(optional, "updateDescription.disambiguatedPaths")
 	}
-	if c.operation == "update" && ref.updates == deltas {
-		delete(want, "fullDocument")
-	}
-	if found, ok := got["fullDocument"]; ok && c.operation == "update" {
-		state, _ := found.DocumentOK()
-		if ref.updates == lookup && ref.lookupFinds(id, c, state) || ref.updates == postImages && bytes.Equal(state, c.state) {
-			want["fullDocument"] = found
+	if c.operation == "update" {
+		found, _ := got["fullDocument"].DocumentOK()
+		switch {
+		case ref.updates == deltas:
+			delete(want, "fullDocument")
+		case ref.updates == postImages:
+			want["fullDocument"] = bson.RawValue{Type: bson.TypeEmbeddedDocument, Value: c.state}
+		case !got["fullDocument"].IsZero() && ref.lookupFinds(id, c, found):
+			want["fullDocument"] = got["fullDocument"]
 		}
 	}
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(want)), maps.Keys(got)) {

@@ -44,7 +44,15 @@ var someID = bson.ObjectID{0x65, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0xa, 0xff}
 
 // edgeValues has the values that every format carries.
 var edgeValues = []any{
-	nil, true, false, bson.MinKey{}, bson.MaxKey{}, bson.Undefined{}, someID, bson.ObjectID{}, bson.D{}, bson.A{}, bson.A{bson.A{}, nil},
+	nil, true, false,
+	bson.MinKey{},
+	bson.MaxKey{},
+	bson.Undefined{},
+	someID,
+	bson.ObjectID{},
+	bson.D{},
+	bson.A{},
+	bson.A{bson.A{}, nil},
 	int32(0), int32(1), int32(math.MinInt32), int32(math.MaxInt32),
 	int64(0), int64(1), int64(1<<53 + 1), int64(math.MinInt64), int64(math.MaxInt64),
 	0.0, math.Copysign(0, -1), 1.0, 0.1, 1e7, 1e-4, 1e21, 1e23, float64(1 << 31), float64(1 << 63), 0.30000000000000004,
@@ -53,14 +61,26 @@ var edgeValues = []any{
 	decimal("9.999999999999999999999999999999999E+6144"), decimal("NaN"), decimal("Infinity"), decimal("-Infinity"),
 	bson.DateTime(0), bson.DateTime(-1), bson.DateTime(1772665200123), bson.DateTime(-62135596800001), bson.DateTime(253402300800000),
 	bson.DateTime(math.MinInt64), bson.DateTime(math.MaxInt64),
-	bson.Timestamp{}, bson.Timestamp{T: 1, I: 2}, bson.Timestamp{T: math.MaxUint32, I: math.MaxUint32},
-	bson.Binary{Data: []byte{}}, bson.Binary{Data: []byte{0, 0xfb, 0xff}}, bson.Binary{Subtype: 1, Data: []byte{1}},
-	bson.Binary{Subtype: 2, Data: []byte("old")}, bson.Binary{Subtype: 3, Data: []byte("0123456789abcdef")},
-	bson.Binary{Subtype: 4, Data: []byte("0123456789abcdef")}, bson.Binary{Subtype: 5, Data: []byte("0123456789abcdef")},
-	bson.Binary{Subtype: 9, Data: []byte{3, 0, 1}}, bson.Binary{Subtype: 0x80, Data: []byte{1}}, bson.Binary{Subtype: 0xff, Data: []byte{1, 2}},
-	bson.Regex{}, bson.Regex{Pattern: `^a/"\d+é$`, Options: "imsx"}, bson.Symbol(""), bson.Symbol("symbol"),
+	bson.Timestamp{},
+	bson.Timestamp{T: 1, I: 2},
+	bson.Timestamp{T: math.MaxUint32, I: math.MaxUint32},
+	bson.Binary{Data: []byte{}},
+	bson.Binary{Data: []byte{0, 0xfb, 0xff}},
+	bson.Binary{Subtype: 1, Data: []byte{1}},
+	bson.Binary{Subtype: 2, Data: []byte("old")},
+	bson.Binary{Subtype: 3, Data: []byte("0123456789abcdef")},
+	bson.Binary{Subtype: 4, Data: []byte("0123456789abcdef")},
+	bson.Binary{Subtype: 5, Data: []byte("0123456789abcdef")},
+	bson.Binary{Subtype: 9, Data: []byte{3, 0, 1}},
+	bson.Binary{Subtype: 0x80, Data: []byte{1}},
+	bson.Binary{Subtype: 0xff, Data: []byte{1, 2}},
+	bson.Regex{},
+	bson.Regex{Pattern: `^a/"\d+é$`, Options: "imsx"},
+	bson.Symbol(""), bson.Symbol("symbol"),
 	bson.DBPointer{DB: "shop.orders", Pointer: someID},
-	bson.JavaScript(`f("é")`), bson.CodeWithScope{Code: "x", Scope: doc("x", int64(1), "y", bson.A{1.0})}, bson.CodeWithScope{Scope: bson.D{}},
+	bson.JavaScript(`f("é")`),
+	bson.CodeWithScope{Code: "x", Scope: doc("x", int64(1), "y", bson.A{1.0})},
+	bson.CodeWithScope{Scope: bson.D{}},
 	"", "null", "NaN", "1", "$a", "$$ROOT", "$$REMOVE", `{"$date": 1}`, "a\x00b", "\"\\/\b\f\n\r\t\x7f", "\u2028\ufeff\ufffd\uffff\U0010ffff", "订单 😀",
 	doc("$ref", "plain", "$id", int32(1)), doc("$set", doc("a", int32(1))), doc("$literal", "$a"), doc("$gt", int32(0)), doc("$each", bson.A{"a"}),
 }
@@ -73,10 +93,17 @@ var binaryValues = []any{
 
 // edgeIDs has no two ids that MongoDB treats as equal, and none that equals a numbered id.
 var edgeIDs = []any{
-	bson.MinKey{}, bson.MaxKey{}, nil, true, false, nan, math.Inf(1), math.Inf(-1), math.Copysign(0, -1), int64(math.MinInt64), int64(math.MaxInt64),
-	int64(1<<53 + 1), float64(1 << 53), decimal("1E+6000"), decimal("0.1"), 0.1, "", "$a", "a.b", "a\x00b", "订单 😀", bson.D{}, doc("a", nil),
+	bson.MinKey{},
+	bson.MaxKey{},
+	nil, true, false, nan, math.Inf(1), math.Inf(-1), math.Copysign(0, -1), int64(math.MinInt64), int64(math.MaxInt64),
+	int64(1<<53 + 1), float64(1 << 53), decimal("1E+6000"), decimal("0.1"), 0.1, "", "$a", "a.b", "a\x00b", "订单 😀",
+	bson.D{},
+	doc("a", nil),
 	doc("a", int32(1), "b", int32(2)), doc("b", int32(2), "a", int32(1)), doc("a", bson.A{int32(1)}), doc("a", bson.Regex{Pattern: "a"}),
-	bson.DateTime(-1), bson.Binary{Data: []byte{}}, bson.Binary{Subtype: 0x80, Data: []byte{1}}, bson.JavaScript("f()"), bson.Symbol("symbol"),
+	bson.DateTime(-1),
+	bson.Binary{Data: []byte{}},
+	bson.Binary{Subtype: 0x80, Data: []byte{1}},
+	bson.JavaScript("f()"), bson.Symbol("symbol"),
 }
 
 var (
@@ -120,8 +147,10 @@ func (g generator) id(collection string, n int) any {
 		return []any{int32(n), int64(n), float64(n)}[form%3]
 	default:
 		return []any{
-			bson.ObjectID{byte(mixed), byte(n >> 8), byte(n)}, bson.Binary{Subtype: 4, Data: fmt.Appendf(nil, "%08d%08d", mixed, n)},
-			decimal(fmt.Sprint(n, ".50")), bson.Timestamp{T: uint32(mixed), I: uint32(n)},
+			bson.ObjectID{byte(mixed), byte(n >> 8), byte(n)},
+			bson.Binary{Subtype: 4, Data: fmt.Appendf(nil, "%08d%08d", mixed, n)},
+			decimal(fmt.Sprint(n, ".50")),
+			bson.Timestamp{T: uint32(mixed), I: uint32(n)},
 			bson.DateTime(int64(n-100) * 1e12), doc("tenant", pick(rand.New(rand.NewPCG(uint64(n), 0)), "a", "B", "c"), "n", int64(n)),
 		}[kind-4]
 	}
