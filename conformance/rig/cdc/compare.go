@@ -55,7 +55,7 @@ func (j Judge) CompareBytes(t *testing.T, known *rig.Differences, topic string, 
 		default:
 			j.comparePart(t, known, topic+": key", theirs[0].Key, ours[0].Key)
 			j.comparePart(t, known, topic+": value", theirs[0].Value, ours[0].Value)
-			j.comparePart(t, known, topic+": headers", fmt.Append(nil, theirs[0].Headers), fmt.Append(nil, ours[0].Headers))
+			j.comparePart(t, known, topic+": headers", fmt.Appendf(nil, "%s", theirs[0].Headers), fmt.Appendf(nil, "%s", ours[0].Headers))
 			theirs, ours = theirs[1:], ours[1:]
 		}
 	}
