@@ -34,8 +34,12 @@ type everything struct {
 func sample() everything {
 	price, _ := bson.ParseDecimal128("12345678901234567890123456789012.50")
 	return everything{
-		bson.ObjectID{1, 2, 11: 3}, math.MaxInt64 - 1, price, time.UnixMilli(-1).UTC(), time.Date(12000, 1, 1, 0, 0, 0, 0, time.UTC), 5,
-		[]byte{0, 255}, math.Inf(-1), new("é\n\""), map[string]int32{"b": 1, "a": 2, "c": 3}, map[string]string{"z": "1", "y": "2", "x": "3"},
+		bson.ObjectID{1, 2, 11: 3},
+		math.MaxInt64 - 1, price, time.UnixMilli(-1).UTC(), time.Date(12000, 1, 1, 0, 0, 0, 0, time.UTC), 5,
+		[]byte{0, 255},
+		math.Inf(-1), new("é\n\""),
+		map[string]int32{"b": 1, "a": 2, "c": 3},
+		map[string]string{"z": "1", "y": "2", "x": "3"},
 	}
 }
 
@@ -222,7 +226,7 @@ func TestKeys(t *testing.T) {
 		_, err := mongodb.Key[compound]().Decode("", []byte(record))
 		wantError(t, err, want)
 	}
-	if key := mongodb.Key[int64](); !key.SameEncoding(mongodb.Key[int64]()) || key.SameEncoding(mongodb.Serde[int64]()) { //nolint:staticcheck // as streams does
+	if key := mongodb.Key[int64](); !key.SameEncoding(mongodb.Key[int64]()) || key.SameEncoding(mongodb.Serde[int64]()) {
 		t.Error("SameEncoding is wrong")
 	}
 }
@@ -266,7 +270,7 @@ func TestStoredValuesAreExact(t *testing.T) {
 	}
 	third := data.NewDecimal(1, 0).Div(data.NewDecimal(3, 0), 40)
 	want := row{[]time.Time{time.Unix(1, 1).UTC(), time.Unix(1, 0).UTC()}, []data.Decimal{third, data.NewDecimal(1, 0).Round(40), data.NewDecimal(5, 1)}, "x"}
-	stored, _ := mongodb.Serde[row]().Lossless().(mongodb.Codec[row]) //nolint:staticcheck // as streams calls it
+	stored, _ := mongodb.Serde[row]().Lossless().(mongodb.Codec[row])
 	b, err := stored.Append(nil, "", want)
 	got, decodeErr := stored.Decode("", b)
 	if err != nil || decodeErr != nil || fmt.Sprint(got) != fmt.Sprint(want) {
@@ -301,7 +305,7 @@ func FuzzChange(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if document, err := c.ApplyEncoded(old); err == nil && document != nil && bson.Raw(document).Validate() != nil { //nolint:staticcheck // as streams does
+		if document, err := c.ApplyEncoded(old); err == nil && document != nil && bson.Raw(document).Validate() != nil {
 			t.Errorf("invalid document %q", document)
 		}
 	})

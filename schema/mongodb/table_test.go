@@ -309,6 +309,17 @@ func TestStoreHoldsWholeDocuments(t *testing.T) {
 	}
 }
 
+func TestStoredDocumentThatNoLongerFits(t *testing.T) {
+	t.Parallel()
+	tb := newTable[struct{ N int }](t, streams.Store("rows"))
+	store, err := streamstest.KeyValue(tb.driver, "rows", mongodb.Key[int64](), mongodb.Serde[bson.M]())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, store.Put(1, bson.M{"n": "one"}), "")
+	wantError(t, tb.pipe(`{"_id": 2}`, insert(`{"n": 2}`)), `cannot decode the string "one" into int`)
+}
+
 func TestOptionsThatWouldLoseFields(t *testing.T) {
 	t.Parallel()
 	type row struct{ N int }
@@ -341,8 +352,12 @@ func TestJoinsAndAggregations(t *testing.T) {
 	d := drive(t, b)
 	var got []string
 	for _, m := range [][2]string{
-		{"customers", insert(`{"name": "a"}`)}, {"orders", insert(`{"ref": 1}`)}, {"customers", update(`"updatedFields": {"name": "b"}`)},
-		{"orders", event("delete", "")}, {"names", insert(`{"name": "c"}`)}, {"visits", event("delete", "")},
+		{"customers", insert(`{"name": "a"}`)},
+		{"orders", insert(`{"ref": 1}`)},
+		{"customers", update(`"updatedFields": {"name": "b"}`)},
+		{"orders", event("delete", "")},
+		{"names", insert(`{"name": "c"}`)},
+		{"visits", event("delete", "")},
 	} {
 		if err := d.PipeMessage(streams.Message{Topic: m[0], Key: []byte(`{"_id": 1}`), Value: []byte(m[1])}); err != nil {
 			t.Fatal(err)
@@ -369,6 +384,6 @@ func TestApply(t *testing.T) {
 			t.Errorf("%s: %v", record, got)
 		}
 	}
-	_, err := mongodb.Change[bson.M]{Op: mongodb.Insert}.ApplyEncoded(nil) //nolint:staticcheck // as streams calls it
+	_, err := mongodb.Change[bson.M]{Op: mongodb.Insert}.ApplyEncoded(nil)
 	wantError(t, err, "not decoded by")
 }
