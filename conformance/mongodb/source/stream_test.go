@@ -136,3 +136,13 @@ func TestPostImageOfAMovedField(t *testing.T) {
 	f.update("c", "1", `[{$set: {list: [{b: 2, a: 3}]}}]`)
 	want(t, task, "c update {_id: 1, padding: "+padding+", list: [{b: 2, a: 3}]}")
 }
+
+func TestOffsetsOfASinkAreOmitted(t *testing.T) {
+	f := newFixture(t)
+	f.insert("weir_offsets", `{}`)
+	task := f.streaming(0, nil)
+	task.WantNoRecords()
+	f.insert("weir_offsets", `{}`)
+	f.insert("c", `{_id: 1}`)
+	want(t, task, "c insert {_id: 1}")
+}

@@ -16,10 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
-const (
-	firstSpan = 100
-	maxSpan   = 1 << 20
-)
+const maxSpan = 1 << 20
 
 // chunk is a range of ids, which is sent in one transaction. Its end is found first, because a pipeline may hide the ids.
 type chunk struct {
@@ -64,7 +61,7 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 		s.copied.namespace, s.copied.lastID, c.span = name, bsoncore.Value{}, 0
 	}
 	if c.span == 0 {
-		c.span, c.done = min(firstSpan, s.maxBatch), 0
+		c.span, c.done = min(firstBatch, s.maxBatch), 0
 		if c.estimated, err = s.collectionOf(name).EstimatedDocumentCount(ctx); err != nil {
 			return fmt.Errorf("count %s: %w", name, err)
 		}
@@ -165,9 +162,9 @@ func (s *source) endChunk() {
 	// A chunk should fill about one batch, however large the documents are, and however many the pipeline omits.
 	switch {
 	case c.span == 0:
-	case ended.size > maxBatchBytes/2 || ended.records > s.maxBatch:
-		c.span = max(c.span/2, 1)
-	case ended.size < maxBatchBytes/4 && time.Since(ended.began) < minCopyInterval/4:
+	case ended.size > maxBatchBytes || ended.records > s.maxBatch:
+		c.span = max(c.span/max(2, ended.size/maxBatchBytes), 1)
+	case ended.size < maxBatchBytes/2 && time.Since(ended.began) < minCopyInterval/4:
 		c.span = max(c.span, min(2*c.span, maxSpan, c.span*s.maxBatch/max(ended.records, 1)))
 	}
 }

@@ -68,7 +68,7 @@ func (s *source) findLastEvent(ctx context.Context) error {
 	const patience = 30 * time.Second // an idle server advances its time every 10 s
 	c := s.newCursor(s.client, markAt(s.lastEvent), idleWait, stage("$project", stage("_id", 1)))
 	defer c.close()
-	c.options.SetBatchSize(1)
+	c.maxBatch = 1
 	for began := time.Now(); time.Since(began) < patience; {
 		first, err := c.peek(ctx)
 		switch {

@@ -27,14 +27,19 @@ type cursor struct {
 	pipeline []any
 	options  *options.ChangeStreamOptionsBuilder
 	position token // all events up to it were taken
+	maxBatch int   // events in a response
 
 	stream      *mongo.ChangeStream // nil before the first read, and after an invalidation
 	closeStream func() error
 	id          int64
 	head        change // the next event, if it has a token
 	// scanned is the time up to which the server had no more events when it last returned none.
-	scanned clusterTime
+	scanned      clusterTime
+	events, size int // of the current response
 }
+
+// firstBatch is the number of events or documents to ask for while their size is unknown.
+const firstBatch = 100
 
 // errResumed means that the driver has reconnected by itself, perhaps to a server with another history.
 var errResumed = errors.New("the change stream was interrupted")
@@ -78,7 +83,8 @@ func (c *cursor) buffered() bool {
 func (c *cursor) next(ctx context.Context) (_ []byte, err error) {
 	if c.stream == nil {
 		start := c.position.time().timestamp()
-		if c.stream, err = c.scope.Watch(ctx, c.pipeline, c.options, options.ChangeStream().SetStartAtOperationTime(&start)); err != nil {
+		own := options.ChangeStream().SetStartAtOperationTime(&start).SetBatchSize(int32(min(firstBatch, c.maxBatch)))
+		if c.stream, err = c.scope.Watch(ctx, c.pipeline, c.options, own); err != nil {
 			return nil, err
 		}
 		c.id, c.closeStream = c.stream.ID(), client.Closer(ctx, c.stream.Close)
@@ -90,6 +96,7 @@ func (c *cursor) next(ctx context.Context) (_ []byte, err error) {
 	case id != c.id && id != 0:
 		return nil, errResumed
 	case found:
+		c.adaptBatchSize()
 		return c.stream.Current, nil
 	}
 	mark, err := tokenIn(c.stream.ResumeToken())
@@ -102,6 +109,15 @@ func (c *cursor) next(ctx context.Context) (_ []byte, err error) {
 	}
 	c.position, c.scanned = later(c.position, mark), mark.time()
 	return nil, nil
+}
+
+// adaptBatchSize counts the current event, and after a response asks for about maxBatchBytes of such events. The server would send 16 MB.
+func (c *cursor) adaptBatchSize() {
+	c.events, c.size = c.events+1, c.size+len(c.stream.Current)
+	if c.stream.RemainingBatchLength() == 0 {
+		c.stream.SetBatchSize(int32(min(1+maxBatchBytes/(c.size/c.events), c.maxBatch)))
+		c.events, c.size = 0, 0
+	}
 }
 
 // splitStage makes the server split an event above 16 MB into fragments, each with some of its fields.

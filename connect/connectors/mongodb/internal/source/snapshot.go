@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 )
 
@@ -133,14 +134,14 @@ func (s *settings) listNamespaces(ctx context.Context, cl *client.Client) (names
 			return nil, err
 		}
 	}
-	for _, database := range databases {
-		collections, err := cl.Database(database).ListCollectionNames(ctx, filter, options.ListCollections().SetAuthorizedCollections(true))
+	for _, db := range databases {
+		collections, err := cl.Database(db).ListCollectionNames(ctx, filter, options.ListCollections().SetAuthorizedCollections(true))
 		if err != nil {
 			return nil, err
 		}
 		for _, collection := range collections {
-			if !strings.HasPrefix(collection, "system.") {
-				names = append(names, namespace(database, collection))
+			if !strings.HasPrefix(collection, "system.") && (collection != database.OffsetsTable || s.collection != "") {
+				names = append(names, namespace(db, collection))
 			}
 		}
 	}
@@ -190,8 +191,8 @@ func (s *source) omitUncopied(ctx context.Context, changes []change) error {
 }
 
 func (s *source) collectionOf(name string) *mongo.Collection {
-	database, collection, _ := strings.Cut(name, ".")
-	return s.client.Database(database).Collection(collection)
+	db, collection, _ := strings.Cut(name, ".")
+	return s.client.Database(db).Collection(collection)
 }
 
 func literal(v any) bson.D { return stage("$literal", v) }

@@ -39,7 +39,7 @@ func Connector() plugin.Connector {
 
 const (
 	// maxBatchBytes limits the size of the events in a batch.
-	maxBatchBytes = 4 << 20
+	maxBatchBytes = 1 << 20
 	// saveInterval is how often a position is stored that has moved without records, so that it stays in the oplog.
 	saveInterval = time.Second
 )

@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
@@ -23,6 +24,7 @@ const (
 	noLimit   = clusterTime(math.MaxUint64)
 )
 
+// newCursor returns a stream of the scope. Like the other sources, it omits the offsets that a sink keeps beside its data.
 func (s *settings) newCursor(cl *client.Client, from token, wait time.Duration, pipeline ...any) *cursor {
 	var scope watcher = cl
 	if s.collection != "" {
@@ -30,10 +32,12 @@ func (s *settings) newCursor(cl *client.Client, from token, wait time.Duration, 
 	} else if s.database != "" {
 		scope = cl.Database(s.database)
 	}
-	size := int32(cmp.Or(s.Int("batch.size"), int64(s.maxBatch)))
+	if s.collection == "" {
+		pipeline = slices.Insert(pipeline, 0, any(stage("$match", stage("ns.coll", stage("$ne", database.OffsetsTable)))))
+	}
 	return &cursor{
-		scope: scope, pipeline: pipeline, position: from,
-		options: options.ChangeStream().SetShowExpandedEvents(true).SetMaxAwaitTime(wait).SetBatchSize(size),
+		scope: scope, pipeline: pipeline, position: from, maxBatch: cmp.Or(int(s.Int("batch.size")), s.maxBatch),
+		options: options.ChangeStream().SetShowExpandedEvents(true).SetMaxAwaitTime(wait),
 	}
 }
 
@@ -135,7 +139,7 @@ func (s *source) takeChanges(ctx context.Context, limit clusterTime) (changes []
 		size += len(next.event)
 		changes = append(changes, s.events.take())
 	}
-	s.changes, s.behind = changes, len(changes) == s.maxBatch || size >= maxBatchBytes
+	s.changes, s.behind = changes, len(changes) == s.maxBatch || size >= maxBatchBytes/2
 	return changes, reached, nil
 }
 
