@@ -1,9 +1,13 @@
 package oracle
 
 import (
+	"context"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // fault takes a process away and brings it back, while the writes go on.
@@ -13,8 +17,8 @@ type fault struct {
 }
 
 var workerFaults = []fault{
-	{"worker killed", func(s *site) { s.interrupt(s.worker.Kill, s.worker.Start) }},
-	{"worker stopped", func(s *site) { s.interrupt(s.worker.Stop, s.worker.Start) }},
+	{"worker killed", func(s *site) { s.interrupt(s.worker.Kill, s.startWorker) }},
+	{"worker stopped", func(s *site) { s.interrupt(s.worker.Stop, s.startWorker) }},
 }
 
 var databaseFaults = []fault{
@@ -34,6 +38,21 @@ func (s *site) interrupt(stop, start func()) {
 	stop()
 	time.Sleep(time.Duration(s.faultRand.IntN(300)) * time.Millisecond)
 	start()
+}
+
+// startWorker starts the worker. The target may then apply one of the sink's first writes, but report a failure, so that the sink repeats
+// a batch. A kill has the same effect only if it hits a short moment.
+func (s *site) startWorker() {
+	s.t.Helper()
+	if s.faultRand.IntN(3) > 0 {
+		s.counts.add("fault: write applied without an acknowledgment")
+		failure := doc("failCommands", bson.A{"update", "delete", "commitTransaction"}, "writeConcernError", doc("code", 64, "errmsg", "planted"))
+		command := doc("configureFailPoint", "failCommand", "mode", doc("times", 1), "data", failure)
+		rig.Eventually(s.t, "set a failpoint", func(ctx context.Context) error {
+			return s.target.Client.Database("admin").RunCommand(ctx, command).Err()
+		})
+	}
+	s.worker.Start()
 }
 
 // injected is a fault that has happened.
