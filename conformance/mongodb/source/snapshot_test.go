@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
@@ -94,4 +95,40 @@ func TestSnapshotWithoutHistory(t *testing.T) {
 	f.runIn("admin", `{configureFailPoint: "failCommand", mode: "alwaysOn", data: {failCommands: ["aggregate"], errorCode: 239, appName: "old"}}`)
 	defer f.runIn("admin", `{configureFailPoint: "failCommand", mode: "off"}`)
 	cdc.WantError(t, f.task(config{"connection.uri": f.server.URI() + "&appName=old"}).Failure(), "minSnapshotHistoryWindowInSeconds")
+}
+
+func TestSelectivePipelineKeepsChangesDuringTheSnapshot(t *testing.T) {
+	for name, c := range map[string]config{
+		"copy":   {"copy.existing.pipeline": `[{$match: {old: true}}]`},
+		"stream": {"pipeline": `[{$match: {$or: [{"fullDocument.old": true}, {clusterTime: {$exists: true}}]}}]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.insert("c", `{_id: 1, old: true}, {_id: 2, old: true}`)
+			c["poll.max.batch.size"] = 1
+			task := f.task(c).MustStart()
+			want(t, task, "c insert {_id: 1, old: true}")
+			task.Stop()
+			f.insert("c", `{_id: 3}`)
+			f.update("c", "2", `{$set: {old: false}}`)
+			want(t, task.MustStart(), "c insert {_id: 2, old: true}", "c insert {_id: 3}", "c update {_id: 2}")
+			if task.Backlog != "" {
+				t.Error(task.Backlog)
+			}
+		})
+	}
+}
+
+func TestSelectiveSnapshotOutlastsTheHistory(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, 1))
+	f.insert("c", `{_id: 1, old: true}, {_id: 2, old: true}`)
+	task := f.task(config{"copy.existing.pipeline": `[{$match: {old: true}}]`, "poll.max.batch.size": 1}).MustStart()
+	want(t, task, "c insert {_id: 1, old: true}")
+	task.Stop()
+	f.insert("c", `{_id: 3}`)
+	f.runIn("admin", `{setParameter: 1, minSnapshotHistoryWindowInSeconds: 0}`)
+	f.update("c", "2", `{$set: {n: 1}}`)
+	f.runIn("admin", `{setParameter: 1, minSnapshotHistoryWindowInSeconds: 300}`)
+	want(t, task.MustStart(), "c insert {_id: 3}", "c update {_id: 2}", "c insert {_id: 2, old: true, n: 1}")
+	wantNote(t, task, "before the inserts that include them")
 }

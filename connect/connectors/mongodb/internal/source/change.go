@@ -13,8 +13,8 @@ type change struct {
 	token token
 	event []byte // as the pipeline has left it
 	// outline has the event's operationType, ns, to and documentKey as they were before the pipeline. It is nil if they are not needed.
-	outline []byte
-	omitted bool // the snapshot is yet to read the document
+	outline  []byte
+	uncopied bool // the snapshot is yet to read the document
 }
 
 func (c *change) is(operation string) bool {

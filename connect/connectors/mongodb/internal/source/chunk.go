@@ -46,13 +46,21 @@ func idRange(after, end bsoncore.Value) []any {
 // aggregate runs a pipeline on a namespace as it was at a time.
 func (s *source) aggregate(ctx context.Context, name string, at clusterTime, pipeline []any) (*mongo.Cursor, error) {
 	database, collection, _ := strings.Cut(name, ".")
-	return s.client.Database(database).RunCommandCursor(ctx, bson.D{
+	command := bson.D{
 		{Key: "aggregate", Value: collection},
 		{Key: "pipeline", Value: pipeline},
 		{Key: "cursor", Value: stage("batchSize", s.maxBatch+1)},
 		{Key: "allowDiskUse", Value: s.Flag(copyKey + ".allow.disk.use")},
-		{Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": at.timestamp()}},
-	}, s.client.CommandOptions())
+	}
+	read := func(concern bson.M) (*mongo.Cursor, error) {
+		return s.client.Database(database).RunCommandCursor(ctx, append(command, bson.E{Key: "readConcern", Value: concern}), s.client.CommandOptions())
+	}
+	found, err := read(bson.M{"level": "snapshot", "atClusterTime": at.timestamp()})
+	if client.Code(err) == snapshotUnavailable && strings.Contains(err.Error(), "capped") {
+		s.addGap(name + " is capped, which this server cannot read at a past time, so changes during its snapshot may be sent twice")
+		return read(bson.M{"level": "majority", "afterClusterTime": at.timestamp()})
+	}
+	return found, err
 }
 
 func (s *source) startChunk(ctx context.Context) (err error) {
@@ -67,7 +75,7 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 		}
 	}
 	next := &chunk{began: time.Now()}
-	if s.canCopyInChunks() {
+	if s.copyPipeline.isPerDocument() {
 		next.end, err = s.firstID(ctx, name, c.at, append(idRange(s.copied.lastID, bsoncore.Value{}), stage("$skip", c.span-1))...)
 	}
 	if err == nil {
@@ -78,20 +86,6 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 	}
 	c.chunk, next.close = next, client.Closer(ctx, next.cursor.Close)
 	return s.readChunk(ctx)
-}
-
-// canCopyInChunks reports whether the copy pipeline treats each document by itself. Stages such as $sort and $group need them all.
-func (s *settings) canCopyInChunks() bool {
-	single := []string{"$match", "$project", "$addFields", "$set", "$unset", "$replaceRoot", "$replaceWith", "$redact", "$unwind", "$lookup", "$graphLookup"}
-	for _, st := range s.copyPipeline {
-		raw, _ := st.(bson.Raw)
-		for name := range bsonjson.Elements(raw) {
-			if !slices.Contains(single, string(name)) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // firstID returns the _id of the first document that passes some stages. Its Type is 0 if there is none.

@@ -9,17 +9,19 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 )
 
 // The server's error codes.
 const (
-	noMatchingDocument = 47
-	snapshotTooOld     = 239
-	historyLost        = 286
-	documentTooLarge   = 10334
-	fragmentTooLarge   = 7182500
+	noMatchingDocument  = 47
+	snapshotTooOld      = 239
+	snapshotUnavailable = 246
+	historyLost         = 286
+	documentTooLarge    = 10334
+	fragmentTooLarge    = 7182500
 )
 
 // clock is the server's time.
@@ -83,7 +85,8 @@ func (s *source) findLastEvent(ctx context.Context) error {
 }
 
 func (s *source) findLastRead(ctx context.Context) error {
-	oplog, fields := s.collectionOf("local.oplog.rs"), options.FindOne().SetProjection(bson.M{"ts": 1, "o.msg": 1})
+	oplog := s.client.Database("local", options.Database().SetReadPreference(readpref.Primary())).Collection("oplog.rs") // a secondary may lag
+	fields := options.FindOne().SetProjection(bson.M{"ts": 1, "o.msg": 1})
 	if err := oplog.FindOne(ctx, stage("ts", s.lastRead.timestamp()), fields).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
 		return err
 	}

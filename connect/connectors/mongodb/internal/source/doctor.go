@@ -108,6 +108,9 @@ func (s *settings) findWarnings(ctx context.Context, cl *client.Client) (warning
 	if s.Has(startAtKey) && s.startAt == 0 {
 		warn(startAtKey, "it has no effect without startup.mode=timestamp")
 	}
+	if s.copies && s.collation != nil {
+		warn("collation", "it applies to changes only; the snapshot uses the collation of each collection")
+	}
 	missing, err := s.findMissing(ctx, cl)
 	if missing.Text != "" {
 		warn("database", missing.Text+"; the connector reads it once it is created")

@@ -54,6 +54,9 @@ func (g *gaps) markSent(namespace string) {
 
 // addGap logs a gap, and keeps it unless there are many.
 func (s *source) addGap(cause string) {
+	if slices.Contains(s.causes, cause) {
+		return
+	}
 	s.task.Log.Warn("copies of a collection may differ from it", slog.String("cause", cause))
 	if len(s.causes) < maxGaps {
 		s.causes = append(s.causes, cause)

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -56,7 +57,7 @@ func (s *state) offset() map[string]any {
 		offset["copy"], offset["copy_namespace"] = "true", p.namespace
 		offset[filledField] = strings.Join(p.filled, " ")
 		if p.lastID.Type != 0 {
-			offset["copy_last_id"] = string(bsonjson.Canonical.AppendValue(nil, p.lastID))
+			offset["copy_last_id"] = base64.StdEncoding.EncodeToString(bsoncore.NewDocumentBuilder().AppendValue("_id", p.lastID).Build())
 		}
 	}
 	s.addGapsTo(offset)
@@ -88,8 +89,9 @@ func parseOffset(offset map[string]any) (s *state, err error) {
 		s.copied = &progress{namespace: text("copy_namespace"), filled: strings.Fields(text(filledField))}
 	}
 	if id := text("copy_last_id"); id != "" && s.copied != nil {
-		if s.copied.lastID, err = bsonjson.ParseValue([]byte(id)); err != nil {
-			return nil, fmt.Errorf("copy_last_id: %w", err)
+		document, _ := base64.StdEncoding.DecodeString(id)
+		if s.copied.lastID = bsonjson.Field(document, "_id"); s.copied.lastID.Type == 0 {
+			return nil, errors.New("copy_last_id must be a BSON document with an _id, in base64")
 		}
 	}
 	return s, nil

@@ -39,7 +39,8 @@ func TestTokensAreOrderedAcrossVersions(t *testing.T) {
 }
 
 func TestOffsetRoundTrip(t *testing.T) {
-	id, _ := bsonjson.ParseValue([]byte(`{a: NumberLong(1), b: 1.0}`))
+	id, _ := bsonjson.ParseValue([]byte(`{a: NumberLong(1), b: "x"}`))
+	id.Data[len(id.Data)-3] = 0xff // MongoDB stores invalid UTF-8
 	before := &state{
 		position: markAt(9), lastEvent: 1<<32 + 7, lastRead: 8, copied: &progress{"a.b", id, []string{"x", "y"}},
 		gaps: gaps{causes: []string{"one", "two"}, sent: []string{"a.b"}},
@@ -56,7 +57,7 @@ func TestOffsetsOfTheJavaConnector(t *testing.T) {
 	if s, err := parseOffset(map[string]any{"_id": `{"_id": 1, "copyingData": true}`, "copy": "true"}); err != nil || s != nil {
 		t.Errorf("an unfinished copy gives %+v, %v; want a new start", s, err)
 	}
-	s := mustSettings(t, map[string]string{"connection.uri": "mongodb://me:secret@b:1,a?tls=true", "database": "d", "collection": "c"})
+	s := mustSettings(t, map[string]string{"connection.uri": "mongodb://me:sec?ret@b:1,a?tls=true", "database": "d", "collection": "c"})
 	if name := s.partitionName(); name != "mongodb://a,b:1/d.c" {
 		t.Error(name)
 	}

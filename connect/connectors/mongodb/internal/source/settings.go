@@ -23,9 +23,10 @@ import (
 type settings struct {
 	plugin.Config
 	database, collection   string
-	pipeline, copyPipeline []any // of bson.Raw
+	pipeline, copyPipeline pipeline
 	collation              bson.Raw
 	copies                 bool
+	selective              bool // the snapshot may leave out a document whose events are sent
 	copyFilter             *regexp.Regexp
 	startAt                clusterTime // 0 for now
 	postImages, preImages  string
@@ -63,25 +64,9 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 			}
 		}
 	}
+	s.selective = len(s.copyPipeline) > 0 || !s.pipeline.keepsInserts()
 	s.records, err = event.NewBuilder(c)
 	return s, err
-}
-
-func parsePipeline(text string) (stages []any, err error) {
-	errShape := errors.New(`want an array of stages, such as [{"$match": {"operationType": "insert"}}]`)
-	list, err := event.ParseSetting(text)
-	if err != nil || list.Type != bsoncore.TypeArray {
-		return nil, cmp.Or(err, errShape)
-	}
-	for _, stage := range bsonjson.Elements(list.Data) {
-		if stage.Type != bsoncore.TypeEmbeddedDocument {
-			return nil, errShape
-		}
-		if bsonjson.Field(stage.Data, splitStage).Type == 0 { // the connector adds it by itself
-			stages = append(stages, bson.Raw(stage.Data))
-		}
-	}
-	return stages, nil
 }
 
 func (s *settings) parseCollation(text string) error {
@@ -138,8 +123,8 @@ func (s *settings) partitionName() string {
 		return name
 	}
 	scheme, rest, _ := strings.Cut(strings.TrimSpace(s.String(client.URIKey)), "://")
-	rest = rest[:strings.IndexAny(rest+"/", "/?")]
-	hosts := strings.Split(rest[strings.LastIndexByte(rest, '@')+1:], ",")
+	rest = rest[strings.IndexByte(rest, '@')+1:] // first, since a password may contain a question mark
+	hosts := strings.Split(rest[:strings.IndexAny(rest+"/", "/?")], ",")
 	slices.Sort(hosts)
 	return scheme + "://" + strings.Join(hosts, ",") + "/" + s.scope()
 }

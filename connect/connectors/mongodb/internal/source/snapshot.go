@@ -19,6 +19,9 @@ import (
 // A snapshot alternates with the change stream. It picks a time, reads the stream up to that time, and then reads documents as they
 // were at that time. Events of documents that it has not reached are omitted, since a later read includes their effect. So a document
 // has one insert and then each later change, and neither the oplog nor the server's history has to last for the whole snapshot.
+//
+// A selective pipeline may leave a document out of that later read, so nothing can be omitted. The snapshot then keeps its first time
+// for as long as the server has it. Only after that are changes sent ahead of the insert that includes them.
 const (
 	minCopyInterval = 2 * time.Second
 	maxCopyInterval = time.Minute // the server keeps five minutes of history by default
@@ -28,6 +31,7 @@ const (
 type copier struct {
 	at         clusterTime // 0 if a new time is due
 	pickedAt   time.Time
+	expired    bool      // the server can no longer read at the last time
 	until      time.Time // the end of the reads at this time; zero until the stream has reached it
 	namespaces []string  // those that remain, sorted
 
@@ -63,7 +67,9 @@ func (s *source) readSnapshot(ctx context.Context) (err error) {
 	switch {
 	case c.chunk != nil:
 		return s.readChunk(ctx)
-	case c.at == 0 || !c.until.IsZero() && time.Now().After(c.until):
+	case c.at == 0 && s.selective && !c.expired && s.lastEvent <= s.lastRead:
+		c.at, c.until = s.lastRead, time.Time{}
+	case c.at == 0 || !s.selective && !c.until.IsZero() && time.Now().After(c.until):
 		if err := s.pickTime(ctx); err != nil {
 			return err
 		}
@@ -99,7 +105,8 @@ func (s *source) pickTime(ctx context.Context) error {
 	}, &struct{}{}); err != nil {
 		return err
 	}
-	s.copier.at, s.copier.pickedAt, s.copier.until = at, time.Now(), time.Time{}
+	c := &s.copier
+	c.at, c.pickedAt, c.until, c.expired = at, time.Now(), time.Time{}, false
 	return nil
 }
 
@@ -155,15 +162,15 @@ func (s *source) isUncopied(name string) bool {
 	return p != nil && (name > p.namespace || name == p.namespace && p.lastID.Type == 0) && p.includes(name) && s.copiesNamespace(name)
 }
 
-// omitUncopied marks the changes of the documents that the snapshot has not reached.
-func (s *source) omitUncopied(ctx context.Context, changes []change) error {
+// markUncopied marks the changes of the documents that the snapshot has not reached.
+func (s *source) markUncopied(ctx context.Context, changes []change) error {
 	var undecided []*change
 	var ids []any
 	for i := range changes {
 		c := &changes[i]
 		if id, name := c.id(), c.namespace("ns"); id.Type == 0 {
 			continue
-		} else if c.omitted = s.isUncopied(name); !c.omitted && name == s.copied.namespace && s.copied.lastID.Type != 0 {
+		} else if c.uncopied = s.isUncopied(name); !c.uncopied && name == s.copied.namespace && s.copied.lastID.Type != 0 {
 			undecided, ids = append(undecided, c), append(ids, rawValue(id))
 		}
 	}
@@ -184,7 +191,7 @@ func (s *source) omitUncopied(ctx context.Context, changes []change) error {
 	}
 	for _, r := range results { // a mongos returns none after the database was dropped, which is noted as a gap
 		for i, ahead := range r.Ahead {
-			undecided[i].omitted = ahead
+			undecided[i].uncopied = ahead
 		}
 	}
 	return nil

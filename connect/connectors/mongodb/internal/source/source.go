@@ -120,15 +120,16 @@ func (s *source) begin(ctx context.Context, at clusterTime) error {
 	if err != nil {
 		return err
 	}
-	var copied *progress
+	next := state{position: markAt(cmp.Or(at, now.latest+1))}
 	if s.copies {
-		if copied, err = s.planSnapshot(ctx, now.committed); err != nil {
+		if next.copied, err = s.planSnapshot(ctx, now.committed); err != nil {
 			return err
 		}
-		at = now.committed + 1
+		next.position, next.lastRead = markAt(now.committed+1), now.committed
 	}
+	next.gaps = s.gaps
 	s.copier.closeChunk()
-	s.state, s.copier, s.unsaved = state{position: markAt(cmp.Or(at, now.latest+1)), copied: copied, gaps: s.gaps}, copier{}, true
+	s.state, s.copier, s.unsaved = next, copier{}, true
 	s.openStreams()
 	return nil
 }
@@ -178,6 +179,7 @@ func (s *source) read(ctx context.Context) error {
 	err := s.step(ctx)
 	if err != nil && ctx.Err() == nil && !s.partial {
 		s.task.Log.Info("reading again after an error", slog.Any("error", client.Explain(err)))
+		s.copier.expired = client.Code(err) == snapshotTooOld || client.Code(err) == snapshotUnavailable
 		if s.out, err = nil, s.resume(ctx); err == nil {
 			err = s.step(ctx)
 		}

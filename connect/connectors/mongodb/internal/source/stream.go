@@ -102,13 +102,18 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		removals, err = s.readOutlines(ctx, changes)
 	}
 	if err == nil && s.copied != nil {
-		err = s.omitUncopied(ctx, changes)
+		err = s.markUncopied(ctx, changes)
 	}
 	if err != nil {
 		return false, err
 	}
 	for i := range changes {
-		if c := &changes[i]; !c.omitted {
+		c := &changes[i]
+		if c.uncopied && s.selective {
+			s.addGap("the snapshot has outlasted minSnapshotHistoryWindowInSeconds, so with this pipeline, some changes were sent " +
+				"before the inserts that include them")
+		}
+		if !c.uncopied || s.selective {
 			s.sendChange(c)
 		}
 		s.lastEvent = changes[i].token.time()

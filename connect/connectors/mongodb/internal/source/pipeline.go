@@ -1,0 +1,108 @@
+package source
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// pipeline is a user's aggregation stages, each a bson.Raw.
+type pipeline []any
+
+func parsePipeline(text string) (stages pipeline, err error) {
+	errShape := errors.New(`want an array of stages, such as [{"$match": {"operationType": "insert"}}]`)
+	list, err := event.ParseSetting(text)
+	if err != nil || list.Type != bsoncore.TypeArray {
+		return nil, cmp.Or(err, errShape)
+	}
+	for _, stage := range bsonjson.Elements(list.Data) {
+		if stage.Type != bsoncore.TypeEmbeddedDocument {
+			return nil, errShape
+		}
+		if bsonjson.Field(stage.Data, splitStage).Type == 0 { // the connector adds it by itself
+			stages = append(stages, bson.Raw(stage.Data))
+		}
+	}
+	return stages, nil
+}
+
+// all reports whether a condition holds for each stage, in order.
+func (p pipeline) all(holds func(name string, argument bsoncore.Value) bool) bool {
+	for _, stage := range p {
+		raw, _ := stage.(bson.Raw)
+		for name, argument := range bsonjson.Elements(raw) {
+			if !holds(string(name), argument) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func reshapes(stage string) bool {
+	return slices.Contains([]string{"$project", "$addFields", "$set", "$unset", "$replaceRoot", "$replaceWith"}, stage)
+}
+
+// isPerDocument reports whether the stages treat each document by itself. Others, such as $sort and $group, need them all.
+func (p pipeline) isPerDocument() bool {
+	return p.all(func(name string, _ bsoncore.Value) bool {
+		return reshapes(name) || slices.Contains([]string{"$match", "$redact", "$unwind", "$lookup", "$graphLookup"}, name)
+	})
+}
+
+// keepsInserts reports whether a document's insert is certain to pass if any of its events does.
+func (p pipeline) keepsInserts() bool {
+	reshaped := false
+	return p.all(func(name string, argument bsoncore.Value) bool {
+		reshaped = reshaped || reshapes(name)
+		return reshapes(name) || name == "$match" && !reshaped && filterKeepsInserts(argument)
+	})
+}
+
+// filterKeepsInserts reports whether a filter tests only which document has changed, and for operations that include insert.
+func filterKeepsInserts(filter bsoncore.Value) bool {
+	for name, condition := range bsonjson.Elements(filter.Data) {
+		switch field, _, _ := strings.Cut(string(name), "."); field {
+		case "ns", "documentKey":
+		case "operationType":
+			if !matchesInsert(condition) {
+				return false
+			}
+		case "$and", "$or":
+			for _, part := range bsonjson.Elements(condition.Data) {
+				if !filterKeepsInserts(part) {
+					return false
+				}
+			}
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func matchesInsert(condition bsoncore.Value) bool {
+	isInsert := func(v bsoncore.Value) bool { return string(bsonjson.Text(v)) == "insert" }
+	if condition.Type != bsoncore.TypeEmbeddedDocument {
+		return isInsert(condition)
+	}
+	for operator, operand := range bsonjson.Elements(condition.Data) {
+		found := isInsert(operand)
+		if operand.Type == bsoncore.TypeArray {
+			for _, item := range bsonjson.Elements(operand.Data) {
+				found = found || isInsert(item)
+			}
+		}
+		if op := string(operator); found && op != "$eq" && op != "$in" || !found && op != "$ne" {
+			return false
+		}
+	}
+	return true
+}
