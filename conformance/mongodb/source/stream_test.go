@@ -146,3 +146,14 @@ func TestOffsetsOfASinkAreOmitted(t *testing.T) {
 	f.insert("c", `{_id: 1}`)
 	want(t, task, "c insert {_id: 1}")
 }
+
+func TestRenameIntoAWantedCollectionLeavesANote(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, config{"pipeline": `[{$match: {operationType: "insert", "ns.coll": {$in: ["c", "wanted"]}}}]`})
+	f.run(`{aggregate: "c", pipeline: [{$out: "other"}], cursor: {}}`)
+	f.run(`{aggregate: "c", pipeline: [{$out: "wanted"}], cursor: {}}`)
+	if wantNote(t, task, "renamed to "+f.Name()+".wanted"); strings.Contains(task.Backlog, "other") {
+		t.Error(task.Backlog)
+	}
+}

@@ -41,7 +41,7 @@ type Client struct {
 type Hello struct {
 	SetName        string `bson:"setName"`
 	Message        string `bson:"msg"`
-	MaxWireVersion int    `bson:"maxWireVersion"` // 17 is MongoDB 6.0
+	MaxWireVersion int    `bson:"maxWireVersion"` // 21 is MongoDB 7.0
 }
 
 // IsSharded reports whether the server is a mongos.

@@ -171,6 +171,9 @@ func (b *batch) failure(err error, sent []int) error {
 	if isWriteError && failed.WriteConcernError != nil { // the writes before a rejected one may still be lost
 		return fmt.Errorf("write to %s: %w; repair the replica set, or lower w in %s", t.name, failed.WriteConcernError, client.URIKey)
 	}
+	if code == invalidOptions && len(sent) > 1 && b.atomic { // a document that moves to another shard needs a command of its own
+		return errSplit
+	}
 	if !isRejection(code) && isWriteError && code != client.Unauthorized {
 		o := b.planned[sent[failed.WriteErrors[0].Index]].record.Origin
 		return fmt.Errorf("write to %s: %w; if the record is at fault and not the server, set the connector's offset for %s-%d past %d",

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	copyAgain    = "; copy the collection again, as with startup.mode=copy_existing in the source"
+	copyAgain    = "; drop the collection and copy it again, as with startup.mode=copy_existing in the source"
 	missingNote  = "lacks documents that the source has updated, and those updates were skipped" + copyAgain
 	mismatchNote = "has documents that differ from the source's, so parts of their updates were skipped" + copyAgain
 )

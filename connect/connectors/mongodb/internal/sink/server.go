@@ -22,6 +22,8 @@ import (
 // Error codes of the server.
 const (
 	namespaceExists     = 48
+	invalidOptions      = 72
+	unknownOption       = 40415
 	invalidNamespace    = 73
 	databaseDiffersCase = 13297
 )
@@ -32,15 +34,18 @@ func isRejection(code int) bool {
 		11000, 121, // DuplicateKey, DocumentValidationFailure
 		2, 9, 14, 15, 22, // BadValue, FailedToParse, TypeMismatch, Overflow, InvalidBSON
 		28, 40, 52, 53, 54, 55, 56, 57, 66, // paths and names, such as InvalidIdField and ImmutableField
-		7693400,   // a name is in the document twice
-		61, 31025, // the shard key is missing, or would change
+		unknownOption, // an old server cannot store an empty timestamp
+		7693400,       // a name is in the document twice
+		61, 31025,     // the shard key is missing, or would change
 		10003, 10334, 17280, 17419, 17420, // too large
 		171, 201, 13026, 13027, 13067, 13068, 16746, 16755, 16756, 16766, 16804, 17261, 17262, // an index cannot take a value
 	}, code)
 }
 
 // isMalformed reports whether a command has failed as a whole because the server cannot parse one of its documents.
-func isMalformed(code int) bool { return code == 15 || code == 22 || code == 10334 }
+func isMalformed(code int) bool {
+	return code == 15 || code == 22 || code == 10334 || code == unknownOption
+}
 
 // isTooLarge reports whether a smaller transaction may succeed where one has failed repeatedly.
 func isTooLarge(code int) bool {

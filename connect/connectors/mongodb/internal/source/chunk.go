@@ -70,7 +70,7 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 	}
 	if c.span == 0 {
 		c.span, c.done = min(firstBatch, s.maxBatch), 0
-		if c.estimated, err = s.collectionOf(name).EstimatedDocumentCount(ctx); err != nil {
+		if c.estimated, err = s.committed(name).EstimatedDocumentCount(ctx); err != nil {
 			return fmt.Errorf("count %s: %w", name, err)
 		}
 	}

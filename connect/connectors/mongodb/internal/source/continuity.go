@@ -24,6 +24,11 @@ const (
 	fragmentTooLarge    = 7182500
 )
 
+// isExpired reports whether the server can no longer read at a past time.
+func isExpired(err error) bool {
+	return client.Code(err) == snapshotTooOld || client.Code(err) == snapshotUnavailable
+}
+
 // clock is the server's time.
 type clock struct {
 	latest    clusterTime

@@ -17,13 +17,13 @@ import (
 
 // checkServer returns an error for a server that the source cannot read.
 func checkServer(h client.Hello) error {
-	const minWireVersion = 17
+	const minWireVersion = 21
 	switch {
 	case h.IsStandalone():
 		return errors.New("the server is not a member of a replica set, so it has no change streams; start mongod with --replSet rs0, " +
 			"and run rs.initiate() once; one member is enough")
 	case h.MaxWireVersion < minWireVersion:
-		return errors.New("the source needs MongoDB 6.0 or later")
+		return errors.New("the source needs MongoDB 7.0 or later, whose change events are unambiguous and may exceed 16 MB")
 	}
 	return nil
 }
@@ -110,6 +110,9 @@ func (s *settings) findWarnings(ctx context.Context, cl *client.Client) (warning
 	}
 	if s.copies && s.collation != nil {
 		warn("collation", "it applies to changes only; the snapshot uses the collation of each collection")
+	}
+	if s.copies && cl.IsSharded() {
+		warn("startup.mode", "a transaction across shards that commits during the snapshot may be in it, and then be sent again")
 	}
 	missing, err := s.findMissing(ctx, cl)
 	if missing.Text != "" {

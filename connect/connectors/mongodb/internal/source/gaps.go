@@ -1,6 +1,7 @@
 package source
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -18,16 +19,17 @@ const (
 // and in the task's status, until an operator removes them.
 type gaps struct {
 	causes []string
-	// sent has the namespaces that records were sent for. It is kept only with a pipeline, which may hide a drop, and may also
-	// exclude a collection so that its drop does not matter.
+	// sent has the namespaces that records were sent for. It is kept only with a pipeline, which may exclude a collection so
+	// that its drop does not matter. Otherwise it has anyNamespace.
 	sent []string
 }
 
 func (g *gaps) addGapsTo(offset map[string]any) {
-	for name, list := range map[string][]string{"gaps": g.causes, "namespaces": g.sent} {
-		if len(list) > 0 {
-			offset[name] = strings.Join(list, "\n") // Kafka Connect allows no lists in an offset
-		}
+	if len(g.causes) > 0 {
+		offset["gaps"] = strings.Join(g.causes, "\n") // Kafka Connect allows no lists in an offset
+	}
+	if !g.allSent() {
+		offset["namespaces"] = strings.Join(g.sent, "\n")
 	}
 }
 
@@ -36,11 +38,16 @@ func parseGaps(offset map[string]any) gaps {
 		text, _ := offset[name].(string)
 		return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 	}
+	if offset["namespaces"] == nil {
+		return gaps{causes: lines("gaps"), sent: []string{anyNamespace}}
+	}
 	return gaps{causes: lines("gaps"), sent: lines("namespaces")}
 }
 
+func (g *gaps) allSent() bool { return len(g.sent) == 1 && g.sent[0] == anyNamespace }
+
 func (g *gaps) wasSent(namespace string) bool {
-	return slices.Contains(g.sent, namespace) || slices.Contains(g.sent, anyNamespace)
+	return g.allSent() || slices.Contains(g.sent, namespace)
 }
 
 func (g *gaps) markSent(namespace string) {
@@ -67,17 +74,41 @@ func (s *source) addGap(cause string) {
 	s.reportGaps()
 }
 
-// noteRemoval adds the gap of a drop or a rename. passed reports whether the pipeline let the event through.
-func (s *source) noteRemoval(c *change, passed bool) {
-	matters := func(namespace string) bool {
-		return s.watches(namespace) && !s.isUncopied(namespace) && (passed || s.collection != "" || s.wasSent(namespace))
+// gapsOf describes the drops and renames that concern a copy. passed has the events that the pipeline has let through.
+func (s *source) gapsOf(ctx context.Context, removals, passed []change) (causes []string, err error) {
+	for _, c := range removals {
+		from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
+		isCopied := func(namespace string) bool {
+			return namespace != "" && s.watches(namespace) && !s.isUncopied(namespace)
+		}
+		hasRecords := func(namespace string) bool {
+			return isCopied(namespace) && (s.wasSent(namespace) ||
+				slices.ContainsFunc(passed, func(p change) bool { return p.token == c.token || namespaceIn(p.event, "ns") == namespace }))
+		}
+		matters := hasRecords(from) || hasRecords(to)
+		if !matters && isCopied(to) {
+			if matters, err = s.wouldSend(ctx, to); err != nil {
+				return nil, fmt.Errorf("read %s: %w", to, err)
+			}
+		}
+		if matters && to == "" {
+			causes = append(causes, fmt.Sprintf("%s was dropped at %s, which sends no deletes", from, at))
+		} else if matters {
+			causes = append(causes, fmt.Sprintf("%s was renamed to %s at %s, which sends no deletes or inserts", from, to, at))
+		}
 	}
-	from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
-	if matters(from) && to == "" {
-		s.addGap(fmt.Sprintf("%s was dropped at %s, which sends no deletes", from, at))
-	} else if to != "" && (matters(from) || matters(to)) {
-		s.addGap(fmt.Sprintf("%s was renamed to %s at %s, which sends no deletes or inserts", from, to, at))
+	return causes, nil
+}
+
+// wouldSend reports whether the pipeline lets through the insert of one of the first documents of a namespace.
+func (s *source) wouldSend(ctx context.Context, namespace string) (bool, error) {
+	const sample = 1000
+	found, err := s.committed(namespace).Aggregate(ctx, slices.Concat([]any{stage("$limit", sample)}, s.asInsert(namespace), []any{stage("$count", "n")}))
+	var counts []struct{}
+	if err == nil {
+		err = found.All(ctx, &counts)
 	}
+	return len(counts) > 0, err
 }
 
 // watches reports whether a namespace is in the scope. A rename may cross its border.
@@ -93,6 +124,6 @@ func (s *source) reportGaps() {
 }
 
 func (s *source) howToCopyAgain() string {
-	return "stop the connector, let its sinks catch up, empty the copies, run weir connect offsets " + s.task.Connector +
+	return "stop the connector, let its sinks catch up, drop the copies, run weir connect offsets " + s.task.Connector +
 		" --reset, and resume it with startup.mode=copy_existing"
 }

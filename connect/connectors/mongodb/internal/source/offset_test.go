@@ -33,7 +33,7 @@ func TestTokensAreOrderedAcrossVersions(t *testing.T) {
 			}
 		}
 	}
-	if eventAt(5, "2B04").after(eventAt(5, "2B02")) {
+	if (eventAt(5, "2B04") + "FF").after(eventAt(5, "2B02")) {
 		t.Error("an event would be sent again after an upgrade")
 	}
 }

@@ -42,7 +42,7 @@ func TestInvalidConfigurations(t *testing.T) {
 }
 
 func TestOldServerIsRefused(t *testing.T) {
-	if err := checkServer(client.Hello{SetName: "rs0", MaxWireVersion: 13}); err == nil || !strings.Contains(err.Error(), "6.0") {
+	if err := checkServer(client.Hello{SetName: "rs0", MaxWireVersion: 13}); err == nil || !strings.Contains(err.Error(), "7.0") {
 		t.Error(err)
 	}
 }

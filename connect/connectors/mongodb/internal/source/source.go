@@ -102,10 +102,15 @@ func (s *source) start(ctx context.Context, stored *state) error {
 	} else if s.missing = cause.Text != ""; s.missing {
 		stall.Report(ctx, cause)
 	}
+	if stored != nil {
+		s.state = *stored
+	}
+	if len(s.pipeline) == 0 || s.collection != "" {
+		s.sent = []string{anyNamespace}
+	}
 	if stored == nil {
 		return s.begin(ctx, s.startAt)
 	}
-	s.state = *stored
 	s.reportGaps()
 	if s.copied != nil && !s.copies {
 		s.copied = nil
@@ -179,7 +184,7 @@ func (s *source) read(ctx context.Context) error {
 	err := s.step(ctx)
 	if err != nil && ctx.Err() == nil && !s.partial {
 		s.task.Log.Info("reading again after an error", slog.Any("error", client.Explain(err)))
-		s.copier.expired = client.Code(err) == snapshotTooOld || client.Code(err) == snapshotUnavailable
+		s.copier.expired = isExpired(err)
 		if s.out, err = nil, s.resume(ctx); err == nil {
 			err = s.step(ctx)
 		}
@@ -205,7 +210,7 @@ func (s *source) send(event []byte) {
 		return
 	}
 	s.out = append(s.out, r)
-	if len(s.pipeline) == 0 || s.collection != "" {
+	if s.allSent() {
 		return
 	}
 	if ns := bsonjson.Field(event, "ns").Data; !bytes.Equal(ns, s.marked) {

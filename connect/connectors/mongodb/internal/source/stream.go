@@ -47,15 +47,11 @@ func matchOperations(names ...string) bson.D {
 
 // eventCursor returns the stream of the events that become records.
 func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration) *cursor {
-	const firstSplitting = 21 // the wire version of MongoDB 7.0
-	pipeline := slices.Clone(s.pipeline)
+	pipeline := append(slices.Clone(s.pipeline), stage(splitStage, bson.D{}))
 	if !s.expanded {
 		pipeline = slices.Insert(pipeline, 0, any(matchOperations("insert", "update", "replace", "delete", "drop", "rename", "dropDatabase")))
 	}
-	if cl.MaxWireVersion >= firstSplitting {
-		pipeline = append(pipeline, stage(splitStage, bson.D{}))
-	}
-	c := s.newCursor(cl, from, wait, append([]any{}, pipeline...)...)
+	c := s.newCursor(cl, from, wait, pipeline...)
 	if s.postImages != "" {
 		c.options.SetFullDocument(options.FullDocument(s.postImages))
 	}
@@ -69,12 +65,16 @@ func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration
 }
 
 // openStreams opens the events at the position. A pipeline may remove or change anything but their tokens, so a second stream
-// then has the outlines: of drops and renames, and during a snapshot of all events.
+// then has the outlines: of drops, renames and possible moves, and during a snapshot of all events.
 func (s *source) openStreams() {
 	s.closeStreams()
-	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1})}
+	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1})}
 	if s.copied == nil {
-		wait, outline = idleWait, []any{matchOperations("drop", "rename")}
+		operations := []string{"drop", "rename"}
+		if s.followsMoves() {
+			operations = append(operations, "delete")
+		}
+		wait, outline = idleWait, []any{matchOperations(operations...), outline[0]}
 	}
 	if s.events = s.eventCursor(s.client, s.position, wait); len(s.pipeline) > 0 {
 		s.outlines = s.newCursor(s.client, s.position, briefWait, outline...)
@@ -95,15 +95,7 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		return false, err
 	}
 	defer clear(changes) // they refer to the server's response
-	var removals []change
-	if s.outlines == nil {
-		removals = useEventsAsOutlines(changes)
-	} else {
-		removals, err = s.readOutlines(ctx, changes)
-	}
-	if err == nil && s.copied != nil {
-		err = s.markUncopied(ctx, changes)
-	}
+	causes, err := s.examine(ctx, changes)
 	if err != nil {
 		return false, err
 	}
@@ -113,16 +105,36 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 			s.addGap("the snapshot has outlasted minSnapshotHistoryWindowInSeconds, so with this pipeline, some changes were sent " +
 				"before the inserts that include them")
 		}
-		if !c.uncopied || s.selective {
+		if !c.moved && (!c.uncopied || s.selective) {
 			s.sendChange(c)
 		}
-		s.lastEvent = changes[i].token.time()
+		s.lastEvent = c.token.time()
 	}
-	for _, c := range removals {
-		s.noteRemoval(&c, slices.ContainsFunc(changes, func(passed change) bool { return passed.token == c.token }))
+	for _, cause := range causes {
+		s.addGap(cause)
 	}
 	s.position = s.events.position
 	return reached, nil
+}
+
+// examine marks the changes that may have to be omitted, and returns the gaps up to the position of the events.
+func (s *source) examine(ctx context.Context, changes []change) (causes []string, err error) {
+	var removals []change
+	if s.outlines == nil {
+		removals = useEventsAsOutlines(changes)
+	} else {
+		removals, err = s.readOutlines(ctx, changes)
+	}
+	if err == nil && s.copied != nil {
+		err = s.markUncopied(ctx, changes)
+	}
+	if err == nil && s.followsMoves() {
+		err = s.markMoves(ctx, changes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.gapsOf(ctx, removals, changes)
 }
 
 // takeChanges waits for events, and returns those that the server has sent at once.
@@ -172,7 +184,10 @@ func (s *source) readOutlines(ctx context.Context, changes []change) (removals [
 		o := s.outlines.take()
 		o.outline = bytes.Clone(o.event) // few are kept of a large response
 		for len(changes) > 0 && !changes[0].token.after(o.token) {
-			changes[0].outline, changes = o.outline, changes[1:]
+			if !o.token.after(changes[0].token) {
+				changes[0].outline = o.outline
+			}
+			changes = changes[1:]
 		}
 		if o.removesCollection() {
 			removals = append(removals, o)

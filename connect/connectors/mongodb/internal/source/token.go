@@ -71,9 +71,16 @@ func (t token) time() clusterTime {
 
 func (t token) isEvent() bool { return strings.HasPrefix(string(t[versionEnd:]), eventType) }
 
-// after reports whether t is later than o. It ignores the versions, since an upgrade of the server changes them.
+// after reports whether t is later than o. An upgrade of the server may change the version, and with it the part after the
+// collection's UUID.
 func (t token) after(o token) bool {
-	return t[:timeEnd] > o[:timeEnd] || t[:timeEnd] == o[:timeEnd] && t[versionEnd:] > o[versionEnd:]
+	if t[:timeEnd] != o[:timeEnd] || t[:versionEnd] == o[:versionEnd] {
+		return t > o
+	}
+	const uuidType = "5A1004"
+	ours, _, _ := strings.Cut(string(t[versionEnd:]), uuidType)
+	theirs, _, _ := strings.Cut(string(o[versionEnd:]), uuidType)
+	return ours > theirs
 }
 
 // unsplit returns the token of an event, given that of its first fragment, which has a zero before the last byte.
