@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
 func TestShardedCluster(t *testing.T) {
@@ -16,6 +17,7 @@ func TestShardedCluster(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *fixture){
 		"snapshot":    interruptedSnapshotOfShards,
 		"transaction": transactionAcrossShards,
+		"key":         shardKeyChangesWithinAShard,
 		"move":        documentMovesToAnotherShard,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,20 +87,29 @@ func transactionAcrossShards(t *testing.T, f *fixture) {
 	want(t, task, "c insert {_id: 3, k: 1}")
 }
 
-// The first update makes the delete the second event of its shard, so that a mongos may send it after the insert.
+// The first updates make the old shard's events sort after the new one's insert.
 func documentMovesToAnotherShard(t *testing.T, f *fixture) {
 	f.moveUpperChunk("s1")
-	f.insert("c", `{_id: 1, k: 1}, {_id: 2, k: 1}`)
-	task := f.streaming(2, nil)
-	f.setInTransaction([2]bson.M{{"_id": 1}, {"n": 1}}, [2]bson.M{{"_id": 2, "k": 1}, {"k": 60}})
-	f.insert("c", `{_id: 3, k: 1}`)
-	last := map[any]bson.Raw{}
-	for last[`{"_id": 3}`] == nil {
-		for _, r := range task.Next(1) {
-			last[r.Key.Data] = eventOf(t, r)
+	f.insert("c", `{_id: 1, k: 1, n: 0}`)
+	tasks := []*cdc.Task{
+		f.streaming(1, nil),
+		f.streaming(1, config{"pipeline": `[{$match: {$or: [{"fullDocument.n": {$gte: 0}}, {operationType: {$ne: "insert"}}]}}]`}),
+	}
+	old := bson.M{"_id": 1, "k": 1}
+	f.setInTransaction([2]bson.M{old, {"n": 1}}, [2]bson.M{old, {"n": 2}}, [2]bson.M{old, {"k": 60, "n": 3}})
+	for _, task := range tasks {
+		last := eventOf(t, task.Next(4)[3])
+		if n, _ := last.Lookup("fullDocument", "n").AsInt64OK(); n != 3 {
+			t.Errorf("the last event of the moved document is %s", last)
 		}
 	}
-	if k, _ := last[`{"_id": 2}`].Lookup("fullDocument", "k").AsInt64OK(); k != 60 {
-		t.Errorf("the last event of the moved document is %s", last[`{"_id": 2}`])
+}
+
+func shardKeyChangesWithinAShard(t *testing.T, f *fixture) {
+	f.insert("c", `{_id: 1, k: 1}`)
+	task := f.streaming(1, config{"publish.full.document.only": true})
+	f.setInTransaction([2]bson.M{{"_id": 1, "k": 1}, {"k": 2}})
+	if got := task.Next(1)[0].Value.Data; got != `{"_id": 1, "k": 2}` {
+		t.Errorf("got %s", got)
 	}
 }

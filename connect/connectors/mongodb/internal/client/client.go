@@ -22,6 +22,8 @@ import (
 const (
 	// selectionTimeout covers an ordinary election. The driver's 30 s would delay the status of a server that is down.
 	selectionTimeout = 15 * time.Second
+	// connectTimeout is Java's default. It also limits the heartbeats by which the driver notices a frozen server.
+	connectTimeout = 10 * time.Second
 	// discoveryTimeout is how long the members of a replica set may take to answer before its only seed is used directly.
 	discoveryTimeout = 3 * time.Second
 	closeTimeout     = time.Second
@@ -114,7 +116,8 @@ func Closer(ctx context.Context, closeIt func(context.Context) error) func() err
 }
 
 func newOptions(c plugin.Config) (*options.ClientOptions, error) {
-	o := options.Client().SetAppName("weir").SetServerSelectionTimeout(selectionTimeout).ApplyURI(strings.TrimSpace(c.String(URIKey)))
+	o := options.Client().SetAppName("weir").SetServerSelectionTimeout(selectionTimeout).SetConnectTimeout(connectTimeout).
+		ApplyURI(strings.TrimSpace(c.String(URIKey)))
 	if err := o.Validate(); err != nil {
 		if strings.Contains(c.String(URIKey), "@") {
 			err = fmt.Errorf("%w; in a user name or a password, write the characters : / ? # @ %% as %%3A %%2F %%3F %%23 %%40 %%25", err)

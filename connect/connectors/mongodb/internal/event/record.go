@@ -139,6 +139,8 @@ func (b *Builder) Record(event []byte) *plugin.Record {
 	}
 	if r.Topic == "" {
 		r.Failed = errNoNamespace
+	} else if r.Failed != nil && documentOf(p.key) != nil {
+		r.Failed = fmt.Errorf("%w (document %.200s)", r.Failed, bsonjson.Legacy.AppendDocument(nil, p.key.Data))
 	}
 	if r.Failed != nil { // the dead letter gets what the record was made of, with all types
 		r.Key = plugin.Value{Schema: b.text, Data: string(bsonjson.Legacy.AppendDocument(nil, key))}

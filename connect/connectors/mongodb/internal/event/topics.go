@@ -82,13 +82,22 @@ func (t *topicNames) of(namespace []byte) string {
 		return topic
 	}
 	if database := bsonjson.Text(bsonjson.Field(namespace, "db")); len(database) > 0 {
-		topic = t.prefix + t.mapped(string(database), string(bsonjson.Text(bsonjson.Field(namespace, "coll")))) + t.suffix
+		topic = t.name(string(database), string(bsonjson.Text(bsonjson.Field(namespace, "coll"))))
 	}
 	if len(t.cache) >= maxCached {
 		clear(t.cache)
 	}
 	t.cache[string(namespace)] = topic
 	return topic
+}
+
+// Topic returns the topic of a collection.
+func (b *Builder) Topic(database, collection string) string {
+	return b.topics.name(database, collection)
+}
+
+func (t *topicNames) name(database, collection string) string {
+	return t.prefix + t.mapped(database, collection) + t.suffix
 }
 
 func (t *topicNames) mapped(database, collection string) string {

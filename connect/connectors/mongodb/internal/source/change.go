@@ -14,7 +14,6 @@ type change struct {
 	event []byte // as the pipeline has left it
 	// outline has the event's operationType, ns, to, documentKey and lsid as they were before the pipeline. It is nil if they are not needed.
 	outline  []byte
-	moved    bool // it is the delete of a document that has moved to another shard
 	uncopied bool // the snapshot is yet to read the document
 }
 

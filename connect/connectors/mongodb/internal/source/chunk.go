@@ -10,6 +10,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
@@ -52,8 +53,13 @@ func (s *source) aggregate(ctx context.Context, name string, at clusterTime, pip
 		{Key: "cursor", Value: stage("batchSize", s.maxBatch+1)},
 		{Key: "allowDiskUse", Value: s.Flag(copyKey + ".allow.disk.use")},
 	}
+	server := s.client.CommandOptions()
 	read := func(concern bson.M) (*mongo.Cursor, error) {
-		return s.client.Database(database).RunCommandCursor(ctx, append(command, bson.E{Key: "readConcern", Value: concern}), s.client.CommandOptions())
+		return s.client.Database(database).RunCommandCursor(ctx, append(command, bson.E{Key: "readConcern", Value: concern}), server)
+	}
+	if at == latest {
+		server.SetReadPreference(readpref.Primary())
+		return read(bson.M{"level": "majority"})
 	}
 	found, err := read(bson.M{"level": "snapshot", "atClusterTime": at.timestamp()})
 	if client.Code(err) == snapshotUnavailable && strings.Contains(err.Error(), "capped") {
@@ -70,7 +76,7 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 	}
 	if c.span == 0 {
 		c.span, c.done = min(firstBatch, s.maxBatch), 0
-		if c.estimated, err = s.committed(name).EstimatedDocumentCount(ctx); err != nil {
+		if c.estimated, err = s.collectionOf(name).EstimatedDocumentCount(ctx); err != nil {
 			return fmt.Errorf("count %s: %w", name, err)
 		}
 	}
@@ -88,17 +94,23 @@ func (s *source) startChunk(ctx context.Context) (err error) {
 	return s.readChunk(ctx)
 }
 
-// firstID returns the _id of the first document that passes some stages. Its Type is 0 if there is none.
-func (s *source) firstID(ctx context.Context, name string, at clusterTime, stages ...any) (bsoncore.Value, error) {
-	found, err := s.aggregate(ctx, name, at, append(stages, stage("$limit", 1), stage("$project", stage("_id", 1))))
+// first returns the first result of some stages, or nil.
+func (s *source) first(ctx context.Context, name string, at clusterTime, stages ...any) ([]byte, error) {
+	found, err := s.aggregate(ctx, name, at, append(stages, stage("$limit", 1)))
 	if err != nil {
-		return bsoncore.Value{}, err
+		return nil, err
 	}
 	defer func() { _ = found.Close(ctx) }() // the server has closed it already, unless it failed
 	if !found.Next(ctx) {
-		return bsoncore.Value{}, found.Err()
+		return nil, found.Err()
 	}
-	return bsonjson.Field(bytes.Clone(found.Current), "_id"), nil
+	return bytes.Clone(found.Current), nil
+}
+
+// firstID returns the _id of the first document that passes some stages. Its Type is 0 if there is none.
+func (s *source) firstID(ctx context.Context, name string, at clusterTime, stages ...any) (bsoncore.Value, error) {
+	document, err := s.first(ctx, name, at, append(stages, stage("$project", stage("_id", 1)))...)
+	return bsonjson.Field(document, "_id"), err
 }
 
 // asInsert returns the stages that turn a document into an event, and apply the pipeline to it. MongoDB's connector has ns last.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
@@ -48,11 +49,11 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 	if err := s.tryStream(ctx, cl); err != nil {
 		return []plugin.Problem{{Text: client.Explain(err).Error()}}
 	}
-	warnings, err := s.findWarnings(ctx, cl)
+	warnings, err := s.checkCollections(ctx, cl)
 	if err != nil {
-		warnings = append(warnings, plugin.Problem{Warning: true, Text: "the collections were not checked: " + client.Explain(err).Error()})
+		warnings = append(warnings, warning("", "the collections were not checked: "+client.Explain(err).Error()))
 	}
-	return warnings
+	return append(warnings, s.checkSettings(cl.Hello)...)
 }
 
 func (s *settings) checkPrivileges(ctx context.Context, cl *client.Client) error {
@@ -101,39 +102,63 @@ func (s *settings) findMissing(ctx context.Context, cl *client.Client) (stall.Ca
 	}, nil
 }
 
-func (s *settings) findWarnings(ctx context.Context, cl *client.Client) (warnings []plugin.Problem, err error) {
-	warn := func(key, text string) {
-		warnings = append(warnings, plugin.Problem{Key: key, Text: text, Warning: true})
-	}
+func warning(key, text string) plugin.Problem {
+	return plugin.Problem{Key: key, Text: text, Warning: true}
+}
+
+func (s *settings) checkSettings(server client.Hello) (warnings []plugin.Problem) {
 	if s.Has(startAtKey) && s.startAt == 0 {
-		warn(startAtKey, "it has no effect without startup.mode=timestamp")
+		warnings = append(warnings, warning(startAtKey, "it has no effect without startup.mode=timestamp"))
 	}
 	if s.copies && s.collation != nil {
-		warn("collation", "it applies to changes only; the snapshot uses the collation of each collection")
+		warnings = append(warnings, warning("collation", "it applies to changes only; the snapshot uses the collation of each collection"))
 	}
-	if s.copies && cl.IsSharded() {
-		warn("startup.mode", "a transaction across shards that commits during the snapshot may be in it, and then be sent again")
+	if s.copies && server.IsSharded() {
+		warnings = append(warnings, warning("startup.mode", "a transaction across shards that commits during the snapshot may be in it, and then be sent again"))
 	}
-	missing, err := s.findMissing(ctx, cl)
-	if missing.Text != "" {
-		warn("database", missing.Text+"; the connector reads it once it is created")
-	}
-	if err != nil || missing.Text != "" {
-		return warnings, err
-	}
+	return warnings
+}
+
+func (s *settings) checkCollections(ctx context.Context, cl *client.Client) (warnings []plugin.Problem, err error) {
 	names, err := s.listNamespaces(ctx, cl)
-	if s.copies && len(names) > 0 && !slices.ContainsFunc(names, s.copiesNamespace) {
-		warn(copyKey+".namespace.regex", "it matches no collection, such as "+names[0]+", so no existing document is copied")
+	switch {
+	case err != nil || len(names) == 0 && s.database == "":
+		return nil, err
+	case len(names) == 0:
+		return []plugin.Problem{warning("database", s.scope()+" does not exist; the connector reads it once it is created")}, nil
+	case s.copies && !slices.ContainsFunc(names, s.copiesNamespace):
+		warnings = append(warnings, warning(copyKey+".namespace.regex", "it matches no collection, such as "+names[0]+", so no existing document is copied"))
 	}
-	if err != nil || !usesImages(s.postImages) && !usesImages(s.preImages) {
-		return warnings, err
+	if err := s.checkTopics(names); err != nil && !s.Has("transforms") {
+		warnings = append(warnings, warning("topic.namespace.map", err.Error()+"; name its topic here, or leave it out in the pipeline"))
+	}
+	if !usesImages(s.postImages) && !usesImages(s.preImages) {
+		return warnings, nil
 	}
 	without, err := withoutImages(ctx, cl, names)
 	if len(without) > 0 {
-		warn("", fmt.Sprintf("%s keeps no pre- and post-images; run collMod with changeStreamPreAndPostImages: {enabled: true}",
-			strings.Join(without[:min(len(without), 10)], ", ")))
+		warnings = append(warnings, warning("", strings.Join(without[:min(len(without), 10)], ", ")+
+			" keeps no pre- and post-images; run collMod with changeStreamPreAndPostImages: {enabled: true}"))
 	}
 	return warnings, err
+}
+
+// checkTopics returns an error for the first namespace whose topic Kafka would not create.
+func (s *settings) checkTopics(namespaces []string) error {
+	seen := map[string]string{}
+	for _, name := range namespaces {
+		database, collection, _ := strings.Cut(name, ".")
+		topic := s.records.Topic(database, collection)
+		if err := kafka.CheckTopic(topic); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		similar := strings.ReplaceAll(topic, ".", "_")
+		if other := seen[similar]; other != "" && other != topic {
+			return fmt.Errorf("%s: Kafka does not tell the topic %s from %s", name, topic, other)
+		}
+		seen[similar] = topic
+	}
+	return nil
 }
 
 // withoutImages returns those of the sorted namespaces that keep no pre- and post-images.

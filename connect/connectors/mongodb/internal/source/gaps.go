@@ -103,12 +103,8 @@ func (s *source) gapsOf(ctx context.Context, removals, passed []change) (causes 
 // wouldSend reports whether the pipeline lets through the insert of one of the first documents of a namespace.
 func (s *source) wouldSend(ctx context.Context, namespace string) (bool, error) {
 	const sample = 1000
-	found, err := s.committed(namespace).Aggregate(ctx, slices.Concat([]any{stage("$limit", sample)}, s.asInsert(namespace), []any{stage("$count", "n")}))
-	var counts []struct{}
-	if err == nil {
-		err = found.All(ctx, &counts)
-	}
-	return len(counts) > 0, err
+	insert, err := s.first(ctx, namespace, latest, slices.Insert(s.asInsert(namespace), 0, any(stage("$limit", sample)))...)
+	return insert != nil, err
 }
 
 // watches reports whether a namespace is in the scope. A rename may cross its border.

@@ -11,8 +11,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
-	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
-	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
@@ -181,7 +179,7 @@ func (s *source) markUncopied(ctx context.Context, changes []change) error {
 	}
 	// The server compares the ids, since their order depends on the collection's collation. $facet makes a document even if there is none.
 	compare := stage("$map", bson.M{"input": literal(ids), "in": stage("$gt", bson.A{"$$this", literal(rawValue(s.copied.lastID))})})
-	found, err := s.committed(s.copied.namespace).Aggregate(ctx, bson.A{
+	found, err := s.collectionOf(s.copied.namespace).Aggregate(ctx, bson.A{
 		stage("$limit", 1), stage("$facet", stage("any", bson.A{stage("$count", "n")})), stage("$project", stage("ahead", compare)),
 	})
 	var results []struct{ Ahead []bool }
@@ -199,10 +197,9 @@ func (s *source) markUncopied(ctx context.Context, changes []change) error {
 	return nil
 }
 
-// committed returns a collection that reads the latest committed data.
-func (s *source) committed(name string) *mongo.Collection {
+func (s *source) collectionOf(name string) *mongo.Collection {
 	db, collection, _ := strings.Cut(name, ".")
-	return s.client.Database(db).Collection(collection, options.Collection().SetReadConcern(readconcern.Majority()).SetReadPreference(readpref.Primary()))
+	return s.client.Database(db).Collection(collection)
 }
 
 func literal(v any) bson.D { return stage("$literal", v) }

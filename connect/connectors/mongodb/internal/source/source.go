@@ -199,7 +199,7 @@ func (s *source) step(ctx context.Context) (err error) {
 	if s.copied != nil {
 		return s.readSnapshot(ctx)
 	}
-	_, err = s.readChanges(ctx, noLimit)
+	_, err = s.readChanges(ctx, latest)
 	return err
 }
 

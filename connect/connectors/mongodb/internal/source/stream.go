@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -21,7 +20,6 @@ const (
 	idleWait = 500 * time.Millisecond
 	// briefWait is for streams that are only read up to a time that has passed.
 	briefWait = 5 * time.Millisecond
-	noLimit   = clusterTime(math.MaxUint64)
 )
 
 // newCursor returns a stream of the scope. Like the other sources, it omits the offsets that a sink keeps beside its data.
@@ -71,7 +69,7 @@ func (s *source) openStreams() {
 	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1})}
 	if s.copied == nil {
 		operations := []string{"drop", "rename"}
-		if s.followsMoves() {
+		if s.records.OmitShardKey {
 			operations = append(operations, "delete")
 		}
 		wait, outline = idleWait, []any{matchOperations(operations...), outline[0]}
@@ -105,7 +103,7 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 			s.addGap("the snapshot has outlasted minSnapshotHistoryWindowInSeconds, so with this pipeline, some changes were sent " +
 				"before the inserts that include them")
 		}
-		if !c.moved && (!c.uncopied || s.selective) {
+		if !c.uncopied || s.selective {
 			s.sendChange(c)
 		}
 		s.lastEvent = c.token.time()
@@ -117,7 +115,7 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 	return reached, nil
 }
 
-// examine marks the changes that may have to be omitted, and returns the gaps up to the position of the events.
+// examine marks or replaces the changes that cannot be sent as they are, and returns the gaps up to the position of the events.
 func (s *source) examine(ctx context.Context, changes []change) (causes []string, err error) {
 	var removals []change
 	if s.outlines == nil {
@@ -128,8 +126,8 @@ func (s *source) examine(ctx context.Context, changes []change) (causes []string
 	if err == nil && s.copied != nil {
 		err = s.markUncopied(ctx, changes)
 	}
-	if err == nil && s.followsMoves() {
-		err = s.markMoves(ctx, changes)
+	if err == nil && s.records.OmitShardKey {
+		err = s.followShardKeys(ctx, changes)
 	}
 	if err != nil {
 		return nil, err

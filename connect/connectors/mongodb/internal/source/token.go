@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,9 @@ import (
 
 // clusterTime is a time in the oplog: the seconds in the upper half, and a counter in the lower.
 type clusterTime uint64
+
+// latest is after all other times.
+const latest = clusterTime(math.MaxUint64)
 
 func timeOf(t bson.Timestamp) clusterTime { return clusterTime(t.T)<<32 | clusterTime(t.I) }
 
