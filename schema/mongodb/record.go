@@ -194,3 +194,9 @@ func appendScalar(dst []byte, v any) (bsoncore.Type, []byte, error) {
 	}
 	return 0, dst, errors.New("a map whose keys are not strings is not a document")
 }
+
+// endDocument ends the document or array whose length was reserved at start.
+func endDocument(dst []byte, start int32) []byte {
+	dst = append(dst, 0)
+	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
+}

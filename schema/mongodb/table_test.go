@@ -278,7 +278,7 @@ func TestEventsOfATable(t *testing.T) {
 		"a huge index":              {one, update(`"updatedFields": {"tags.2000000000": 2}`), first, "does not have that path"},
 		"a removed element":         {one, update(`"removedFields": ["tags.0"]`), first, "does not have that path"},
 		"an array that is shorter":  {one, update(`"truncatedArrays": [{"field": "tags", "newSize": 1}]`), first, "does not have that path"},
-		"invalid fields":            {one, update(`"updatedFields": 1`), first, "is not a document"},
+		"invalid fields":            {one, update(`"updatedFields": 1`), first, "updatedFields is not a valid"},
 		"no description":            {one, event("update", ""), first, "neither updateDescription nor"},
 		"no document":               {one, event("insert", ""), first, "has no fullDocument"},
 	} {

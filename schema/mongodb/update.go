@@ -3,20 +3,12 @@ package mongodb
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 
-	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
-
-	"github.com/weirstream/weir/internal/schema/bsonjson"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 )
 
 var errNoPath = errors.New("the table's document does not have that path. An earlier event was skipped or changed by a pipeline, " +
 	"or a field has a dot in its name and the event lacks disambiguatedPaths; " + useFullDocuments)
-
-// maxPadding bounds the nulls that an update adds before an array element, as MongoDB does.
-const maxPadding = 1_500_000
 
 // applyUpdate returns a document with the changes of an event's updateDescription.
 func applyUpdate(old, description []byte) ([]byte, error) {
@@ -26,194 +18,13 @@ func applyUpdate(old, description []byte) ([]byte, error) {
 	case old == nil:
 		return nil, errNoOldDocument
 	}
-	updated, err := asDocument(bsonjson.Field(description, "updatedFields"))
-	paths, pathsErr := asDocument(bsonjson.Field(description, "disambiguatedPaths"))
-	if err := errors.Join(err, pathsErr); err != nil {
+	delta, err := bsondelta.Parse(description)
+	if err != nil {
 		return nil, fmt.Errorf("updateDescription: %w", err)
 	}
-	u := updater{root: &node{value: bsoncore.Value{Type: bsoncore.TypeEmbeddedDocument, Data: old}}}
-	u.paths.value = bsoncore.Value{Type: bsoncore.TypeEmbeddedDocument, Data: paths}
-	// An array is truncated before its elements are set.
-	for _, v := range bsonjson.Elements(bsonjson.Field(description, "truncatedArrays").Data) {
-		size, ok := bsonjson.Field(v.Data, "newSize").AsInt64OK()
-		u.change(bsonjson.Text(bsonjson.Field(v.Data, "field")), func(parent *node, name string) bool {
-			return ok && parent.child(name).truncate(size)
-		})
+	document, misfit := delta.Apply(old)
+	if misfit != nil {
+		return nil, fmt.Errorf("the update changes %q: %w", misfit.Path, errNoPath)
 	}
-	for _, v := range bsonjson.Elements(bsonjson.Field(description, "removedFields").Data) {
-		u.change(bsonjson.Text(v), (*node).remove)
-	}
-	for path, v := range bsonjson.Elements(updated) {
-		u.change(path, func(parent *node, name string) bool { return parent.set(name, v) })
-	}
-	if u.err != nil {
-		return nil, u.err
-	}
-	return u.root.appendData(make([]byte, 0, len(old)+len(updated))), nil
-}
-
-// updater changes a document, and keeps the first error.
-type updater struct {
-	root  *node
-	paths node // the event's disambiguatedPaths
-	err   error
-}
-
-// change calls f with the document or array that a path leads to, and the path's last name. f reports whether the change fits.
-func (u *updater) change(path []byte, f func(parent *node, name string) bool) {
-	names, parent := u.split(string(path)), u.root
-	for _, name := range names[:len(names)-1] {
-		parent = parent.child(name)
-	}
-	if (!parent.open() || !f(parent, names[len(names)-1])) && u.err == nil {
-		u.err = fmt.Errorf("the update changes %q: %w", path, errNoPath)
-	}
-}
-
-// split returns the names in a path. Whether a number is an index need not be known, since the document shows it.
-func (u *updater) split(path string) (names []string) {
-	if listed := u.paths.child(path); listed != nil {
-		for _, v := range bsonjson.Elements(listed.value.Data) {
-			if index, ok := v.AsInt64OK(); ok {
-				names = append(names, strconv.FormatInt(index, 10))
-			} else {
-				names = append(names, string(bsonjson.Text(v)))
-			}
-		}
-	}
-	if names == nil {
-		return strings.Split(path, ".")
-	}
-	return names
-}
-
-// node is a value in a document. Only the documents and arrays on the paths of an update are split into children.
-type node struct {
-	name     []byte         // unused in an array
-	value    bsoncore.Value // its Type is 0 after a removal, and its Data is outdated once it is open
-	opened   bool
-	children []node
-	lookups  int
-	byName   map[string]int // indexes children once that pays off
-}
-
-// open splits a document or an array, and reports whether n is one. n may be nil.
-func (n *node) open() bool {
-	if n == nil || n.value.Type != bsoncore.TypeEmbeddedDocument && n.value.Type != bsoncore.TypeArray {
-		return false
-	}
-	if !n.opened {
-		count := 1 // leaves room for a new one
-		for range bsonjson.Elements(n.value.Data) {
-			count++
-		}
-		n.opened, n.children = true, make([]node, 0, count)
-		for name, v := range bsonjson.Elements(n.value.Data) {
-			n.children = append(n.children, node{name: name, value: v})
-		}
-	}
-	return true
-}
-
-// index returns the index of a child of an open node, or -1. For an array, it may be beyond the end.
-func (n *node) index(name string) int {
-	const maxScans = 8
-	if n.value.Type == bsoncore.TypeArray {
-		i, err := strconv.Atoi(name)
-		if err != nil {
-			return -1
-		}
-		return i
-	}
-	if n.lookups++; n.lookups <= maxScans {
-		return slices.IndexFunc(n.children, func(c node) bool { return string(c.name) == name })
-	}
-	if n.byName == nil {
-		n.byName = make(map[string]int, len(n.children))
-		for i := range n.children {
-			n.byName[string(n.children[i].name)] = i
-		}
-	}
-	if i, ok := n.byName[name]; ok {
-		return i
-	}
-	return -1
-}
-
-// child returns a field or an element, or nil. n may be nil.
-func (n *node) child(name string) *node {
-	if !n.open() {
-		return nil
-	}
-	if i := n.index(name); i >= 0 && i < len(n.children) {
-		return &n.children[i]
-	}
-	return nil
-}
-
-func (n *node) truncate(size int64) bool {
-	if !n.open() || n.value.Type != bsoncore.TypeArray || size < 0 || size > int64(len(n.children)) {
-		return false
-	}
-	n.children = n.children[:size]
-	return true
-}
-
-// remove removes a field if it exists. MongoDB never removes an element of an array, but sets it to null.
-func (n *node) remove(name string) bool {
-	if n.value.Type == bsoncore.TypeArray {
-		return false
-	}
-	if c := n.child(name); c != nil {
-		c.value.Type = 0
-	}
-	return true
-}
-
-// set replaces a child, or adds it at the end.
-func (n *node) set(name string, v bsoncore.Value) bool {
-	i := n.index(name)
-	switch {
-	case n.value.Type == bsoncore.TypeArray:
-		if i < 0 || i > len(n.children)+maxPadding {
-			return false
-		}
-		for len(n.children) <= i {
-			n.children = append(n.children, node{value: bsoncore.Value{Type: bsoncore.TypeNull}})
-		}
-	case i < 0:
-		i, n.children = len(n.children), append(n.children, node{name: []byte(name)})
-		if n.byName != nil {
-			n.byName[name] = i
-		}
-	}
-	n.children[i] = node{name: n.children[i].name, value: v}
-	return true
-}
-
-// appendData appends the value in BSON, without its type.
-func (n *node) appendData(dst []byte) []byte {
-	if !n.opened {
-		return append(dst, n.value.Data...)
-	}
-	start, dst := bsoncore.ReserveLength(dst)
-	for i := range n.children {
-		c := &n.children[i]
-		if c.value.Type == 0 {
-			continue
-		}
-		if dst = append(dst, byte(c.value.Type)); n.value.Type == bsoncore.TypeArray {
-			dst = strconv.AppendInt(dst, int64(i), 10)
-		} else {
-			dst = append(dst, c.name...)
-		}
-		dst = c.appendData(append(dst, 0))
-	}
-	return endDocument(dst, start)
-}
-
-// endDocument ends the document or array whose length was reserved at start.
-func endDocument(dst []byte, start int32) []byte {
-	dst = append(dst, 0)
-	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
+	return document, nil
 }

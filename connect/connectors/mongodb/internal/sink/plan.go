@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -115,8 +116,10 @@ func resolve(w *write, current []byte) (note string) {
 		w.Kind = mapping.Skip
 		return missingNote
 	default:
-		var fits bool
-		if w.Document, fits = w.Delta.Apply(current); !fits {
+		// MongoDB's update operators cannot name a field that has a dot or a dollar sign, cannot shorten an array and set its items in
+		// one update, and fail as a whole if one path does not fit.
+		var misfit *bsondelta.Misfit
+		if w.Document, misfit = w.Delta.Apply(current); misfit != nil && misfit.Skipped {
 			note = mismatchNote
 		}
 	}

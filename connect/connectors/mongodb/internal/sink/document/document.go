@@ -232,3 +232,19 @@ func IsOperator(name []byte) bool { return len(name) > 0 && name[0] == '$' }
 func IsSpecial(name []byte) bool {
 	return len(name) == 0 || name[0] == '$' || slices.Contains(name, '.')
 }
+
+// Complete returns a document in which each unchanged field has its value from the stored document, which may be nil. It leaves out
+// the fields that the stored document lacks, and names one of them.
+func Complete(raw, stored []byte) (completed []byte, missing string) {
+	start, dst := bsoncore.ReserveLength(make([]byte, 0, len(raw)+len(stored)))
+	for name, v := range bsonjson.Elements(raw) {
+		if IsUnchanged(v) {
+			if v = bsonjson.Field(stored, string(name)); v.Type == 0 {
+				missing = string(name)
+				continue
+			}
+		}
+		dst = bsoncore.AppendValueElement(dst, string(name), v)
+	}
+	return End(dst, start), missing
+}

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -30,7 +31,7 @@ func (m *Mapper) mapChangeStream(w *Write) error {
 }
 
 func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
-	key, err := document.Part(m.value.Get("documentKey"))
+	key, err := eventPart(m.value.Get("documentKey"))
 	// The other fields of the key are those of the source's shard key, whose names are paths.
 	if w.ID = key.Get(idName).Value; err != nil || w.ID.Type == 0 {
 		return errors.New("the event has no documentKey with an _id")
@@ -39,7 +40,7 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 		w.Kind = Delete
 		return nil
 	}
-	switch full, err := document.Part(m.value.Get("fullDocument")); {
+	switch full, err := eventPart(m.value.Get("fullDocument")); {
 	case err != nil:
 		return fmt.Errorf("fullDocument: %w", err)
 	case full.IsDocument() && (operation != "update" || !hasOtherID(full, w.ID)):
@@ -48,14 +49,25 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 	case operation != "update" || !full.IsNull() && !full.IsDocument():
 		return errors.New("the event has no document in fullDocument")
 	}
-	description, err := document.Part(m.value.Get("updateDescription"))
-	if err == nil {
-		w.Delta, err = document.ParseDelta(description)
+	description, err := eventPart(m.value.Get("updateDescription"))
+	if err == nil && !description.IsDocument() {
+		err = errors.New("it is missing, and so is fullDocument")
+	} else if err == nil {
+		w.Delta, err = bsondelta.Parse(description.Data)
 	}
 	if w.Kind = Patch; err != nil {
 		return fmt.Errorf("updateDescription: %w", err)
 	}
 	return nil
+}
+
+// eventPart returns a part of a change event, also if it is JSON text.
+func eventPart(v document.Value) (document.Value, error) {
+	parsed, err := bsondelta.Part(v.Value)
+	if err == nil && v.Type == bsoncore.TypeString && parsed.Type == bsoncore.TypeEmbeddedDocument {
+		err = document.Validate(parsed.Data)
+	}
+	return document.Value{Value: parsed}, err
 }
 
 // hasOtherID reports whether updateLookup has found a successor of the document, whose _id only compares equal: "A" for "a", or 1.0 for 1.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -40,7 +41,7 @@ type Write struct {
 	Filter    []byte
 	Document  []byte
 	OnInsert  []byte // the fields that an Update sets only in a new document; may be nil
-	Delta     document.Delta
+	Delta     bsondelta.Delta
 	Table     *Table // nil unless it is a row with a schema
 	Note      string // why the collection may differ from its source; the same for all records with that cause
 }
