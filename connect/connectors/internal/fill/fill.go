@@ -7,6 +7,8 @@ package fill
 
 import (
 	"maps"
+	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
@@ -34,6 +36,33 @@ func Get(s *plugin.Schema) (value any, ok bool) {
 	}
 	value, err := connectjson.Codec{}.Read(nullable(s), []byte(text))
 	return value, err == nil
+}
+
+// Value returns what the existing rows got for a field, or nil. Change capture describes a default such as now() or gen_random_uuid() by
+// the zero of its type, which would be an invented value. s may be nil.
+func Value(s *plugin.Schema) any {
+	if s == nil {
+		return nil
+	}
+	if value, stated := Get(s); stated {
+		return value
+	}
+	if isSubstitute(s) {
+		return nil
+	}
+	return s.Default
+}
+
+func isSubstitute(s *plugin.Schema) bool {
+	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")
+	switch value := s.Default.(type) {
+	case time.Time:
+		return isInstant && value.Unix() == 0
+	case string:
+		isEpoch := strings.HasPrefix(value, "1970-01-01") && strings.Trim(value[len("1970-01-01"):], "T0:.Z") == ""
+		return isInstant && isEpoch || strings.HasSuffix(s.Name, ".Uuid") && strings.Trim(value, "0-") == ""
+	}
+	return isInstant && (s.Default == int32(0) || s.Default == int64(0))
 }
 
 func nullable(s *plugin.Schema) *plugin.Schema {

@@ -7,42 +7,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
 // A column that is added to a source table with a default gives the existing rows that value, and sends no record for them. The
 // copy's rows get it in the same way.
 
-// hasConstantDefault reports whether a schema has a default that rows can have. Change capture describes a default such as now() or
-// gen_random_uuid() by the zero of its type, which would be an invented value.
-func hasConstantDefault(s *plugin.Schema) bool {
-	if s == nil {
-		return false
-	}
-	if value, stated := fill.Get(s); stated || s.Default == nil {
-		return stated && value != nil
-	}
-	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")
-	switch value := s.Default.(type) {
-	case time.Time:
-		return !isInstant || value.Unix() != 0
-	case string:
-		isEpoch := strings.HasPrefix(value, "1970-01-01") && strings.Trim(value[len("1970-01-01"):], "T0:.Z") == ""
-		return (!isInstant || !isEpoch) && (!strings.HasSuffix(s.Name, ".Uuid") || strings.Trim(value, "0-") != "")
-	}
-	n, isInteger := changeevent.Integer(s.Default)
-	return !isInstant || !isInteger || n != 0
-}
-
 // defaultClause returns the default for a column of a new table, or "". Records that are older than the column can still follow from
 // other partitions.
 func (s *sink) defaultClause(r *record, i int) string {
-	if !s.evolve || !hasConstantDefault(r.schemas[i]) || slices.Contains(r.key, r.names[i]) {
+	if !s.evolve || fill.Value(r.schemas[i]) == nil || slices.Contains(r.key, r.names[i]) {
 		return ""
 	}
 	literal, err := s.defaultLiteral(r, i)

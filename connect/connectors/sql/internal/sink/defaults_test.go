@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -26,7 +27,7 @@ func TestSubstitutesForComputedDefaultsAreLeftOut(t *testing.T) {
 		{"io.debezium.data.Uuid", "00000000-0000-0000-0000-000000000000", false},
 		{plugin.TimestampName, time.Unix(0, 0), false},
 	} {
-		if got := hasConstantDefault(&plugin.Schema{Name: c.name, Default: c.value}); got != c.constant {
+		if got := fill.Value(&plugin.Schema{Name: c.name, Default: c.value}) != nil; got != c.constant {
 			t.Errorf("%v: got %t", c, got)
 		}
 	}

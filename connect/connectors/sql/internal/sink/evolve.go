@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/plugin"
@@ -221,7 +222,7 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 			return err
 		}
 	}
-	if schema := r.schemas[i]; hasConstantDefault(schema) {
+	if schema := r.schemas[i]; fill.Value(schema) != nil {
 		literal, err := s.defaultLiteral(r, i)
 		if err != nil {
 			return fmt.Errorf("the default of field %s cannot be given to the rows of table %s; add the column by hand: %w", r.names[i], name, err)

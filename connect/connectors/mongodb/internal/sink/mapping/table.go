@@ -2,14 +2,12 @@ package mapping
 
 import (
 	"strings"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // Table is the definition of a source table, as far as the schemas of a change event tell it.
@@ -40,7 +38,7 @@ func (m *Mapper) table() *Table {
 	e := m.rules.values
 	e.RowDepth = 0
 	for _, f := range t.Row.Fields {
-		if data := fillValue(f.Schema); data != nil && (at.key == nil || at.key.Index(f.Name) < 0) && !strings.Contains(f.Name, "\x00") {
+		if data := fill.Value(f.Schema); data != nil && (at.key == nil || at.key.Index(f.Name) < 0) && !strings.Contains(f.Name, "\x00") {
 			// A value that does not fit cannot be in any document.
 			if raw, kind, err := e.Scalar(nil, plugin.Value{Schema: f.Schema, Data: data}); err == nil && kind != bsoncore.TypeNull {
 				t.Fills = append(t.Fills, document.Field{Name: []byte(f.Name), Value: document.New(kind, raw)})
@@ -52,25 +50,4 @@ func (m *Mapper) table() *Table {
 	}
 	m.tables[at] = t
 	return t
-}
-
-// fillValue returns nil for a default such as now() or gen_random_uuid(), which change capture describes by the zero of its type.
-func fillValue(s *plugin.Schema) any {
-	if value, stated := fill.Get(s); stated {
-		return value
-	}
-	var isZero bool
-	switch value := s.Default.(type) {
-	case time.Time:
-		isZero = value.Unix() == 0
-	case string:
-		at, isTime := retype.ParseTime(value)
-		isZero = isTime && at.Unix() == 0 || strings.Trim(value, "0-") == ""
-	default:
-		isZero = value == int32(0) || value == int64(0)
-	}
-	if isZero && (strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp") || strings.HasSuffix(s.Name, ".Uuid")) {
-		return nil
-	}
-	return s.Default
 }
