@@ -42,6 +42,8 @@ type route struct {
 	partitions, sinkTasks  int
 	batch                  int
 	replicatedTarget       bool
+	copyPipeline           bool // the snapshot then keeps its first time
+	interval               bool // the source commits by time
 }
 
 // newRoute returns a seed's route. Any twelve consecutive seeds have all pairs of a format and a way for updates.
@@ -54,6 +56,7 @@ func newRoute(seed uint64) route {
 		batch: pick(random, 7, 12, 20), replicatedTarget: random.IntN(2) == 0,
 	}
 	r.preImages = r.updates == postImages && random.IntN(2) == 0
+	r.copyPipeline, r.interval = random.IntN(4) == 0, random.IntN(4) == 0
 	return r
 }
 
@@ -62,7 +65,7 @@ func (r route) steps() []string {
 	steps := []string{"route: " + r.scope, "route: " + r.format, "route: " + r.updates}
 	for name, set := range map[string]bool{
 		"pipeline": r.filtered, "pre-images": r.preImages, "several partitions": r.partitions > 1, "several sink tasks": r.sinkTasks > 1,
-		"replicated target": r.replicatedTarget,
+		"replicated target": r.replicatedTarget, "copy pipeline": r.copyPipeline, "commit interval": r.interval,
 	} {
 		if set {
 			steps = append(steps, "route: "+name)
@@ -122,6 +125,12 @@ func (r route) sourceConfig(uri string) config {
 	}
 	if r.filtered {
 		c["pipeline"] = relaxedJSON(r.pipeline())
+	}
+	if r.copyPipeline {
+		c["startup.mode.copy.existing.pipeline"] = `[{"$match": {"_id": {"$exists": true}}}]`
+	}
+	if r.interval {
+		c["transaction.boundary"], c["transaction.boundary.interval.ms"] = "interval", 20
 	}
 	if r.preImages {
 		c["change.stream.full.document.before.change"] = "required"

@@ -106,3 +106,17 @@ func TestOplogRollsOver(t *testing.T) {
 	f.insert("c", `{_id: 4}`)
 	want(t, stopped, "c insert {_id: 4}")
 }
+
+// The worker calls Read again after an error that comes later than its deadline.
+func TestErrorIsRepeated(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, 1))
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, config{"collection": "c"})
+	f.runIn("admin", `{configureFailPoint: "failCommand", mode: {times: 2}, data: {failCommands: ["getMore", "aggregate"], errorCode: 8}}`)
+	f.insert("c", `{_id: 2}`)
+	for range 2 {
+		if records, err := task.Batch(t.Context()); err == nil {
+			t.Fatalf("got %d records, want the error", len(records))
+		}
+	}
+}

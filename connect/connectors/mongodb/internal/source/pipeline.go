@@ -69,13 +69,13 @@ func (p pipeline) keepsInserts() bool {
 // filterKeepsInserts reports whether a filter tests only which document has changed, and for operations that include insert.
 func filterKeepsInserts(filter bsoncore.Value) bool {
 	for name, condition := range bsonjson.Elements(filter.Data) {
-		switch field, _, _ := strings.Cut(string(name), "."); field {
-		case "ns", "documentKey":
-		case "operationType":
+		switch field := string(name); {
+		case strings.HasPrefix(field+".", "ns.") || strings.HasPrefix(field+".", "documentKey._id."): // a snapshot has no shard key
+		case field == "operationType":
 			if !matchesInsert(condition) {
 				return false
 			}
-		case "$and", "$or":
+		case field == "$and" || field == "$or":
 			for _, part := range bsonjson.Elements(condition.Data) {
 				if !filterKeepsInserts(part) {
 					return false

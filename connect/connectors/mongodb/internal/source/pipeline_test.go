@@ -13,6 +13,7 @@ func TestPipelinesThatKeepInserts(t *testing.T) {
 		`[{$match: {$and: [{operationType: "update"}]}}]`:                                              false,
 		`[{$match: {"fullDocument.open": true}}]`:                                                      false,
 		`[{$set: {ns: "$fullDocument"}}, {$match: {"ns.open": true}}]`:                                 false,
+		`[{$match: {"documentKey.zone": 1}}]`:                                                          false,
 		`[{$redact: "$$KEEP"}]`:                                                                        false,
 	} {
 		if p, err := parsePipeline(text); err != nil || p.keepsInserts() != want {

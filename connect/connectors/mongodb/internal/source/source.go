@@ -62,8 +62,9 @@ type source struct {
 
 	out     []*plugin.Record // the next batch
 	behind  bool
-	partial bool // the worker has a part of a chunk
-	missing bool // the status says that the scope has no collection
+	failure error // sticky, because the worker takes an error after its deadline for an interruption, and the cursors have moved
+	partial bool  // the worker has a part of a chunk
+	missing bool  // the status says that the scope has no collection
 
 	unsaved     bool // the offset is to be stored without waiting for a record
 	filled      debezium.LargeField
@@ -170,10 +171,11 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 }
 
 func (s *source) nextBatch(ctx context.Context) (plugin.Batch, error) {
-	if !s.savedAt.IsZero() { // the first batch only stores where the task has started
-		if err := s.read(ctx); err != nil {
-			return plugin.Batch{}, s.explain(err)
-		}
+	if s.failure == nil && !s.savedAt.IsZero() { // the first batch only stores where the task has started
+		s.failure = s.explain(s.read(ctx))
+	}
+	if s.failure != nil {
+		return plugin.Batch{}, s.failure
 	}
 	return s.takeBatch(ctx), nil
 }
