@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"errors"
 	"time"
 
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
@@ -139,6 +141,8 @@ func (s changeSerde[C]) DecodeWithHeaders(topic string, b []byte, header func(st
 	} else {
 		e.change, err = s.changes.Decode(topic, b)
 	}
-	e.encoded = b
+	if e.encoded = b; errors.Is(err, schemaformat.ErrOldValue) {
+		return e, nil
+	}
 	return e, err
 }

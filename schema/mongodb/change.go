@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Op is the operationType of a change event.
@@ -65,8 +67,8 @@ func (op Op) removesAll() bool {
 func (c Change[T]) Apply(old *T) (*T, error) {
 	switch {
 	case c.Op.removesAll():
-		return nil, fmt.Errorf("the %s event of %q does not name the documents that are gone; delete documents with deleteMany, "+
-			"or reset the application, or filter such events out with the connector's pipeline", c.Op, c.namespace())
+		return nil, fmt.Errorf("the %s event of %q does not name the documents that are gone. To rebuild the table, delete the topic, "+
+			"reset the application and the connector's offsets, and from now on use deleteMany. To keep the rows, skip the event with OnError", c.Op, c.namespace())
 	case c.Op == Delete:
 		return nil, nil
 	case c.Keyless():
@@ -143,11 +145,14 @@ func (c *Change[T]) read(coder *coder, record []byte) (err error) {
 			return fmt.Errorf("the time of the event: %w", err)
 		}
 	}
-	if c.Before, err = optional[T](coder, e.before); err != nil {
-		return fmt.Errorf("fullDocumentBeforeChange: %w", err)
+	if c.After, err = optional[T](coder, e.after); err != nil {
+		return err
 	}
-	c.After, err = optional[T](coder, e.after)
-	return err
+	if c.Before, err = optional[T](coder, e.before); err != nil {
+		c.Before = nil
+		return fmt.Errorf("%w, fullDocumentBeforeChange: %w", schemaformat.ErrOldValue, err)
+	}
+	return nil
 }
 
 // optional decodes a document that may be nil.

@@ -18,10 +18,12 @@ package mongodb
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 
 	"github.com/weirstream/weir/internal/schema/bsonjson"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Codec is a serde for streams and consumer. It is safe for concurrent use. Create it with [Serde] or [Key].
@@ -76,10 +78,14 @@ func (c Codec[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
 // Decode reads a record. The result shares no memory with b.
 func (c Codec[T]) Decode(_ string, b []byte) (T, error) {
 	var v T
-	if err := c.decode(b, &v); err != nil {
-		return *new(T), fmt.Errorf("decode %v: %w", reflect.TypeFor[T](), err)
+	err := c.decode(b, &v)
+	if err == nil {
+		return v, nil
 	}
-	return v, nil
+	if !errors.Is(err, schemaformat.ErrOldValue) {
+		v = *new(T)
+	}
+	return v, fmt.Errorf("decode %v: %w", reflect.TypeFor[T](), err)
 }
 
 func (c Codec[T]) decode(b []byte, v *T) error {

@@ -387,3 +387,14 @@ func TestApply(t *testing.T) {
 	_, err := mongodb.Change[bson.M]{Op: mongodb.Insert}.ApplyEncoded(nil)
 	wantError(t, err, "not decoded by")
 }
+
+func TestBadPreImageDoesNotFailTheDelete(t *testing.T) {
+	t.Parallel()
+	tb, deletion := newTable[struct{ N int }](t), event("delete", `"fullDocumentBeforeChange": {"n": "bad"},`)
+	wantError(t, tb.pipe(`{"_id": 1}`, insert(`{"n": 1}`)), "")
+	if wantError(t, tb.pipe(`{"_id": 1}`, deletion), ""); len(tb.rows) > 0 {
+		t.Errorf("rows %v, want none", tb.rows)
+	}
+	_, err := mongodb.Serde[mongodb.Change[struct{ N int }]]().Decode("", []byte(deletion))
+	wantError(t, err, "fullDocumentBeforeChange")
+}

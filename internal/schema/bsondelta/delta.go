@@ -4,6 +4,7 @@ package bsondelta
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -57,12 +58,25 @@ func Parse(description []byte) (d Delta, err error) {
 	for name, value := range bsonjson.Elements(parts["updatedFields"].Data) {
 		d = append(d, step{path: splitPath(string(name), exact), value: value, size: -1})
 	}
+	return d, d.check()
+}
+
+func (d Delta) check() error {
+	var dotted []string
 	for _, s := range d {
-		if len(s.path) > maxDepth || strings.Contains(strings.Join(s.path, ""), "\x00") {
-			return nil, errors.New("a path is too long, or has a null character")
+		names := strings.Join(s.path, "")
+		if len(s.path) > maxDepth || strings.Contains(names, "\x00") {
+			return errors.New("a path is too long, or has a null character")
+		}
+		if strings.Contains(names, ".") {
+			dotted = append(dotted, strings.Join(s.path, "."))
 		}
 	}
-	return d, nil
+	// An update of both the field "a.b" and of b in a has that path twice, and does not tell which is which.
+	if slices.Sort(dotted); len(slices.Compact(dotted)) < len(dotted) {
+		return errors.New("a path stands for two fields, of which one has a dot in its name; set change.stream.full.document in the source")
+	}
+	return nil
 }
 
 func partsOf(description []byte) (map[string]bsoncore.Value, error) {

@@ -47,6 +47,7 @@ func TestDelta(t *testing.T) {
 
 func TestInvalidDeltas(t *testing.T) {
 	for description, want := range map[string]string{
+		`{updatedFields: {"a.b": 3, "a.b": 2}, disambiguatedPaths: {"a.b": ["a.b"]}}`: "two fields",
 		`{movedFields: []}`:                 "unknown",
 		`{updatedFields: []}`:               "not a valid",
 		`{removedFields: [1]}`:              "not a string",

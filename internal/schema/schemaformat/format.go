@@ -10,6 +10,10 @@ const DefaultParam = "weir.default"
 // ErrRefused is wrapped by the error of a converter that cannot write any record of a schema. Skipping the record does not help.
 var ErrRefused = errors.New("the schema is refused")
 
+// ErrOldValue means that a change event was decoded except for its value before the change. A table ignores it, since it would
+// otherwise fail the very event that corrects or deletes a bad value.
+var ErrOldValue = errors.New("the value before the change")
+
 // Type names a schema language, as the field schemaType of the registry's API does.
 type Type string
 
