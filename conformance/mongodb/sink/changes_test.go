@@ -22,7 +22,8 @@ func TestChangeStream(t *testing.T) {
 			update(`updatedFields: '{"$[]": "$a"}', removedFields: ["a.b"]`))...)
 		d.expect(`{_id: NumberLong(1), list: [1, 5], "a.b": 2, a: {}, "$[]": "$a"}`)
 
-		k.write(values(update(`updatedFields: {"list.x": 1}`), `{operationType: "delete", documentKey: {_id: 1}}`, update(`updatedFields: {n: 1}`))...)
+		misfit := `{operationType: "update", documentKey: {_id: 1}, updateDescription: {updatedFields: {"list.x": 1}}}`
+		k.write(values(misfit, `{operationType: "delete", documentKey: {_id: 1}}`, update(`updatedFields: {n: 1}`))...)
 		d.expect()
 		k.expectNote("parts of their updates were skipped")
 		d.open().expectNote("lacks documents")
@@ -132,4 +133,70 @@ func TestSharedCollectionIsNotFilled(t *testing.T) {
 	k.write(table{plugin.Int32, []plugin.Field{{Name: "c", Schema: &plugin.Schema{Kind: plugin.String, Default: "x"}}}}.event(2, "c", 2, "y"))
 	d.expect(`{_id: {id: 1}}`, `{_id: {id: 2}, c: "y"}`)
 	k.expectNote("several tables")
+}
+
+func TestTombstoneOfACompactedTopicDeletes(t *testing.T) {
+	d := use(t, replicaSet, debezium)
+	k := d.open()
+	k.write(record(`{id: 1}`, `{op: "c", after: {id: 1, v: 1}}`))
+	k.write(record(`{id: 1}`, nil))
+	d.expect()
+}
+
+func TestTruncateKeepsTheRowsOfARoutedTopic(t *testing.T) {
+	d := use(t, replicaSet, debezium)
+	k := d.open()
+	write := func(topic string, key any, value string) {
+		r, p := record(key, value), plugin.Place{Topic: topic}
+		r.Topic, r.Origin = "t", plugin.Origin{Place: p, Log: topic, SourceTopic: topic}
+		must(t, k.WriteKept(t.Context(), []*plugin.Record{r}, []plugin.Span{{Place: p, Next: 1}}))
+	}
+	write("us.t", `{id: 2}`, `{op: "c", after: {id: 2}}`)
+	write("eu.t", nil, `{op: "t"}`)
+	d.expect(`{_id: {id: 2}}`)
+	k.expectNote("keeps rows that the source has truncated")
+}
+
+func TestNotesNeedACollectionThatMayDiffer(t *testing.T) {
+	d := use(t, replicaSet, changeStream)
+	k, drop := d.open(), `{operationType: "drop"}`
+	k.write(values(drop)...)
+	k.write(values(`{operationType: "insert", documentKey: {_id: 1}, fullDocument: {_id: 1, a: null}}`, update(`updatedFields: {"a.b": 1}`))...)
+	if k.note != "" {
+		t.Errorf("got the note %s", k.note)
+	}
+	k.write(values(drop)...)
+	k.expectNote("in a drop")
+	d.run(`{drop: "t"}`)
+	if k = d.open(); k.note != "" {
+		t.Errorf("a dropped collection has the note %s", k.note)
+	}
+}
+
+func TestRejectedUpdateLeavesANote(t *testing.T) {
+	d := use(t, replicaSet, changeStream, "errors.tolerance=all")
+	d.run(`{create: "t", validator: {n: {$ne: 1}}}`)
+	k := d.open()
+	_, err := k.deliver(values(`{operationType: "insert", documentKey: {_id: 1}, fullDocument: {_id: 1}}`,
+		`{operationType: "update", documentKey: {_id: 1}, updateDescription: {updatedFields: {n: 1}}}`)...)
+	must(t, err)
+	d.open().expectNote("has rejected an update")
+}
+
+func TestRepeatedUpdateDoesNotUndoADelete(t *testing.T) {
+	d := use(t, replicaSet, deletes, ids+"ProvidedInKeyStrategy", models+"UpdateOneDefaultStrategy")
+	for range 2 {
+		d.open().write(record(`{_id: 1}`, `{v: 1}`), record(`{_id: 1}`, nil))
+		d.expect()
+		d.run(`{update: "weir_offsets", updates: [{q: {}, u: {$unset: {next: ""}}}]}`)
+	}
+}
+
+func TestInvalidBinaryIsADeadLetter(t *testing.T) {
+	d := use(t, replicaSet)
+	dead, err := d.open().deliver(values(`{_id: 1, a: BinData(7, "VQ==")}`, `{_id: 2}`)...)
+	if must(t, err); len(dead) != 1 {
+		t.Errorf("the dead letters are %v", dead)
+	}
+	d.expect(`{_id: 2}`)
 }

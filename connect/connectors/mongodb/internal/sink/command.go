@@ -166,34 +166,38 @@ func literalPipeline(w *mapping.Write) []byte {
 
 // failure decides whether the error of a command is a record's or the system's.
 func (b *batch) failure(err error, sent []int) error {
-	t, at, code := b.planned[sent[0]].target, sent[0], client.Code(err)
+	t, code := b.planned[sent[0]].target, client.Code(err)
 	failed, isWriteError := errors.AsType[mongo.WriteException](err)
-	if isWriteError && failed.WriteConcernError != nil { // the writes before a rejected one may still be lost
+	switch {
+	case isWriteError && failed.WriteConcernError != nil: // the writes before a rejected one may still be lost
 		return fmt.Errorf("write to %s: %w; repair the replica set, or lower w in %s", t.name, failed.WriteConcernError, client.URIKey)
-	}
-	if code == invalidOptions && len(sent) > 1 && b.atomic { // a document that moves to another shard needs a command of its own
+	case code == invalidOptions && len(sent) > 1 && b.atomic: // a document that moves to another shard needs a command of its own
 		return errSplit
-	}
-	if !isRejection(code) && isWriteError && code != client.Unauthorized {
+	case isWriteError && isRejection(code):
+		return b.reject(sent[failed.WriteErrors[0].Index], describeRejection(failed.WriteErrors[0]), true)
+	case isMalformed(code):
+		return b.reject(sent[0], err, len(sent) == 1)
+	case isWriteError && code != client.Unauthorized:
 		o := b.planned[sent[failed.WriteErrors[0].Index]].record.Origin
 		return fmt.Errorf("write to %s: %w; if the record is at fault and not the server, set the connector's offset for %s-%d past %d",
 			t.name, describeRejection(failed.WriteErrors[0]), o.Topic, o.Partition, o.Offset)
 	}
-	if !isRejection(code) {
-		return fmt.Errorf("write to %s: %w", t.name, client.Explain(err))
-	}
-	if isWriteError {
-		at, err = sent[failed.WriteErrors[0].Index], describeRejection(failed.WriteErrors[0])
-	} else if !isMalformed(code) { // the command is at fault, not a document in it
-		return fmt.Errorf("write to %s: %w", t.name, err)
-	}
+	return fmt.Errorf("write to %s: %w", t.name, client.Explain(err))
+}
+
+// reject fails the planned write at an index or, unless it is certain, one of those from there on.
+func (b *batch) reject(at int, err error, certain bool) error {
 	for i := 0; i < at && !b.atomic; i++ {
 		b.applied[b.planned[i].record.Origin] = true
 	}
-	if b.atomic && len(b.planned) > maxRepeatedWrites || !isWriteError && len(sent) > 1 {
+	if !certain || b.atomic && len(b.planned) > maxRepeatedWrites {
 		return errSplit
 	}
-	return plugin.BadRecord(b.planned[at].index, fmt.Errorf("%s rejected the document: %w", t.name, err))
+	w := &b.writes[at]
+	if w.Kind == mapping.Patch && b.skipsFailures {
+		b.status.keep(w.Namespace, rejectedNote)
+	}
+	return plugin.BadRecord(w.index, fmt.Errorf("%s rejected the document: %w", w.target.name, err))
 }
 
 func describeRejection(e mongo.WriteError) error {

@@ -24,7 +24,7 @@ const (
 	minWireVersion = 13 // MongoDB 5.0, the first that stores names with dots and dollar signs
 
 	standaloneNote = "the server is standalone, and has no transactions: after a crash or a rebalance, records may be written again or " +
-		"out of order. Use a replica set, which may have one member"
+		"out of order, and an update event may undo another writer's change. Use a replica set, which may have one member"
 )
 
 // Connector returns the sink connector.

@@ -22,6 +22,7 @@ import (
 const (
 	copyAgain    = "; drop the collection and copy it again, as with startup.mode=copy_existing in the source"
 	missingNote  = "lacks documents that the source has updated, and those updates were skipped" + copyAgain
+	rejectedNote = "has rejected an update, which later updates do not make up for; use full documents in the source" + copyAgain
 	mismatchNote = "has documents that differ from the source's, so parts of their updates were skipped" + copyAgain
 )
 
@@ -68,6 +69,7 @@ func (b *batch) plan(ctx context.Context, writes []write) error {
 		if opaque && w.needsStored() { // only the server knows the effect of an earlier write
 			return errSplit
 		}
+		w.repeated = w.repeated && !opaque // that write may undo what the stored document has
 		if err := b.follow(w, of[i], i); err != nil {
 			return err
 		}
@@ -119,7 +121,7 @@ func resolve(w *write, current []byte) (note string) {
 		// MongoDB's update operators cannot name a field that has a dot or a dollar sign, cannot shorten an array and set its items in
 		// one update, and fail as a whole if one path does not fit.
 		var misfit *bsondelta.Misfit
-		if w.Document, misfit = w.Delta.Apply(current); misfit != nil && misfit.Skipped {
+		if w.Document, misfit = w.Delta.Apply(current); misfit != nil && misfit.Skipped && !w.LookupFailed {
 			note = mismatchNote
 		}
 	}

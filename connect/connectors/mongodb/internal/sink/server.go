@@ -35,6 +35,7 @@ func isRejection(code int) bool {
 		2, 9, 14, 15, 22, // BadValue, FailedToParse, TypeMismatch, Overflow, InvalidBSON
 		28, 40, 52, 53, 54, 55, 56, 57, 66, // paths and names, such as InvalidIdField and ImmutableField
 		unknownOption, // an old server cannot store an empty timestamp
+		378,           // NonConformantBSON
 		7693400,       // a name is in the document twice
 		61, 31025,     // the shard key is missing, or would change
 		10003, 10334, 17280, 17419, 17420, // too large
@@ -44,7 +45,7 @@ func isRejection(code int) bool {
 
 // isMalformed reports whether a command has failed as a whole because the server cannot parse one of its documents.
 func isMalformed(code int) bool {
-	return code == 15 || code == 22 || code == 10334 || code == unknownOption
+	return slices.Contains([]int{15, 22, 378, 10334, unknownOption}, code)
 }
 
 // isTooLarge reports whether a smaller transaction may succeed where one has failed repeatedly.
@@ -95,7 +96,8 @@ type target struct {
 	*mongo.Collection
 	name           mapping.Namespace
 	exists, capped bool
-	timeField      string // "" unless it is a time series
+	timeField      string          // "" unless it is a time series
+	topics         map[string]bool // those whose route to it is stored
 }
 
 // note returns why the collection cannot be written in a transaction, or "".
@@ -115,7 +117,7 @@ func (s *server) describe(ctx context.Context, n mapping.Namespace, series mappi
 	if err != nil {
 		return nil, fmt.Errorf("describe %s: %w", n, client.Explain(err))
 	}
-	t := &target{Collection: s.collection(n), name: n, timeField: series.TimeField}
+	t := &target{Collection: s.collection(n), name: n, timeField: series.TimeField, topics: map[string]bool{}}
 	if len(found) == 0 {
 		return t, nil
 	}

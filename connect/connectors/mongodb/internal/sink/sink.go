@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -39,11 +40,12 @@ var errSplit = plugin.BadRecord(-1, errors.New("the batch must be written in par
 
 type sink struct {
 	*offsets
-	server  *server
-	session *mongo.Session
-	mapper  *mapping.Mapper
-	targets map[mapping.Namespace]*target
-	status  status
+	server        *server
+	session       *mongo.Session
+	mapper        *mapping.Mapper
+	targets       map[mapping.Namespace]*target
+	status        status
+	skipsFailures bool // errors.tolerance
 
 	// applied has the records of a failed batch that were written without a transaction. The worker delivers them again, and expects
 	// that they were not written.
@@ -84,6 +86,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 			inserts:    m.Default.Inserts, claimed: map[plugin.Place]position{},
 		},
 	}
+	s.skipsFailures = !strings.EqualFold(cmp.Or(t.Config.String("mongo.errors.tolerance"), t.Config.String("errors.tolerance"), "none"), "none")
 	for _, rules := range m.Overrides {
 		s.inserts = s.inserts || rules.Inserts
 	}
@@ -111,6 +114,9 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 		return err
 	}
 	b := batch{sink: s, atomic: atomic, splittable: len(records) > 1}
+	if err := b.storeRoutes(ctx); err != nil {
+		return err
+	}
 	if len(s.writes) == 1 && s.writes[0].Kind == mapping.Truncate {
 		if err := b.truncate(ctx, &s.writes[0], spans); err != nil {
 			return err
@@ -185,8 +191,9 @@ func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
 			}
 			atomic = atomic && t.note() == ""
 		}
-		if w.target = t; w.Note != "" {
-			s.status.keep(w.Namespace, w.Note)
+		w.target = t
+		if err := s.note(ctx, w); err != nil {
+			return false, err
 		}
 	}
 	s.writes = slices.DeleteFunc(s.writes, func(w write) bool { return w.Kind == mapping.Skip })

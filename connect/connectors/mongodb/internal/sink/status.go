@@ -2,11 +2,15 @@ package sink
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 )
@@ -16,7 +20,7 @@ const (
 	maxNotes = 100
 )
 
-// status has the notes of a task. Those about a collection's documents outlast restarts, until the sink creates the collection again
+// status has the notes of a task. Those about a collection's documents outlast restarts, until the sink finds that it was dropped,
 // or the connector's offsets are reset.
 type status struct {
 	notes   *notes.Notes
@@ -38,8 +42,8 @@ func (s *status) keep(n mapping.Namespace, text string) {
 	s.lastNamespace, s.lastText = n, text
 	if text = strings.ReplaceAll(prefixOf(n)+text, "\n", " "); !s.kept[text] && len(s.kept) < maxNotes {
 		s.kept[text], s.changes[text] = true, true
-		s.show(text)
 	}
+	s.show(text)
 }
 
 func (s *status) about(n mapping.Namespace) []string {
@@ -68,11 +72,39 @@ func loadNotes(ctx context.Context, state sinkstate.Store) (map[string]bool, err
 // UseState implements sinkstate.User.
 func (s *sink) UseState(ctx context.Context, state sinkstate.Store) (err error) {
 	s.state = state
-	s.status.kept, err = loadNotes(ctx, state)
-	for text := range s.status.kept {
-		s.status.show(text)
+	if s.status.kept, err = loadNotes(ctx, state); err != nil {
+		return err
 	}
-	return err
+	for text := range s.status.kept {
+		database, _, _ := strings.Cut(text, ".")
+		names, err := s.server.database(database).ListCollectionNames(ctx, bson.D{})
+		if err != nil {
+			return fmt.Errorf("list the collections of %s: %w", database, client.Explain(err))
+		}
+		if slices.ContainsFunc(names, func(name string) bool {
+			return strings.HasPrefix(text, prefixOf(mapping.Namespace{Database: database, Collection: name}))
+		}) {
+			s.status.show(text)
+		} else {
+			delete(s.status.kept, text)
+			s.status.changes[text] = false
+		}
+	}
+	return s.status.save(ctx, state)
+}
+
+// note keeps the note of a write, unless that changes nothing and there is no collection to differ.
+func (s *sink) note(ctx context.Context, w *write) error {
+	if w.Note == "" {
+		return nil
+	}
+	if w.Kind == mapping.Skip {
+		if t, err := s.server.describe(ctx, w.Namespace, mapping.TimeSeries{}); err != nil || !t.exists {
+			return err
+		}
+	}
+	s.status.keep(w.Namespace, w.Note)
+	return nil
 }
 
 // save must precede the commit of the offsets, after which the records are not read again.

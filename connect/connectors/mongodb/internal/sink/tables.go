@@ -178,13 +178,40 @@ func (b *batch) fillOlderRows(ctx context.Context) error {
 	})
 }
 
+// route is the _id of a document that says that a topic has written to a collection. Transforms and fields can lead any topic there.
+type route struct {
+	Writer    string `bson:"writer"` // the connector
+	Namespace string `bson:"namespace"`
+	Topic     string `bson:"from"`
+}
+
+// storeRoutes stores the new routes of a batch.
+func (b *batch) storeRoutes(ctx context.Context) error {
+	for i := range b.writes {
+		w := &b.writes[i]
+		if from := w.record.Origin.Topic; w.Rules.TakesRows() && !w.target.topics[from] {
+			id := route{b.connector, w.Namespace.String(), from}
+			if _, err := b.collection.ReplaceOne(ctx, bson.M{"_id": id}, bson.M{}, options.Replace().SetUpsert(true)); err != nil {
+				return b.explain(err)
+			}
+			w.target.topics[from] = true
+		}
+	}
+	return nil
+}
+
 // writers counts the topics that lead to the collection of a write, and their partitions.
 func (b *batch) writers(ctx context.Context, w *write) (topics, partitions int, err error) {
+	var routed []string
+	filter := bson.M{"_id.writer": b.connector, "_id.namespace": w.Namespace.String()}
+	if err := b.collection.Distinct(ctx, "_id.from", filter).Decode(&routed); err != nil {
+		return 0, 0, b.explain(err)
+	}
 	stored, err := b.all(ctx)
 	names := map[string]bool{}
 	for p := range stored {
 		other := b.mapper.For(p.Topic)
-		if p.Topic != b.retryTopic && (p.Topic == w.record.Origin.Topic || other.Namespace == w.Namespace && !other.FromFields) {
+		if p.Topic != b.retryTopic && (slices.Contains(routed, p.Topic) || other.Namespace == w.Namespace && !other.FromFields) {
 			names[p.Topic] = true
 			partitions++
 		}

@@ -24,7 +24,7 @@ func (m *Mapper) mapChangeStream(w *Write) error {
 	case "insert", "replace", "update", "delete":
 		return m.mapDocumentChange(w, string(name))
 	case "drop", "dropDatabase", "rename":
-		w.Note = "keeps documents that the source has lost in a " + string(name) + "; drop or rename it too"
+		w.Note = "keeps documents that the source has lost in a " + string(name) + "; drop or rename it too, and restart the task"
 	}
 	w.Kind = Skip
 	return nil
@@ -49,6 +49,12 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 	case operation != "update" || !full.IsNull() && !full.IsDocument():
 		return errors.New("the event has no document in fullDocument")
 	}
+	return m.mapDelta(w)
+}
+
+func (m *Mapper) mapDelta(w *Write) error {
+	// The default schema, which has the key as text, has a null in every update without a document.
+	w.LookupFailed = m.value.Get("fullDocument").Type == bsoncore.TypeNull && m.value.Get("documentKey").Type == bsoncore.TypeEmbeddedDocument
 	description, err := eventPart(m.value.Get("updateDescription"))
 	if err == nil && !description.IsDocument() {
 		err = errors.New("it is missing, and so is fullDocument")
@@ -78,7 +84,7 @@ func hasOtherID(full document.Value, id bsoncore.Value) bool {
 
 // isMetadata reports whether the record is one of Debezium's heartbeats, schema changes, transaction boundaries or messages.
 func (m *Mapper) isMetadata() bool {
-	if m.rules.handler == "" || m.rules.handler == changeStreamHandler {
+	if !m.rules.TakesRows() {
 		return false
 	}
 	if op := m.value.Get("op"); op.Type != 0 {
@@ -86,6 +92,18 @@ func (m *Mapper) isMetadata() bool {
 	}
 	return len(m.valueFields.List) == 0 || m.value.Get("ddl").Type != 0 || m.value.Get("data_collections").Type != 0 ||
 		strings.HasPrefix(m.record.Topic, "__debezium-heartbeat")
+}
+
+// mapTombstone deletes a row once more, since compaction removes the event of the deletion. It skips a tombstone that does not
+// tell the row or the collection.
+func (m *Mapper) mapTombstone() (w Write, err error) {
+	key, inValue := m.key(), func(f nameField) bool { return !f.inKey }
+	if !m.rules.TakesRows() || key.Type == 0 || key.IsDocument() && len(key.Open().List) == 0 || slices.ContainsFunc(m.rules.fields, inValue) {
+		return Write{Kind: Skip}, nil
+	}
+	w = Write{Kind: Delete, Rules: m.rules, ID: m.store(key)}
+	w.Namespace, err = m.namespace()
+	return w, err
 }
 
 // mapRow maps one of Debezium's change events. The _id is the key, and the other columns are the fields.

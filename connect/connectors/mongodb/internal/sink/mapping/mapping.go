@@ -42,8 +42,10 @@ type Write struct {
 	Document  []byte
 	OnInsert  []byte // the fields that an Update sets only in a new document; may be nil
 	Delta     bsondelta.Delta
-	Table     *Table // nil unless it is a row with a schema
-	Note      string // why the collection may differ from its source; the same for all records with that cause
+	// LookupFailed marks a Patch whose document updateLookup did not find. The stored one may be newer, and a delete follows.
+	LookupFailed bool
+	Table        *Table // nil unless it is a row with a schema
+	Note         string // why the collection may differ from its source; the same for all records with that cause
 }
 
 // Mapper maps the records of one task. It is not safe for concurrent use.
@@ -106,8 +108,8 @@ func (m *Mapper) Reset() { m.buffer = m.buffer[:0] }
 func (m *Mapper) Map(r *plugin.Record) (w Write, err error) {
 	m.record, m.rules, m.parsedKey, m.value, m.keyErr = r, m.For(r.Topic), document.Value{}, document.Value{}, nil
 	w.Rules = m.rules
-	if r.Value.IsNull() && m.rules.handler != "" { // it follows the event of the deletion
-		return Write{Kind: Skip}, nil
+	if r.Value.IsNull() && m.rules.handler != "" {
+		return m.mapTombstone()
 	}
 	if err := m.parseValue(); err != nil {
 		return w, fmt.Errorf("value: %w", err)

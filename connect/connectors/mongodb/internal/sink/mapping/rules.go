@@ -47,6 +47,9 @@ type Rules struct {
 	keys, values document.Encoder
 }
 
+// TakesRows reports whether the records are change events of SQL tables.
+func (r *Rules) TakesRows() bool { return r.handler != "" && r.handler != changeStreamHandler }
+
 // TimeSeries has the options for a new collection. TimeField is empty for an ordinary one.
 type TimeSeries struct {
 	TimeField, MetaField, Granularity string
