@@ -68,6 +68,13 @@ func TestEveryTypeIsWrittenAndReadBack(t *testing.T) {
 	}
 }
 
+func TestOldBinaryWithoutItsLength(t *testing.T) {
+	got := bsonjson.Legacy.AppendDocument(nil, []byte{14, 0, 0, 0, 5, 'v', 0, 1, 0, 0, 0, 2, 1, 0})
+	if want := `{"v": {"$binary": "AQ==", "$type": "02"}}`; string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestShellSyntax(t *testing.T) {
 	for text, want := range map[string]string{
 		`[{$match: {'a.b': /^x\/y/mi}},]`:              `[{"$match": {"a.b": {"$regex": "^x\\/y", "$options": "im"}}}]`,

@@ -38,3 +38,13 @@ func Text(v bsoncore.Value) []byte {
 	}
 	return v.Data[4 : len(v.Data)-1]
 }
+
+// Binary returns the parts of binary data. The deprecated subtype 2 should repeat its length, but MongoDB also stores values that
+// do not, for which the driver panics.
+func Binary(v bsoncore.Value) (subtype byte, data []byte) {
+	subtype, data = v.Data[4], v.Data[5:]
+	if n, inner, ok := bsoncore.ReadLength(data); subtype == 2 && ok && int(n) == len(inner) {
+		return subtype, inner
+	}
+	return subtype, data
+}

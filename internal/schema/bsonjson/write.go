@@ -167,7 +167,7 @@ func (f Format) appendDate(dst []byte, millis int64) []byte {
 
 func (f Format) appendBinary(dst []byte, v bsoncore.Value) []byte {
 	const digits = "0123456789ABCDEF"
-	subtype, data := v.Binary()
+	subtype, data := Binary(v)
 	begin, middle, end := `{"$binary": {"base64": "`, `", "subType": "`, `"}}`
 	switch f {
 	case Simplified:

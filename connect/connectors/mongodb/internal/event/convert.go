@@ -131,7 +131,7 @@ func (b *Builder) toBytes(s *plugin.Schema, v bsoncore.Value) (any, error) {
 	case v.Type == bsoncore.TypeEmbeddedDocument:
 		return b.keep(v.Data), nil
 	case v.Type == bsoncore.TypeBinary:
-		_, data := v.Binary()
+		_, data := bsonjson.Binary(v)
 		return b.keep(data), nil
 	}
 	return nil, mismatch(s, v)
