@@ -63,21 +63,22 @@ func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration
 }
 
 // openStreams opens the events at the position. A pipeline may remove or change anything but their tokens, so a second stream
-// then has the outlines: of drops, renames and possible moves, and during a snapshot of all events.
+// then has the outlines: of drops and renames, or of all events.
 func (s *source) openStreams() {
 	s.closeStreams()
 	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1})}
 	if s.copied == nil {
-		operations := []string{"drop", "rename"}
-		if s.records.OmitShardKey {
-			operations = append(operations, "delete")
-		}
-		wait, outline = idleWait, []any{matchOperations(operations...), outline[0]}
+		wait = idleWait
+	}
+	if !s.needsAllOutlines() {
+		outline = []any{matchOperations("drop", "rename")}
 	}
 	if s.events = s.eventCursor(s.client, s.position, wait); len(s.pipeline) > 0 {
 		s.outlines = s.newCursor(s.client, s.position, briefWait, outline...)
 	}
 }
+
+func (s *source) needsAllOutlines() bool { return s.copied != nil || s.records.OmitShardKey }
 
 func (s *source) closeStreams() {
 	s.events.close()
@@ -171,7 +172,7 @@ func useEventsAsOutlines(changes []change) (removals []change) {
 // readOutlines sets the outlines of changes, and returns the drops and renames up to the position of the events.
 func (s *source) readOutlines(ctx context.Context, changes []change) (removals []change, err error) {
 	end := s.events.position
-	for end.after(s.outlines.position) && (s.outlines.buffered() || s.outlines.scanned < end.time() || s.copied != nil && len(changes) > 0) {
+	for end.after(s.outlines.position) && (s.outlines.buffered() || s.outlines.scanned < end.time() || s.needsAllOutlines() && len(changes) > 0) {
 		next, err := s.outlines.peek(ctx)
 		if err != nil || next != nil && next.token.after(end) {
 			return removals, err
