@@ -68,7 +68,8 @@ func (c Change[T]) Apply(old *T) (*T, error) {
 	switch {
 	case c.Op.removesAll():
 		return nil, fmt.Errorf("the %s event of %q does not name the documents that are gone. To rebuild the table, delete the topic, "+
-			"reset the application and the connector's offsets, and from now on use deleteMany. To keep the rows, skip the event with OnError", c.Op, c.namespace())
+			"empty the application's outputs and their copies, reset the application and the connector's offsets, and from now on use "+
+			"deleteMany. To keep the rows, skip the event with OnError", c.Op, c.namespace())
 	case c.Op == Delete:
 		return nil, nil
 	case c.Keyless():

@@ -32,7 +32,9 @@ type position struct {
 	ID   offsetID `bson:"_id"`
 	Next *int64   `bson:"next"` // nil before the first write, and after a reset
 	// Attempted is above every offset that may have been written. It outlasts a reset.
-	Attempted int64    `bson:"attempted"`
+	Attempted int64 `bson:"attempted"`
+	// Completed is above every offset that was written or failed for certain. It outlasts a reset too.
+	Completed int64    `bson:"completed"`
 	Log       string   `bson:"log"`
 	Session   bson.Raw `bson:"session"` // of the task that has claimed the partition last
 
@@ -92,7 +94,9 @@ func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plug
 				return nil, o.explain(err)
 			}
 		}
-		o.update(p, func(known *position) { known.Next, known.Attempted, known.Session = at.Next, at.Attempted, at.Session })
+		o.update(p, func(known *position) {
+			known.Next, known.Attempted, known.Completed, known.Session = at.Next, at.Attempted, at.Completed, at.Session
+		})
 		if at.Next != nil {
 			next[p] = *at.Next
 		}
@@ -158,7 +162,9 @@ func (o *offsets) advance(ctx context.Context, spans []plugin.Span, complete boo
 		}
 		update := bson.M{"$set": set, "$inc": bson.M{"writes": int64(1)}}
 		if span.Next < span.From { // the topic was re-created
-			set["attempted"] = span.Next
+			set["attempted"], set["completed"] = span.Next, span.Next
+		} else if complete {
+			update["$max"] = bson.M{"attempted": span.Next, "completed": span.Next}
 		} else {
 			update["$max"] = bson.M{"attempted": span.Next}
 		}
@@ -187,7 +193,7 @@ func (o *offsets) committed(ctx context.Context, spans []plugin.Span) error {
 		}
 		o.update(span.Place, func(at *position) {
 			if at.Next, at.marked = &span.Next, true; span.Next < span.From {
-				at.Attempted = span.Next
+				at.Attempted, at.Completed = span.Next, span.Next
 			}
 		})
 	}

@@ -55,11 +55,11 @@ func (b *batch) plan(ctx context.Context, writes []write) error {
 		return err
 	}
 	var key []byte
-	of, size, opaque := make([]*version, len(writes)), 0, false
+	of, size, opaque, updated := make([]*version, len(writes)), 0, false, false
 	for i := range writes {
 		w := &writes[i]
 		if !w.isComparable() {
-			opaque = true
+			opaque, updated = true, updated || w.Kind == mapping.Update
 			continue
 		}
 		key = w.target.identity(key[:0], w.ID, w.Document)
@@ -69,7 +69,7 @@ func (b *batch) plan(ctx context.Context, writes []write) error {
 		if opaque && w.needsStored() { // only the server knows the effect of an earlier write
 			return errSplit
 		}
-		w.repeated = w.repeated && !opaque // that write may undo what the stored document has
+		w.repeated = w.repeated && !updated // that update may undo what the stored document has
 		if err := b.follow(w, of[i], i); err != nil {
 			return err
 		}
@@ -77,12 +77,17 @@ func (b *batch) plan(ctx context.Context, writes []write) error {
 			return errSplit
 		}
 	}
+	skipReached(writes, of)
+	return nil
+}
+
+// skipReached skips the writes that have led to their stored documents. of has each write's document, or nil.
+func skipReached(writes []write, of []*version) {
 	for i, v := range of {
 		if v != nil && i < v.reached {
 			writes[i].Kind = mapping.Skip
 		}
 	}
-	return nil
 }
 
 // follow applies the write at an index to a document.
@@ -90,6 +95,9 @@ func (b *batch) follow(w *write, v *version, index int) error {
 	note := resolve(w, v.current)
 	if note != "" && (b.atomic || !w.repeated) { // otherwise the document may be from a later time
 		b.status.keep(w.Namespace, note)
+	}
+	if w.Kind == mapping.Insert && w.rewound && v.current != nil { // the document is this one, or a successor in a later batch
+		w.Kind = mapping.Skip
 	}
 	if w.Kind == mapping.Skip {
 		return nil

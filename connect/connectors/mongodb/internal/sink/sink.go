@@ -62,6 +62,7 @@ type write struct {
 	record   *plugin.Record
 	target   *target
 	repeated bool // it may have been written before
+	rewound  bool // it was written or has failed before
 }
 
 func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -161,7 +162,9 @@ func (s *sink) mapRecords(records []*plugin.Record) error {
 		if size += len(w.Document); len(records) > 1 && (size > maxBatchBytes || w.Kind == mapping.Truncate) {
 			return errSplit
 		}
-		s.writes = append(s.writes, write{Write: w, index: i, record: r, repeated: r.Origin.Offset < partition.Attempted})
+		s.writes = append(s.writes, write{
+			Write: w, index: i, record: r, repeated: r.Origin.Offset < partition.Attempted, rewound: r.Origin.Offset < partition.Completed,
+		})
 	}
 	return errors.Join(bad...)
 }

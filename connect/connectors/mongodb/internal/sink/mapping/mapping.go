@@ -67,6 +67,7 @@ type Mapper struct {
 	rules                  *Rules
 	parsedKey, value       document.Value
 	keyErr                 error
+	missingName            string // a field that names the namespace, and that other records of the document may have
 	keyFields, valueFields document.Fields
 }
 
@@ -128,10 +129,22 @@ func (m *Mapper) Map(r *plugin.Record) (w Write, err error) {
 	default:
 		err = m.mapRow(&w)
 	}
-	if err == nil && (w.ID.Type == bsoncore.TypeUndefined || document.IsUnchanged(w.ID)) {
-		err = errors.New("the _id is undefined, or the placeholder for an unchanged value")
+	if err == nil {
+		err = m.checkTarget(&w)
 	}
 	return w, err
+}
+
+// checkTarget returns an error if a write may not find its document.
+func (m *Mapper) checkTarget(w *Write) error {
+	switch {
+	case w.ID.Type == bsoncore.TypeUndefined || document.IsUnchanged(w.ID):
+		return errors.New("the _id is undefined, or the placeholder for an unchanged value")
+	case m.missingName != "" && (w.Kind == Delete || w.Kind == Truncate || w.Kind == Patch):
+		return fmt.Errorf("the record deletes or updates, but has no string at %s to tell in which collection; "+
+			"name the collection by a field of the key, or by the topic", m.missingName)
+	}
+	return nil
 }
 
 func (m *Mapper) parseValue() (err error) {
@@ -205,19 +218,20 @@ func (m *Mapper) store(v document.Value) bsoncore.Value {
 }
 
 func (m *Mapper) mapDocument(w *Write) error {
+	model, isTombstone := m.rules.model, m.value.Type == 0
+	if isTombstone {
+		if m.rules.tombstones == nil {
+			return errors.New("the record is a tombstone; set " + deleteKey + "=true with an " + idKey + " that uses the key, or filter such records out")
+		}
+		// The processors may edit the _id, so they run on an empty value to give that of the document.
+		model, m.value = *m.rules.tombstones, document.Of([]byte{5, 0, 0, 0, 0})
+	}
 	for _, process := range m.rules.chain {
 		if err := process(m); err != nil {
 			return err
 		}
 	}
-	model := m.rules.model
-	if m.value.Type == 0 {
-		if m.rules.tombstones == nil {
-			return errors.New("the record is a tombstone; set " + deleteKey + "=true with an " + idKey + " that uses the key, or filter such records out")
-		}
-		model = *m.rules.tombstones
-	}
-	id, err := m.chooseID(model)
+	id, err := m.chooseID(model, isTombstone)
 	if err != nil {
 		return err
 	}
@@ -242,11 +256,11 @@ func (m *Mapper) mapDocument(w *Write) error {
 	return m.setDocument(w, m.value)
 }
 
-func (m *Mapper) chooseID(model model) (document.Value, error) {
+func (m *Mapper) chooseID(model model, isTombstone bool) (document.Value, error) {
 	switch id := m.value.Get(idName); {
-	case m.value.Type == 0:
+	case isTombstone && id.Type == 0:
 		return m.newID()
-	case model.fromKey:
+	case model.fromKey && !isTombstone:
 		key := m.key()
 		if inKey := key.Get(idName); inKey.Type != 0 {
 			return inKey, nil

@@ -377,3 +377,19 @@ func TestPlainRecordsDoNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletesFindTheirDocuments(t *testing.T) {
+	const (
+		compound = ids + fullKey + " " + deleteKey + "=true "
+		routed   = " " + mapperKey + "=FieldPathNamespaceMapper " + mapperKey
+	)
+	check(t, []example{
+		{compound + chain + "AllowListValueProjector value.projection.list=_id,a", `{k: 1}`, `{a: 1, b: 2}`, "{_id:{k:1},a:1}"},
+		{compound + chain + "BlockListValueProjector value.projection.list=a.b", `{k: 1}`, `{a: [[{b: 1}]]}`, "a:[[{}]]"},
+		{compound + chain + "NullFieldValueRemover", `{k: 1, r: null}`, nil, "delete d.t {k:1} "},
+		{debezium + routed + ".value.collection.field=after.c", `{k: 1}`, `{op: "d", before: {c: "x"}, after: null}`, "delete d.x {k:1}"},
+		{debezium + routed + ".key.collection.field=c", nil, `{op: "t"}`, "error: no string at c"},
+		{debezium + routed + ".key.collection.field=c", `{k: 1}`, `{op: "d"}`, "delete d.t {k:1}"},
+		{compound + routed + ".value.collection.field=c", `{k: 1}`, nil, "error: in which collection"},
+	})
+}

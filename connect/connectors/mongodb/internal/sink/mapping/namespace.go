@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -73,31 +75,40 @@ func (r *Rules) readNamespace(c plugin.Config) error {
 func (m *Mapper) namespace() (Namespace, error) {
 	n := m.rules.Namespace
 	n.Collection = cmp.Or(n.Collection, m.record.Topic)
+	m.missingName = ""
 	for _, f := range m.rules.fields {
-		from := m.value
+		from, path := m.value, f.path
 		if f.inKey {
 			from = m.key()
+		} else if column, ok := strings.CutPrefix(path, "after."); ok && m.rules.TakesRows() && from.Get("after").Type != bsoncore.TypeEmbeddedDocument {
+			path = "before." + column
 		}
-		switch name, ok := lookUp(from, f.path).StringValueOK(); {
+		switch name, ok := lookUp(from, path).StringValueOK(); {
 		case ok && f.isDatabase:
 			n.Database = name
 		case ok:
 			n.Collection = name
 		case m.rules.strictNames:
 			return n, fmt.Errorf("the record has no string at %s, which names its database or collection", f.path)
+		case !f.inKey || from.Type == 0:
+			m.missingName = path
 		}
 	}
+	return n, m.checkNamespace(n)
+}
+
+func (m *Mapper) checkNamespace(n Namespace) error {
 	if n == m.checked {
-		return n, nil
+		return nil
 	}
 	if n == m.reserved {
-		return n, fmt.Errorf("%s has the connector's offsets", n)
+		return fmt.Errorf("%s has the connector's offsets", n)
 	}
 	err := n.Check()
 	if err == nil {
 		m.checked = n
 	}
-	return n, err
+	return err
 }
 
 // lookUp follows a path, but prefers a name with dots.

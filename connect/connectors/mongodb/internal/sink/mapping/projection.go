@@ -12,15 +12,13 @@ import (
 // projection removes fields from a document.
 type projection func(*document.Fields)
 
-// eachDocument visits a document, or the documents in an array.
+// eachDocument visits a document, or the documents in an array and its inner arrays.
 func eachDocument(v *document.Value, visit func(*document.Fields)) {
 	if v.IsDocument() {
 		visit(v.Open())
 	} else if v.Type == bsoncore.TypeArray {
 		for i := range v.Open().List {
-			if item := &v.Open().List[i]; item.IsDocument() {
-				visit(item.Open())
-			}
+			eachDocument(&v.Open().List[i].Value, visit)
 		}
 	}
 }
@@ -43,6 +41,9 @@ func allowList(paths []string) projection {
 				a.prefixes = append(a.prefixes, prefix)
 			}
 		}
+	}
+	if slices.Contains(paths, idName) { // otherwise every compound _id would become {}
+		a.exact[idName+".**"] = true
 	}
 	return func(f *document.Fields) { a.project("", f) }
 }
