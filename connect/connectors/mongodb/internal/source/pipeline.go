@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -54,6 +55,13 @@ func reshapes(stage string) bool {
 func (p pipeline) isPerDocument() bool {
 	return p.all(func(name string, _ bsoncore.Value) bool {
 		return reshapes(name) || slices.Contains([]string{"$match", "$redact", "$unwind", "$lookup", "$graphLookup"}, name)
+	})
+}
+
+// keepsDocumentKey reports whether no stage may set the field documentKey, which users do to choose their records' keys.
+func (p pipeline) keepsDocumentKey() bool {
+	return p.all(func(name string, argument bsoncore.Value) bool {
+		return !reshapes(name) || !bytes.Contains(argument.Data, []byte("documentKey"))
 	})
 }
 

@@ -21,3 +21,11 @@ func TestPipelinesThatKeepInserts(t *testing.T) {
 		}
 	}
 }
+
+func TestPipelinesThatKeepTheDocumentKey(t *testing.T) {
+	for text, want := range map[string]bool{`[{$match: {"documentKey._id": 1}}, {$set: {a: 1}}]`: true, `[{$set: {"documentKey.a": 1}}]`: false} {
+		if p, err := parsePipeline(text); err != nil || p.keepsDocumentKey() != want {
+			t.Errorf("%s: want %v; %v", text, want, err)
+		}
+	}
+}

@@ -15,7 +15,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -86,7 +85,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
 	}
-	s.records.OmitShardKey = s.client.IsSharded() && !strings.Contains(s.String("pipeline"), "documentKey")
+	s.records.OmitShardKey = s.client.IsSharded() && s.pipeline.keepsDocumentKey()
 	if err = checkServer(s.client.Hello); err == nil {
 		err = s.start(ctx, stored)
 	}
