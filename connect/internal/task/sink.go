@@ -74,6 +74,7 @@ type Sink struct {
 	next          map[plugin.Place]int64
 	logs          map[string]kafka.LogID  // by topic
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
+	groupLags     map[plugin.Place]bool   // the group's offset was behind the target's at the assignment
 	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
 
 	ahead      *sinkBatch      // decoded while the batch before it is written; nil if there is none
@@ -170,6 +171,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	s.mu.Lock()
 	s.stopPolling, s.guard, s.logs = stopPolling, &kafka.MemberGuard{}, map[string]kafka.LogID{}
 	s.next, s.outdated, s.committedLogs = map[plugin.Place]int64{}, map[plugin.Place]int64{}, map[plugin.Place]string{}
+	s.groupLags = map[plugin.Place]bool{}
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
 		return err

@@ -177,6 +177,7 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 			logs[tp] = partitionLog{lineage.ID, lineage, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
 			delete(s.next, tp)
 			delete(s.outdated, tp)
+			delete(s.groupLags, tp)
 		}
 	}
 	return logs, ctx.Err()
@@ -265,6 +266,7 @@ func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]parti
 			changed[tp] = log.id.String()
 			if has {
 				s.warnDeleted(tp, next, log)
+				s.groupLags[tp] = committed[tp.Topic][tp.Partition].EpochOffset().Offset < next && next > 0
 				committed[tp.Topic][tp.Partition] = kgo.NewOffset().At(next)
 			}
 		case recreated:
@@ -397,13 +399,50 @@ func (s *Sink) verifyTargetOffset(ctx context.Context, topic string, p *kgo.Fetc
 	return s.setLogs(ctx, map[plugin.Place]string{tp: s.logs[topic].String()})
 }
 
-// checkTarget makes the task rejoin, and so resume at the target's offsets, if one of them has gone back, as after a restore or a
-// failover. A write detects that only for its own partitions, so a quiet partition would lack its last records indefinitely.
+// checkTarget periodically compares the offsets of the task, the target and the group.
 func (s *Sink) checkTarget(ctx context.Context) error {
 	if s.keeper == nil || time.Since(s.targetChecked) < cmp.Or(s.checkInterval, targetCheckInterval) {
 		return nil
 	}
 	s.targetChecked = time.Now()
+	if err := s.compareWithTarget(ctx); err != nil {
+		return err
+	}
+	return s.catchUpGroup(ctx)
+}
+
+// catchUpGroup commits the offsets that a previous task has stored only in the target. The group would otherwise show a lag until the
+// partition gets another record.
+func (s *Sink) catchUpGroup(ctx context.Context) error {
+	var behind []kafka.Offset
+	s.mu.Lock()
+	s.ownedMu.Lock()
+	for tp, lags := range s.groupLags {
+		if lags && s.owned[tp] {
+			behind = append(behind, kafka.Offset{Topic: tp.Topic, Partition: tp.Partition, Next: s.next[tp], Metadata: logMetadata + s.logs[tp.Topic].String()})
+		}
+	}
+	s.ownedMu.Unlock()
+	s.mu.Unlock()
+	if len(behind) == 0 {
+		return nil
+	}
+	if abortable, err := s.commitOffsets(ctx, behind, nil); abortable || ctx.Err() != nil {
+		return nil // the next check tries again
+	} else if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range behind {
+		delete(s.groupLags, plugin.Place{Topic: o.Topic, Partition: o.Partition})
+	}
+	return nil
+}
+
+// compareWithTarget makes the task rejoin, and so resume at the target's offsets, if one of them has gone back, as after a restore or a
+// failover. A write detects that only for its own partitions, so a quiet partition would lack its last records indefinitely.
+func (s *Sink) compareWithTarget(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ownedMu.Lock()

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -221,5 +222,28 @@ func TestFailingSinkCommitsWhatItHasWritten(t *testing.T) {
 	}
 	if offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), "sink"); err != nil || offsets["in"][0].At != 1 {
 		t.Errorf("got %v, %v, want offset 1", offsets, err)
+	}
+}
+
+// The previous task has ended between its write and its commit, and no further record comes.
+func TestIdleSinkCommitsTheOffsetOfItsTarget(t *testing.T) {
+	t.Parallel()
+	fake, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	s, _ := newSinkOfTwoRecords(t, fake, &fakeKeeper{next: 2})
+	s.checkInterval = 50 * time.Millisecond
+	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	defer stop()
+	var committed atomic.Int64
+	fake.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		committed.Store(r.(*kmsg.OffsetCommitRequest).Topics[0].Partitions[0].Offset)
+		stop()
+		return nil, nil, false
+	})
+	if err := s.Run(ctx, func() {}); err != nil || committed.Load() != 2 {
+		t.Errorf("committed %d, %v; want 2", committed.Load(), err)
 	}
 }
