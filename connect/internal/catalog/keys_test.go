@@ -130,3 +130,11 @@ func TestPasswordsInURLsAreMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestMongoDBKeysOverrideErrorSettings(t *testing.T) {
+	for own, want := range map[string]bool{"": true, "none": false, "data": true} {
+		if got := Tolerates(map[string]string{"errors.tolerance": "all", "mongo.errors.tolerance": own}); got != want {
+			t.Errorf("%q: got %v", own, got)
+		}
+	}
+}

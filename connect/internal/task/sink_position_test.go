@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -238,8 +239,17 @@ func TestIdleSinkCommitsTheOffsetOfItsTarget(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
 	var committed atomic.Int64
+	var refused atomic.Bool
 	fake.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		committed.Store(r.(*kmsg.OffsetCommitRequest).Topics[0].Partitions[0].Offset)
+		topic := r.(*kmsg.OffsetCommitRequest).Topics[0]
+		if fake.KeepControl(); !refused.Swap(true) {
+			response := r.ResponseKind().(*kmsg.OffsetCommitResponse)
+			response.Topics = []kmsg.OffsetCommitResponseTopic{{
+				Topic: topic.Topic, TopicID: topic.TopicID, Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: kerr.RebalanceInProgress.Code}},
+			}}
+			return response, nil, true
+		}
+		committed.Store(topic.Partitions[0].Offset)
 		stop()
 		return nil, nil, false
 	})
