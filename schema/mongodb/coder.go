@@ -165,7 +165,7 @@ func sortingMaps(driver bson.ValueEncoder) bson.ValueEncoderFunc {
 			sorted = append(sorted, e...)
 		}
 		raw, _ := ec.LookupEncoder(reflect.TypeFor[bson.Raw]()) // every registry has it
-		return raw.EncodeValue(ec, vw, reflect.ValueOf(bson.Raw(endDocument(sorted, start))))
+		return raw.EncodeValue(ec, vw, reflect.ValueOf(bson.Raw(bsonjson.EndDocument(sorted, start))))
 	}
 }
 

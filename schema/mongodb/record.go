@@ -166,7 +166,7 @@ func appendConnect(dst []byte, s *data.Schema, v any) (bsoncore.Type, []byte, er
 	default:
 		return appendScalar(dst, v)
 	}
-	return t, endDocument(dst, start), err
+	return t, bsonjson.EndDocument(dst, start), err
 }
 
 func appendScalar(dst []byte, v any) (bsoncore.Type, []byte, error) {
@@ -193,10 +193,4 @@ func appendScalar(dst []byte, v any) (bsoncore.Type, []byte, error) {
 		return bsoncore.TypeDecimal128, bsoncore.AppendDecimal128(dst, high, low), err
 	}
 	return 0, dst, errors.New("a map whose keys are not strings is not a document")
-}
-
-// endDocument ends the document or array whose length was reserved at start.
-func endDocument(dst []byte, start int32) []byte {
-	dst = append(dst, 0)
-	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
 }

@@ -134,5 +134,5 @@ func (n *node) appendData(dst []byte) []byte {
 		}
 		dst = c.appendData(append(dst, 0))
 	}
-	return bsoncore.UpdateLength(append(dst, 0), start, int32(len(dst)+1)-start)
+	return bsonjson.EndDocument(dst, start)
 }

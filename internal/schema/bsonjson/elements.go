@@ -48,3 +48,9 @@ func Binary(v bsoncore.Value) (subtype byte, data []byte) {
 	}
 	return subtype, data
 }
+
+// EndDocument completes the document or array whose length was reserved at start.
+func EndDocument(dst []byte, start int32) []byte {
+	dst = append(dst, 0)
+	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
+}

@@ -125,8 +125,7 @@ func (p *parser) elements(closing byte) error {
 		p.take(',')
 	}
 	p.depth--
-	p.out = append(p.out, 0)
-	bsoncore.UpdateLength(p.out, int32(start), int32(len(p.out)-start))
+	p.out = EndDocument(p.out, int32(start))
 	return nil
 }
 

@@ -16,7 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 )
 
-// errPlain means that a document is no wrapper, although its first name begins with a dollar sign. Queries have such documents.
+// errPlain means that a document is not a wrapper, although its first name begins with a dollar sign. Queries have such documents.
 var errPlain = errors.New("unexpected arguments")
 
 // unwrap replaces the document at out[start:] with the value that it stands for, if it is a wrapper such as {"$oid": "..."}.

@@ -164,7 +164,7 @@ func (b *Builder) keyDocument(event []byte, p parts) []byte {
 	if id.Type != 0 {
 		b.keyScratch = bsoncore.AppendValueElement(b.keyScratch, "_id", id)
 	}
-	b.keyScratch = bsoncore.UpdateLength(append(b.keyScratch, 0), 0, int32(len(b.keyScratch)+1))
+	b.keyScratch = bsonjson.EndDocument(b.keyScratch, 0)
 	return b.keyScratch
 }
 

@@ -85,13 +85,13 @@ func (b *batch) build(from int) (sent []int, to int) {
 		dst, sent = appendStatement(dst, &w.Write), append(sent, to)
 		keepsTimestamps = keepsTimestamps || hasEmptyTimestamp(w.Document)
 	}
-	if dst = document.End(dst, array); keepsTimestamps { // only then, since servers from before 2024 reject the option
+	if dst = bsonjson.EndDocument(dst, array); keepsTimestamps { // only then, since servers from before 2024 reject the option
 		dst = bsoncore.AppendBooleanElement(dst, "bypassEmptyTsReplacement", true)
 	}
 	if !b.atomic {
 		dst = b.server.appendConcern(dst)
 	}
-	b.command = document.End(dst, start)
+	b.command = bsonjson.EndDocument(dst, start)
 	return sent, to
 }
 
@@ -115,7 +115,7 @@ func (s *server) appendConcern(dst []byte) []byte {
 	if s.concern.Journal != nil {
 		dst = bsoncore.AppendBooleanElement(dst, "j", *s.concern.Journal)
 	}
-	return document.End(dst, start)
+	return bsonjson.EndDocument(dst, start)
 }
 
 func appendStatement(dst []byte, w *mapping.Write) []byte {
@@ -128,11 +128,11 @@ func appendStatement(dst []byte, w *mapping.Write) []byte {
 	} else {
 		var query int32
 		query, dst = bsoncore.AppendDocumentElementStart(dst, "q")
-		dst = document.End(document.AppendEquals(dst, "_id", w.ID), query)
+		dst = bsonjson.EndDocument(document.AppendEquals(dst, "_id", w.ID), query)
 	}
 	switch {
 	case w.Kind == mapping.Delete:
-		return document.End(bsoncore.AppendInt32Element(dst, "limit", 1), start)
+		return bsonjson.EndDocument(bsoncore.AppendInt32Element(dst, "limit", 1), start)
 	case w.Kind == mapping.Replace && !document.HasName(w.Document, document.IsOperator):
 		dst = bsoncore.AppendDocumentElement(dst, "u", w.Document)
 	case w.Kind == mapping.Update && !document.HasName(w.Document, document.IsSpecial):
@@ -141,11 +141,11 @@ func appendStatement(dst []byte, w *mapping.Write) []byte {
 		if dst = bsoncore.AppendDocumentElement(dst, "$set", w.Document); w.OnInsert != nil {
 			dst = bsoncore.AppendDocumentElement(dst, "$setOnInsert", w.OnInsert)
 		}
-		dst = document.End(dst, update)
+		dst = bsonjson.EndDocument(dst, update)
 	default:
 		dst = bsoncore.AppendArrayElement(dst, "u", literalPipeline(w))
 	}
-	return document.End(bsoncore.AppendBooleanElement(dst, "upsert", true), start)
+	return bsonjson.EndDocument(bsoncore.AppendBooleanElement(dst, "upsert", true), start)
 }
 
 // literalPipeline returns the update for a document with names that the server would take for operators or paths.

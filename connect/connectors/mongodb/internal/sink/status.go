@@ -93,7 +93,7 @@ func (s *sink) UseState(ctx context.Context, state sinkstate.Store) (err error) 
 	return s.status.save(ctx, state)
 }
 
-// note keeps the note of a write, unless that changes nothing and there is no collection to differ.
+// note adds a write's warning to the status. A skipped write adds none if its collection does not exist.
 func (s *sink) note(ctx context.Context, w *write) error {
 	if w.Note == "" {
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
 // Two migrations of a SQL table send no records, but concern its copy. A column that is added with a default gives the existing rows that
@@ -170,7 +171,7 @@ func (b *batch) fillOlderRows(ctx context.Context) error {
 			for i := range run {
 				if w := &run[i]; w.Document != nil && momentOf(w.record).mayPrecede(c.Since) {
 					value := bsoncore.Value{Type: bsoncore.Type(c.Value.Type), Data: c.Value.Value}
-					w.Document = document.End(bsoncore.AppendValueElement(slices.Clone(w.Document[:len(w.Document)-1]), c.Name, value), 0)
+					w.Document = bsonjson.EndDocument(bsoncore.AppendValueElement(slices.Clone(w.Document[:len(w.Document)-1]), c.Name, value), 0)
 				}
 			}
 		}

@@ -41,15 +41,10 @@ func appendElement(dst, name []byte, v bsoncore.Value) []byte {
 	return append(append(append(append(dst, byte(v.Type)), name...), 0), v.Data...)
 }
 
-func endDocument(dst []byte, start int) []byte {
-	return bsoncore.UpdateLength(append(dst, 0), int32(start), int32(len(dst)+1-start))
-}
-
 // appendUnexpanded appends an event without the fields that showExpandedEvents adds. The connector always asks for them, since only
 // they tell the field "a.b" from b inside a. An update keeps disambiguatedPaths if it cannot be applied without.
 func appendUnexpanded(dst, event []byte) []byte {
-	start := len(dst)
-	dst = append(dst, 0, 0, 0, 0)
+	start, dst := bsoncore.ReserveLength(dst)
 	for name, v := range bsonjson.Elements(event) {
 		switch string(name) {
 		case "collectionUUID", "operationDescription", "commitTimestamp":
@@ -63,18 +58,17 @@ func appendUnexpanded(dst, event []byte) []byte {
 			dst = appendElement(dst, name, v)
 		}
 	}
-	return endDocument(dst, start)
+	return bsonjson.EndDocument(dst, start)
 }
 
 func appendWithout(dst, document []byte, omitted string) []byte {
-	start := len(dst)
-	dst = append(dst, 0, 0, 0, 0)
+	start, dst := bsoncore.ReserveLength(dst)
 	for name, v := range bsonjson.Elements(document) {
 		if string(name) != omitted {
 			dst = appendElement(dst, name, v)
 		}
 	}
-	return endDocument(dst, start)
+	return bsonjson.EndDocument(dst, start)
 }
 
 func hasDottedName(description []byte) bool {

@@ -142,7 +142,7 @@ func (c *cursor) join(ctx context.Context, t token, fragment []byte) (_ []byte, 
 		}
 		if missing--; missing == 0 {
 			c.position = before // an empty response between the fragments has moved it
-			return endDocument(event, 0), nil
+			return bsonjson.EndDocument(event, 0), nil
 		}
 		for fragment = nil; fragment == nil; {
 			if fragment, err = c.next(ctx); err != nil {

@@ -26,7 +26,7 @@ func (r *postImageRepair) apply(event []byte) []byte {
 		}
 		repaired = appendElement(repaired, name, v)
 	}
-	return endDocument(repaired, 0)
+	return bsonjson.EndDocument(repaired, 0)
 }
 
 func hasElements(v bsoncore.Value) bool {
@@ -68,5 +68,5 @@ func withoutRepeats(v bsoncore.Value) bsoncore.Value {
 			kept = appendElement(kept, name, withoutRepeats(inner))
 		}
 	}
-	return bsoncore.Value{Type: v.Type, Data: endDocument(kept, 0)}
+	return bsoncore.Value{Type: v.Type, Data: bsonjson.EndDocument(kept, 0)}
 }

@@ -106,13 +106,7 @@ func (v *Value) Append(dst []byte) []byte {
 		}
 		dst = f.Append(append(dst, 0))
 	}
-	return End(dst, start)
-}
-
-// End completes the document or array that bsoncore.ReserveLength has begun at start.
-func End(dst []byte, start int32) []byte {
-	dst = append(dst, 0)
-	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
+	return bsonjson.EndDocument(dst, start)
 }
 
 // Index returns the index of a field, or -1.
@@ -212,7 +206,7 @@ func AppendEquals(dst []byte, path string, v bsoncore.Value) []byte {
 		return bsoncore.AppendValueElement(dst, path, v)
 	}
 	start, dst := bsoncore.AppendDocumentElementStart(dst, path)
-	return End(bsoncore.AppendValueElement(dst, "$eq", v), start)
+	return bsonjson.EndDocument(bsoncore.AppendValueElement(dst, "$eq", v), start)
 }
 
 // HasName reports whether a top-level name of a document matches.
@@ -246,5 +240,5 @@ func Complete(raw, stored []byte) (completed []byte, missing string) {
 		}
 		dst = bsoncore.AppendValueElement(dst, string(name), v)
 	}
-	return End(dst, start), missing
+	return bsonjson.EndDocument(dst, start), missing
 }

@@ -107,7 +107,7 @@ func (e *Encoder) container(dst []byte, s *plugin.Schema, data any, depth int) (
 	case map[string]any:
 		dst, err = e.entries(dst, elem, x, depth)
 	}
-	return End(dst, start), err
+	return bsonjson.EndDocument(dst, start), err
 }
 
 // entries writes a map in the order of Java's HashMap. The order of an _id's fields is part of its value, so another one would give

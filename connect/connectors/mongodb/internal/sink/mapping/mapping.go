@@ -317,7 +317,7 @@ func (m *Mapper) filter(key document.Value, nested bool) ([]byte, error) {
 	if err == nil && len(dst) == int(start)+4 {
 		err = errors.New("the key has no fields, and would match any document")
 	}
-	m.buffer = document.End(dst, start)
+	m.buffer = bsonjson.EndDocument(dst, start)
 	return m.buffer[start:], err
 }
 
