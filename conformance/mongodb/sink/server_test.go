@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -21,6 +20,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/sinks"
 )
 
 var (
@@ -53,13 +53,13 @@ type database struct {
 	server   *rig.MongoDB
 	uri      string
 	settings []string
-	state    memoryState
+	state    sinks.MemoryState
 }
 
 func use(tb testing.TB, server *rig.MongoDB, settings ...string) *database {
 	tb.Helper()
 	name := fmt.Sprint("d", databases.Add(1))
-	return &database{server.Use(tb).Client.Database(name), tb, server, server.URI() + "&appName=" + name, settings, memoryState{}}
+	return &database{server.Use(tb).Client.Database(name), tb, server, server.URI() + "&appName=" + name, settings, sinks.MemoryState{}}
 }
 
 // onBoth runs a test with transactions and without.
@@ -134,12 +134,6 @@ func (d *database) count(filter string) int {
 	must(d.tb, err)
 	return int(n)
 }
-
-type memoryState map[string]string
-
-func (m memoryState) Get(_ context.Context, key string) (string, error) { return m[key], nil }
-func (m memoryState) Set(_ context.Context, key, value string) error    { m[key] = value; return nil }
-func (m memoryState) GroupTopics(context.Context) ([]string, error)     { return nil, nil }
 
 // task plays the worker for one task.
 type task struct {

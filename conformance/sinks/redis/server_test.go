@@ -31,14 +31,14 @@ type server struct {
 	addr  string
 	args  []string
 	kill  func()
-	state memoryState // of the tasks that the test opens itself
+	state sinks.MemoryState // of the tasks that the test opens itself
 }
 
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
 func startServer(tb testing.TB, args ...string) *server {
 	tb.Helper()
-	s := &server{tb: tb, addr: rig.FreeAddr(tb), state: memoryState{}}
+	s := &server{tb: tb, addr: rig.FreeAddr(tb), state: sinks.MemoryState{}}
 	s.args = append([]string{"--bind", "127.0.0.1", "--port", portOf(s.addr), "--dir", tb.TempDir(), "--save", ""}, args...)
 	s.Client = goredis.NewClient(&goredis.Options{Addr: s.addr, Protocol: 2, ReadTimeout: time.Minute})
 	tb.Cleanup(func() { s.Close() })
@@ -96,12 +96,6 @@ func (s *server) expectProblem(want string, settings ...string) {
 		s.tb.Errorf("%v: got %s, want %q", settings, got, want)
 	}
 }
-
-type memoryState map[string]string
-
-func (m memoryState) Get(_ context.Context, key string) (string, error) { return m[key], nil }
-func (m memoryState) Set(_ context.Context, key, value string) error    { m[key] = value; return nil }
-func (m memoryState) GroupTopics(context.Context) ([]string, error)     { return nil, nil }
 
 // task is a task of the connector c, which reads partition 0 of the topic t.
 type task struct {
