@@ -1,6 +1,7 @@
 package source
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -128,6 +129,15 @@ func TestSelectiveSnapshotOutlastsTheHistory(t *testing.T) {
 	f.insert("c", `{_id: 3}`)
 	f.runIn("admin", `{setParameter: 1, minSnapshotHistoryWindowInSeconds: 0}`)
 	f.update("c", "2", `{$set: {n: 1}}`)
+	var at bson.Timestamp
+	if _, err := fmt.Sscanf(task.Offset["last_read"].(string), "%d:%d", &at.T, &at.I); err != nil {
+		t.Fatal(err)
+	}
+	read := bson.D{{Key: "find", Value: "c"}, {Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": at}}}
+	rig.Wait(t, "the server to drop its history", func() bool { // it does so some time after a write
+		f.runIn("elsewhere", `{insert: "c", documents: [{}]}`)
+		return f.RunCommand(t.Context(), read).Err() != nil
+	})
 	f.runIn("admin", `{setParameter: 1, minSnapshotHistoryWindowInSeconds: 300}`)
 	want(t, task.MustStart(), "c insert {_id: 3}", "c update {_id: 2}", "c insert {_id: 2, old: true, n: 1}")
 	wantNote(t, task, "before the inserts that include them")
