@@ -82,6 +82,7 @@ func TestAnotherReplicaSet(t *testing.T) {
 }
 
 func TestOplogRollsOver(t *testing.T) {
+	testkit.Soak(t, "it waits for the server to truncate its oplog")
 	f := fixtureOn(t, rig.StartMongoDB(t, 1, "--oplogSize=1", "--syncdelay=1"))
 	f.insert("c", `{_id: 1}`)
 	idle, stopped := f.streaming(1, nil), f.streaming(1, nil)

@@ -62,8 +62,9 @@ func configurations() map[string]config {
 const copied, finished = 1000, 1001
 
 func TestTableEqualsCollection(t *testing.T) {
+	testkit.Soak(t, "a seed takes ten seconds, and schema/mongodb has a model of the table")
 	server := rig.StartMongoDB(t, 1)
-	for seed := range uint64(testkit.Size(1, 10)) {
+	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { runSeed(t, server, seed) })
 	}
 }
