@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -93,18 +94,12 @@ func (s *shop) runUntil(g streams.Guarantee, build func(b *streams.Builder) *tex
 	defer out.Close()
 	running := runApp(s.t, app)
 	got := map[string]string{}
-	timeout := time.After(30 * time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	defer cancel()
 	for !maps.Equal(got, want) {
-		select {
-		case <-running.ended:
-			s.t.Fatal("the app ended: ", running.err)
-		case <-timeout:
-			s.t.Fatal(cmp.Diff(want, got))
-		default:
-		}
-		fetches := out.PollFetches(s.t.Context())
+		fetches := out.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			s.t.Fatal(err)
+			s.t.Fatalf("%v; the app's error: %v\n%s", err, running.shutdown(), cmp.Diff(want, got))
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if got[string(r.Key)] = string(r.Value); r.Value == nil {
