@@ -89,7 +89,7 @@ func (c Codec[T]) Decode(_ string, b []byte) (T, error) {
 }
 
 func (c Codec[T]) decode(b []byte, v *T) error {
-	if c.coder.use == forStores && !c.event && isBSON(b) { // a row, even if it looks like an event
+	if c.coder.use == forStores && !c.event && bsonjson.IsFramed(b) { // a row, even if it looks like an event
 		return c.coder.decodeDocument(bytes.Clone(b), v)
 	}
 	record, err := c.coder.parse(b)

@@ -3,7 +3,6 @@ package mongodb
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,8 +23,8 @@ const stringEnvelope = `{"schema":{"type":"string","optional":false},"payload":`
 
 // parse returns the document in a record as BSON, or nil if the record is null. The result shares no memory with b.
 func (c *coder) parse(b []byte) ([]byte, error) {
-	if isBSON(b) {
-		return bytes.Clone(b), validate(b, 0)
+	if bsonjson.IsFramed(b) {
+		return bytes.Clone(b), bsonjson.Validate(b, bsonjson.MaxDepth)
 	}
 	if payload, ok := bytes.CutPrefix(b, []byte(stringEnvelope)); ok && bytes.HasSuffix(payload, []byte(`"}`)) {
 		b = payload[:len(payload)-1]
@@ -49,39 +48,16 @@ func (c *coder) parse(b []byte) ([]byte, error) {
 	return asDocument(v)
 }
 
-func isBSON(b []byte) bool {
-	return len(b) >= 5 && int(binary.LittleEndian.Uint32(b)) == len(b) && b[len(b)-1] == 0
-}
-
-// validate checks a BSON document at every depth.
-func validate(document []byte, depth int) error {
-	const maxDepth = 256 // MongoDB stores 180 levels, and an event adds a few
-	if depth > maxDepth {
-		return errors.New("the BSON is nested too deeply")
-	}
-	if err := bsoncore.Document(document).Validate(); err != nil {
-		return fmt.Errorf("invalid BSON: %w", err)
-	}
-	for _, v := range bsonjson.Elements(document) {
-		if v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray {
-			if err := validate(v.Data, depth+1); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // parseString reads the string in which JsonConverter has put a document: JSON, or BSON in base64.
 func parseString(text []byte) ([]byte, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return bsonjson.Parse(make([]byte, 0, len(text)), text)
 	}
 	document, err := base64.StdEncoding.AppendDecode(nil, text)
-	if err != nil || !isBSON(document) {
+	if err != nil || !bsonjson.IsFramed(document) {
 		return nil, fmt.Errorf("the string %.40q is not a document", text)
 	}
-	return document, validate(document, 0)
+	return document, bsonjson.Validate(document, bsonjson.MaxDepth)
 }
 
 // isEnvelope reports whether a document is JsonConverter's envelope.
@@ -125,7 +101,7 @@ func fromConnect(s *data.Schema, payload any) ([]byte, error) {
 	case string:
 		return parseString([]byte(payload))
 	case []byte:
-		return payload, validate(payload, 0)
+		return payload, bsonjson.Validate(payload, bsonjson.MaxDepth)
 	}
 	t, encoded, err := appendConnect(nil, s, payload)
 	if err != nil {

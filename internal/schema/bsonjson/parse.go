@@ -13,8 +13,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 )
 
-// maxDepth is above MongoDB's limit of 200 levels, since wrappers and change events add some.
-const maxDepth = 256
+// MaxDepth is above MongoDB's limit of 200 levels, since wrappers and change events add some.
+const MaxDepth = 256
 
 // Parse appends the BSON document that a JSON object stands for. It reads all formats of extended JSON, and the shell's syntax:
 // single quotes, names without quotes, regular expressions, and constructors such as ObjectId and ISODate.
@@ -103,8 +103,8 @@ func (p *parser) value() (bsoncore.Type, error) {
 
 // elements appends an object, an array or a list of arguments as a document. Commas are optional, as they are for Java.
 func (p *parser) elements(closing byte) error {
-	if p.depth++; p.depth > maxDepth {
-		return fmt.Errorf("more than %d levels", maxDepth)
+	if p.depth++; p.depth > MaxDepth {
+		return fmt.Errorf("more than %d levels", MaxDepth)
 	}
 	start := len(p.out)
 	p.pos++

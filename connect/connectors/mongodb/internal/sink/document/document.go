@@ -2,7 +2,6 @@
 package document
 
 import (
-	"encoding/binary"
 	"errors"
 	"math"
 	"slices"
@@ -16,10 +15,7 @@ import (
 // maxDepth is MongoDB's limit for stored documents. A deeper one would fail its whole command, not only its own write.
 const maxDepth = 180
 
-var (
-	errMalformed = errors.New("the bytes are not a BSON document; for JSON, use StringConverter or JsonConverter")
-	errTooDeep   = errors.New("the document is nested more deeply than MongoDB allows")
-)
+var errMalformed = errors.New("the bytes are not a BSON document; for JSON, use StringConverter or JsonConverter")
 
 // Value is a BSON value. A document or an array is split into its fields only when it is opened, so the parts that nobody
 // edits are copied as bytes. Copies of an opened value share its fields. The zero Value stands for a missing field.
@@ -153,30 +149,12 @@ func (f *Fields) MoveFirst(name string) {
 }
 
 // Validate checks that bytes are exactly one BSON document that is not too deep.
-func Validate(raw []byte) error { return validate(raw, 1) }
-
-func validate(raw []byte, depth int) error {
-	if len(raw) < 5 || int(binary.LittleEndian.Uint32(raw)) != len(raw) || raw[len(raw)-1] != 0 {
+func Validate(raw []byte) error {
+	err := bsonjson.Validate(raw, maxDepth)
+	if errors.Is(err, bsonjson.ErrMalformed) {
 		return errMalformed
 	}
-	if depth > maxDepth {
-		return errTooDeep
-	}
-	size := 5
-	for name, v := range bsonjson.Elements(raw) {
-		size += len(name) + 2 + len(v.Data)
-		if v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray {
-			if err := validate(v.Data, depth+1); err != nil {
-				return err
-			}
-		} else if v.Type == bsoncore.TypeString && (len(v.Data) < 5 || v.Data[len(v.Data)-1] != 0) {
-			return errMalformed
-		}
-	}
-	if size != len(raw) {
-		return errMalformed
-	}
-	return nil
+	return err
 }
 
 // AppendIdentity appends bytes that are the same for two values if MongoDB takes them for the same _id. So 1 is the same in

@@ -84,7 +84,7 @@ func (e *Encoder) Scalar(dst []byte, v plugin.Value) ([]byte, bsoncore.Type, err
 
 func (e *Encoder) container(dst []byte, s *plugin.Schema, data any, depth int) (_ []byte, err error) {
 	if depth > maxDepth {
-		return dst, errTooDeep
+		return dst, bsonjson.ErrTooDeep
 	}
 	var elem *plugin.Schema
 	if s != nil {
@@ -152,7 +152,7 @@ func (e *Encoder) field(dst []byte, name string, s *plugin.Schema, data any, dep
 		data = s.Default
 	}
 	dst, err := e.element(dst, name, s, data, depth)
-	if err != nil && !errors.Is(err, errTooDeep) {
+	if err != nil && !errors.Is(err, bsonjson.ErrTooDeep) {
 		err = fmt.Errorf("field %.60s: %w", name, err)
 	}
 	return dst, err
