@@ -1,7 +1,6 @@
 package why
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -91,12 +90,14 @@ func (s *Status) findings(subject string) (found []Finding) {
 		}
 		found = append(found, x)
 	}
-	note := s.Backlog.Note
-	if len(s.Stalls) == 0 { // otherwise the trace repeats them
-		note = cmp.Or(s.Trace, note)
+	notes := []string{s.Trace, s.Backlog.Note}
+	if len(s.Stalls) > 0 { // the trace repeats them
+		notes = notes[1:]
 	}
-	if note != "" {
-		found = append(found, Finding{Kind: Note, Severity: Warning, Text: subject + " reports: " + firstLine(note)})
+	for _, note := range notes {
+		if note != "" {
+			found = append(found, Finding{Kind: Note, Severity: Warning, Text: subject + " reports: " + firstLine(note)})
+		}
 	}
 	if p := s.Progress; p != nil {
 		found = append(found, Finding{Kind: Starting, Severity: Info, Text: fmt.Sprintf("%s is busy: %s, %d so far.", subject, p.What, p.Done)})

@@ -23,6 +23,7 @@ func TestConnectorFindings(t *testing.T) {
 		{`{"state":"FAILED","trace":"no slot\nat x"}`, "", "", "problem failed Connector a-1 has failed: no slot."},
 		{`{"state":"RUNNING","trace":"No tasks: no table"}`, "", "", "problem missing_source Connector a-1 is idle. No tasks"},
 		{`{"state":"RUNNING","tasks":1}`, `{"state":"RUNNING","backlog":{"note":"a gap"}}`, "", "warning note Task 0|warning no_input"},
+		{`{"state":"RUNNING","tasks":1}`, `{"state":"RUNNING","trace":"x","backlog":{"note":"a gap"}}`, "", "warning note|warning note|warning no_input"},
 		{`{"state":"RUNNING","tasks":0}`, `{"state":"FAILED"}`, "t", "info flowing Connector a-1 is running, and has written to t."},
 		{sink, `{"state":"DESTROYED"}`, "", "warning starting Connector a-1 has not joined"},
 	} {
