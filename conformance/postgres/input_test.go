@@ -206,13 +206,16 @@ func TestLongValues(t *testing.T) {
 		"INSERT INTO a VALUES (1, 1, "+long+", (SELECT array_agg(n) FROM generate_series(1, 1000) n))")
 	whole := db.list("SELECT t FROM a")[0]
 	x := db.task(nil).mustStart()
-	if got := cdc.Field(x.Next(1)[0], "after.t"); got != whole {
+	first := x.Next(1)[0]
+	if got := cdc.Field(first, "after.t"); got != whole {
 		t.Errorf("%.80s", got)
 	}
+	x.WantDeltas(first.Topic, false)
 	db.run("UPDATE a SET n = 2")
 	if r := x.Next(1)[0]; cdc.Field(r, "after.t") != "__debezium_unavailable_value" || !strings.HasPrefix(cdc.Field(r, "after.l"), "[95, 95, 100") {
 		t.Errorf("%s, %.80s", cdc.Field(r, "after.t"), cdc.Field(r, "after.l"))
 	}
+	x.WantDeltas(first.Topic, true)
 	x.Stop()
 	x.Values["unavailable.value.read"] = "true"
 	x.mustStart()
@@ -220,6 +223,7 @@ func TestLongValues(t *testing.T) {
 	if r := x.Next(1)[0]; cdc.Field(r, "after.t") != whole || cdc.Field(r, "after.l") == "" {
 		t.Errorf("%.80s", cdc.Field(r, "after.t"))
 	}
+	x.WantDeltas(first.Topic, false)
 	x.Stop()
 	delete(x.Values, "unavailable.value.read")
 	db.run("ALTER TABLE a REPLICA IDENTITY FULL")
@@ -228,6 +232,7 @@ func TestLongValues(t *testing.T) {
 	if r := x.Next(1)[0]; cdc.Field(r, "after.t") != whole || cdc.Field(r, "before.t") != whole {
 		t.Errorf("%.80s", cdc.Field(r, "after.t"))
 	}
+	x.WantDeltas(first.Topic, false)
 }
 
 // TestTypes reads values once from the snapshot and once from the stream. The database has output formats and a time

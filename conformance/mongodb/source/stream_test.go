@@ -157,3 +157,31 @@ func TestRenameIntoAWantedCollectionLeavesANote(t *testing.T) {
 		t.Error(task.Backlog)
 	}
 }
+
+// The worker warns if such a topic is compacted.
+func TestUpdatesWithoutTheirDocumentAreDeltas(t *testing.T) {
+	const images = "change.stream.full.document"
+	for name, c := range map[string]struct {
+		config config
+		deltas bool
+	}{
+		"default":        {nil, true},
+		"no_post_image":  {config{images: "whenAvailable"}, true},
+		"document_unset": {config{images: "updateLookup", "pipeline": `[{$unset: "fullDocument"}]`}, true},
+		"lookup":         {config{images: "updateLookup"}, false},
+		"document_only":  {config{"publish.full.document.only": true, "publish.full.document.only.tombstone.on.delete": true}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.insert("c", `{_id: 1}, {_id: 2}`)
+			task, topic := f.streaming(2, c.config), f.Name()+".c"
+			task.WantDeltas(topic, false)
+			task.Stop() // so that the lookup of the second document finds nothing
+			f.update("c", "1", `{$set: {n: 1}}`)
+			f.update("c", "2", `{$set: {n: 1}}`)
+			f.run(`{delete: "c", deletes: [{q: {_id: 2}, limit: 1}]}`)
+			task.MustStart().Next(2)
+			task.WantDeltas(topic, c.deltas)
+		})
+	}
+}

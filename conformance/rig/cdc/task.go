@@ -199,6 +199,14 @@ func (t *Task) Failure() error {
 	}
 }
 
+// WantDeltas checks whether the running task has told the worker of a record in a topic that omits unchanged values.
+func (t *Task) WantDeltas(topic string, want bool) {
+	t.t.Helper()
+	if advice := t.Source.(interface{ DeltaAdvice(topic string) string }).DeltaAdvice(topic); (advice != "") != want {
+		t.t.Errorf("the advice on the deltas of %s is %q, want some: %v", topic, advice, want)
+	}
+}
+
 // Kill stops a task whose server may be gone.
 func (t *Task) Kill() {
 	_ = t.Close()
@@ -274,7 +282,6 @@ func WantError(t *testing.T, err error, words ...string) {
 	}
 }
 
-// WantFinding returns the doctor's finding that contains words, and fails the test if there is none.
 // WantFinding returns the doctor's warning or error that contains all the words.
 func (t *Task) WantFinding(warning bool, words ...string) string {
 	t.t.Helper()

@@ -37,7 +37,7 @@ func TestSkippedChangesKeepTheirRowsInTheChunk(t *testing.T) {
 		{"c", "u 1a 0?", "read again"},
 		{"d", "d 1a -", "2b"},
 	} {
-		s := &source{settings: configured(t, "skipped.operations", c.skipped)}
+		s := &source{settings: configured(t, "skipped.operations", c.skipped), toasted: map[string]bool{}}
 		text := &change.Type{Name: "text"}
 		shape, err := catalog.NewMaker(s.Settings, plugin.Task{}, "1").Shape(&change.Table{
 			Schema: "public", Name: "a", Key: []string{"id"}, Unique: []string{"id"},

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // completeRow reads the omitted values of a new row if the user asks for that, or if the row's key has changed: a copy has no row with
@@ -113,4 +114,22 @@ func (s *source) checkVisible(ctx context.Context, table *relation) error {
 	}
 	table.visible = time.Now()
 	return nil
+}
+
+// notePlaceholders remembers the topic of a change that omits a value. If the value was to be read, the row is gone, and a delete follows.
+func (s *source) notePlaceholders(table *relation, old, cells []change.Cell, records []*plugin.Record) {
+	if s.reselects || cells == nil || len(records) == 0 {
+		return
+	}
+	if topic := records[0].Topic; !s.toasted[topic] && table.Lacks(old, cells, true) != nil {
+		s.toasted[topic] = true
+	}
+}
+
+// DeltaAdvice implements sourcestate.DeltaSender.
+func (s *source) DeltaAdvice(topic string) string {
+	if !s.toasted[topic] {
+		return ""
+	}
+	return "send unchanged TOAST values with ALTER TABLE ... REPLICA IDENTITY FULL or unavailable.value.read=true"
 }

@@ -64,6 +64,7 @@ type source struct {
 	migrations
 	retention retention
 	bareNames map[string]bool // unqualified names of all tables captured so far
+	toasted   map[string]bool // topics that have got the placeholder for an unchanged TOAST value
 	published bool            // the publication was created or updated
 
 	at        position // how far the task has read
@@ -93,7 +94,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: catalog.NewMaker(c.Settings, t, t.Version)}
-	c.OnNotice, s.bareNames = logNotices(t.Log), map[string]bool{}
+	c.OnNotice, s.bareNames, s.toasted = logNotices(t.Log), map[string]bool{}, map[string]bool{}
 	stall.FindBlockerWith(ctx, s.findBlocker)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err

@@ -342,6 +342,7 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 	first := len(s.out)
 	s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), op, old, cells)
 	s.emitted(table, old, cells, s.out[first:])
+	s.notePlaceholders(table, old, cells, s.out[first:])
 	s.deduplicate(table.Table, old, cells, s.out[first:])
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -36,10 +37,14 @@ type Source struct {
 	Offset func(plugin.Position) (*kgo.Record, error)
 	// Topic is called before the first record is sent to a topic. It creates the topic if necessary.
 	Topic func(ctx context.Context, topic string) error
+	// DeltaTopic is called once for each topic that gets the deltas of a [sourcestate.DeltaSender].
+	DeltaTopic func(topic, advice string)
 
 	producer    *kafka.TxnProducer
 	source      plugin.Source
-	knownTopics map[string]bool // topics for which Topic was called
+	deltas      sourcestate.DeltaSender // the source, or nil
+	knownTopics map[string]bool         // topics for which Topic was called
+	deltaTopics map[string]bool         // topics for which DeltaTopic was called
 	// partitions caches the partition counts of topics whose records specify a partition.
 	partitions map[string]partitionCount
 	// sinceRejection counts the records that were encoded since the last call of reject.
@@ -138,6 +143,8 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 		return 0, err
 	}
 	s.source, s.knownTopics, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
+	s.deltas, _ = source.(sourcestate.DeltaSender)
+	s.deltaTopics = map[string]bool{}
 	return timeout, nil
 }
 

@@ -62,6 +62,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		} else if to != nil {
 			s.notePassed(ctx, &before)
 			s.noteDelivered(ctx, &before)
+			s.noteDelta(before.Topic, to.Topic)
 			s.converted.RecordSuccesses(1)
 		}
 		if err != nil {
@@ -116,6 +117,17 @@ func (s *Source) ensureTopic(ctx context.Context, topic string) error {
 	}
 	s.knownTopics[topic] = true
 	return nil
+}
+
+// noteDelta calls s.DeltaTopic for the topic to if the source has sent deltas to from, which the transforms have renamed to it.
+func (s *Source) noteDelta(from, to string) {
+	if s.deltas == nil {
+		return
+	}
+	if advice := s.deltas.DeltaAdvice(from); advice != "" && !s.deltaTopics[to] {
+		s.deltaTopics[to] = true
+		s.DeltaTopic(to, advice)
+	}
 }
 
 // fail returns the dead letter for a failed record, nil if there is none, or an error if the task must fail.

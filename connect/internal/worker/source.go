@@ -33,9 +33,15 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 		return err
 	}
 	defer stores.close()
-	if w.stats.get(workItem{info.Connector, info.Number}).note.Store(&stores.warning); stores.warning != "" {
+	item := workItem{info.Connector, info.Number}
+	if w.stats.get(item).note.Store(&stores.warning); stores.warning != "" {
 		info.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.warning))
 	}
+	compaction, stop := w.watchCompaction(ctx, values, info.Log, func(warning string) {
+		w.stats.get(item).note.Store(new(strings.TrimSpace(stores.warning + " " + warning)))
+		w.reportActive(item)
+	})
+	defer stop()
 	info.Position = func(partition map[string]any) map[string]any { return stores.offset(info.Connector, partition) }
 	interval := w.interval(values)
 	timeout := interval + sourceTimeout
@@ -60,6 +66,7 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			w.trackTopic(topic, info)
 			return w.createSourceTopic(ctx, values, topic)
 		},
+		DeltaTopic: compaction.add,
 	}
 	return s.Run(ctx, started)
 }

@@ -17,6 +17,8 @@ import (
 	"log/slog"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
@@ -57,7 +59,8 @@ type source struct {
 	repair           postImageRepair
 	changes          []change // reused
 	scratch          []byte
-	marked           []byte // the field ns of the last record
+	marked           []byte          // the field ns of the last record
+	deltaTopics      map[string]bool // those that have got an update without its document
 
 	out     []*plugin.Record // the next batch
 	behind  bool
@@ -81,7 +84,9 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}}
+	s := &source{
+		settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}, deltaTopics: map[string]bool{},
+	}
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
 	}
@@ -211,6 +216,9 @@ func (s *source) send(event []byte) {
 		return
 	}
 	s.out = append(s.out, r)
+	if s.copier.chunk == nil && !s.deltaTopics[r.Topic] && s.isDelta(event) {
+		s.deltaTopics[r.Topic] = true
+	}
 	if s.allSent() {
 		return
 	}
@@ -218,6 +226,20 @@ func (s *source) send(event []byte) {
 		s.marked = append(s.marked[:0], ns...)
 		s.markSent(namespaceIn(event, "ns"))
 	}
+}
+
+// isDelta reports whether an event has only the changed fields of its document. If updateLookup finds none, a delete follows.
+func (s *source) isDelta(event []byte) bool {
+	document := bsonjson.Field(event, "fullDocument").Type
+	return (document == 0 || document == bsoncore.TypeNull && s.postImages == "whenAvailable") && bsonjson.Field(event, "updateDescription").Type != 0
+}
+
+// DeltaAdvice implements sourcestate.DeltaSender.
+func (s *source) DeltaAdvice(topic string) string {
+	if !s.deltaTopics[topic] {
+		return ""
+	}
+	return "send fullDocument in each update with " + postImagesKey + "=updateLookup"
 }
 
 // takeBatch returns the records read so far, with the offset after them.

@@ -1,0 +1,119 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// compactionInterval is how often the topics are checked again. A user may alter one, and the broker may create one only after the
+// first check.
+const compactionInterval = time.Minute
+
+// compactionWatch warns of compacted topics that a source task writes deltas to. Compaction removes the records that a delta relies
+// on, and a consumer that lags cannot tell, since transactions also leave gaps in the offsets.
+//
+// It does not fail the task, because the topic is of use to a consumer that only wants to know which keys have changed.
+type compactionWatch struct {
+	worker *Worker
+	values map[string]string    // the connector's configuration
+	report func(warning string) // "" withdraws it
+	log    *slog.Logger
+
+	added  chan struct{}
+	mu     sync.Mutex
+	advice map[string]string // by topic
+}
+
+// watchCompaction starts a watch for a task with this configuration. stop waits for its end.
+func (w *Worker) watchCompaction(ctx context.Context, values map[string]string, log *slog.Logger, report func(string)) (c *compactionWatch, stop func()) {
+	c = &compactionWatch{worker: w, values: values, report: report, log: log, added: make(chan struct{}, 1), advice: map[string]string{}}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { c.run(ctx) })
+	return c, func() { cancel(); running.Wait() }
+}
+
+// add notes that a topic gets deltas. advice says how to make the source send whole values.
+func (c *compactionWatch) add(topic, advice string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.advice[topic] = advice
+	select {
+	case c.added <- struct{}{}:
+	default: // the next check includes it
+	}
+}
+
+func (c *compactionWatch) run(ctx context.Context) {
+	var again <-chan time.Time
+	for reported := ""; ; again = time.After(compactionInterval) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.added:
+		case <-again:
+		}
+		warning, err := c.check(ctx)
+		if err != nil || warning == reported { // the task itself reports a cluster that does not answer
+			continue
+		}
+		if reported = warning; warning != "" {
+			c.log.Warn("a compacted topic gets deltas", slog.String("reason", warning))
+		}
+		c.report(warning)
+	}
+}
+
+// check returns the warning, or "".
+func (c *compactionWatch) check(ctx context.Context) (string, error) {
+	c.mu.Lock()
+	advice := maps.Clone(c.advice)
+	c.mu.Unlock()
+	compacted, err := c.worker.findCompacted(ctx, c.values, slices.Collect(maps.Keys(advice)))
+	if len(compacted) == 0 {
+		return "", err
+	}
+	first := slices.Min(compacted)
+	subject := "the topic " + first + " has"
+	if len(compacted) > 1 {
+		subject = fmt.Sprintf("%d topics, such as %s, have", len(compacted), first)
+	}
+	return fmt.Sprintf("Copies may differ from their source: %s cleanup.policy=compact, which removes values that later records do not repeat. "+
+		"Set cleanup.policy=delete, or %s. Then take a new snapshot.", subject, advice[first]), nil
+}
+
+// findCompacted returns those of a connector's topics that are compacted. It omits one that does not exist, or whose configs the
+// connector may not read; package kadm would drop the results of the other topics too.
+func (w *Worker) findCompacted(ctx context.Context, values map[string]string, topics []string) (compacted []string, err error) {
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, topic := range topics {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"cleanup.policy"},
+		})
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		for _, c := range r.Configs {
+			if c.Name == "cleanup.policy" && c.Value != nil && strings.Contains(*c.Value, "compact") {
+				compacted = append(compacted, r.ResourceName)
+			}
+		}
+	}
+	return compacted, nil
+}
