@@ -102,8 +102,9 @@ func TestAStatusNamesTheTransactionThatATaskWaitsFor(t *testing.T) {
 	if err := tx.QueryRow("SELECT pg_backend_pid()::text").Scan(&pid); err != nil {
 		t.Fatal(err)
 	}
-	w.Create("cdc", db.source(config{"table.include.list": "public.input", "publication.autocreate.mode": "filtered"}))
-	waits := map[string]string{"sink": "a write to the target", "source": "the read of public.locked", "cdc": "the task's start"}
+	const capture = "copié" // the server changes such a name
+	w.Create(capture, db.source(config{"table.include.list": "public.input", "publication.autocreate.mode": "filtered"}))
+	waits := map[string]string{"sink": "a write to the target", "source": "the read of public.locked", capture: "the task's start"}
 	for name, what := range waits {
 		awaitStatus(t, w, name, what+" is waiting for the transaction of server process "+pid+" (user ", true)
 	}

@@ -73,7 +73,8 @@ func (s *settings) slotUser(ctx context.Context, db *pgx.Conn, state slot, conne
 	}
 	var name, own string
 	// The server shortens a name and replaces some characters. set_config does the same, and here lasts for one statement.
-	err := db.QueryRow(ctx, "SELECT application_name, set_config('application_name', $2, true) FROM pg_stat_activity WHERE pid = $1",
+	// From PostgreSQL 16 on, the replacements are longer, and the view shortens the result again, as the cast does.
+	err := db.QueryRow(ctx, "SELECT application_name, set_config('application_name', $2, true)::name FROM pg_stat_activity WHERE pid = $1",
 		state.active, applicationName(connector)).Scan(&name, &own)
 	switch {
 	case client.IsNoRows(err):
