@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"net"
 	"strings"
 	"testing"
 
@@ -12,6 +13,10 @@ import (
 
 // deltaSource sends a record to each topic that it receives. Those of the topic "whole" are complete.
 type deltaSource chan string
+
+func (s deltaSource) connector() plugin.Connector {
+	return plugin.Connector{Class: "Deltas", Source: func(context.Context, plugin.Task) (plugin.Source, error) { return s, nil }}
+}
 
 func (deltaSource) Close() error { return nil }
 
@@ -40,9 +45,7 @@ func TestStatusWarnsOfDeltasInACompactedTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	u := startWorker(t, at, nil, plugin.Connector{
-		Class: "Deltas", Source: func(context.Context, plugin.Task) (plugin.Source, error) { return source, nil },
-	})
+	u := startWorker(t, at, nil, source.connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{
 		"connector.class": "Deltas", "transforms": "route", "transforms.route.type": "RegexRouter",
 		"transforms.route.regex": ".*", "transforms.route.replacement": "to-$0",
@@ -65,4 +68,20 @@ func TestStatusWarnsOfDeltasInACompactedTopic(t *testing.T) {
 	}
 	source <- "another" // a new topic makes the worker look at all of them again
 	u.waitUntil("the status without a warning", func() bool { return !strings.Contains(u.waitForStatus("c"), "trace") })
+}
+
+func TestDeltasFlowWhileTheCompactionCheckGetsNoAnswer(t *testing.T) {
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = silent.Close() }()
+	at, source := startBroker(t), make(deltaSource, 2)
+	u := startWorker(t, at, nil, source.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Deltas", "admin.override.bootstrap.servers": silent.Addr().String()})
+	source <- "first"
+	source <- "second"
+	consume(t, at, "second", 1)
+	u.want(202, "PUT", "/connectors/c/pause", nil)
+	u.waitForStatus("c/tasks/0", "PAUSED")
 }

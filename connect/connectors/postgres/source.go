@@ -64,7 +64,7 @@ type source struct {
 	migrations
 	retention retention
 	bareNames map[string]bool // unqualified names of all tables captured so far
-	toasted   map[string]bool // topics that have got the placeholder for an unchanged TOAST value
+	toasted   map[string]bool // topics that have received the placeholder for an unchanged TOAST value
 	published bool            // the publication was created or updated
 
 	at        position // how far the task has read

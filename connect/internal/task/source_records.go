@@ -119,14 +119,14 @@ func (s *Source) ensureTopic(ctx context.Context, topic string) error {
 	return nil
 }
 
-// noteDelta calls s.DeltaTopic for the topic to if the source has sent deltas to from, which the transforms have renamed to it.
-func (s *Source) noteDelta(from, to string) {
+// noteDelta calls s.DeltaTopic for a record's topic if the source has deltas for it. original is its name before the transforms.
+func (s *Source) noteDelta(original, topic string) {
 	if s.deltas == nil {
 		return
 	}
-	if advice := s.deltas.DeltaAdvice(from); advice != "" && !s.deltaTopics[to] {
-		s.deltaTopics[to] = true
-		s.DeltaTopic(to, advice)
+	if advice := s.deltas.DeltaAdvice(original); advice != "" && !s.deltaTopics[topic] {
+		s.deltaTopics[topic] = true
+		s.DeltaTopic(topic, advice)
 	}
 }
 

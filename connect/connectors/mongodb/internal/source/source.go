@@ -60,7 +60,7 @@ type source struct {
 	changes          []change // reused
 	scratch          []byte
 	marked           []byte          // the field ns of the last record
-	deltaTopics      map[string]bool // those that have got an update without its document
+	deltaTopics      map[string]bool // those that have received an update without its document
 
 	out     []*plugin.Record // the next batch
 	behind  bool
