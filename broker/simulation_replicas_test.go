@@ -54,6 +54,7 @@ func (l *load) comparePartition(c *kgo.Client, topic string, partition int32, re
 		if r.LastStable != r.End {
 			l.t.Errorf("open-transaction: %s-%d on broker %d has the last stable offset %d, and ends at %d",
 				topic, partition, r.Broker, r.LastStable, r.End)
+			l.logOpenTransactions(c, topic, partition, copies)
 			return
 		}
 		if topic == compactedTopic {
@@ -66,6 +67,21 @@ func (l *load) comparePartition(c *kgo.Client, topic string, partition int32, re
 	for _, a := range append(anomalies, history.CompareReplicas(copies, compacted)...) {
 		l.t.Errorf("%s (%s-%d)", a, topic, partition)
 	}
+}
+
+// logOpenTransactions logs what tells a hanging transaction from one that has yet to time out, since the seed may not fail again.
+func (l *load) logOpenTransactions(c *kgo.Client, topic string, partition int32, copies []history.Replica) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout)
+	defer cancel()
+	for _, r := range copies {
+		l.t.Logf("broker %d starts at %d, is stable at %d, and ends at %d", r.Broker, r.Start, r.LastStable, r.End)
+	}
+	admin := kadm.NewClient(c)
+	producers, err := admin.DescribeProducers(ctx, kadm.TopicsSet{topic: {partition: {}}})
+	l.t.Logf("at %d, the partition has the producers %+v (%v)", time.Now().UnixMilli(), producers.SortedProducers(), err)
+	transactions, err := admin.DescribeTransactions(ctx)
+	l.t.Logf("the coordinators have the transactions %+v (%v)", transactions.Sorted(), err)
 }
 
 // fetchReplicas reads a partition from each of its replicas.
