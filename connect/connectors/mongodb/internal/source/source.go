@@ -209,23 +209,21 @@ func (s *source) step(ctx context.Context) (err error) {
 	return err
 }
 
-// send adds the record of an event to the batch.
-func (s *source) send(event []byte) {
+// send adds the record of an event to the batch, and returns it. It returns nil if the event has none.
+func (s *source) send(event []byte) *plugin.Record {
 	r := s.records.Record(event)
 	if r == nil {
-		return
+		return nil
 	}
 	s.out = append(s.out, r)
-	if s.copier.chunk == nil && !s.deltaTopics[r.Topic] && s.isDelta(event) {
-		s.deltaTopics[r.Topic] = true
-	}
 	if s.allSent() {
-		return
+		return r
 	}
 	if ns := bsonjson.Field(event, "ns").Data; !bytes.Equal(ns, s.marked) {
 		s.marked = append(s.marked[:0], ns...)
 		s.markSent(namespaceIn(event, "ns"))
 	}
+	return r
 }
 
 // isDelta reports whether an event has only the changed fields of its document. If updateLookup finds none, a delete follows.

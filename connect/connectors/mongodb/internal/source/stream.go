@@ -206,5 +206,7 @@ func (s *source) sendChange(c *change) {
 	} else if string(bsonjson.Text(bsonjson.Field(event, "operationType"))) == "invalidate" {
 		return // it has no namespace, and so no topic
 	}
-	s.send(event)
+	if r := s.send(event); r != nil && !s.deltaTopics[r.Topic] && s.isDelta(event) {
+		s.deltaTopics[r.Topic] = true
+	}
 }
