@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -105,12 +104,4 @@ func (v *variant) connectorConfig(side string) config {
 	}
 	maps.Copy(c, v.config)
 	return c
-}
-
-// awaitStreams waits until n connectors have finished their snapshots and are streaming changes.
-func (d *database) awaitStreams(n int) {
-	d.t.Helper()
-	rig.Wait(d.t, "stream of each connector", func() bool {
-		return slices.Equal(d.list("SELECT count(*) FROM pg_replication_slots WHERE active AND database = current_database()"), []string{fmt.Sprint(n)})
-	})
 }

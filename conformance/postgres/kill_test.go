@@ -77,9 +77,7 @@ func runWithKills(t *testing.T, rows, changes, kills, restarts int) {
 		"transforms": "row", "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState",
 	})
 	if rows == 0 {
-		rig.Wait(t, "stream", func() bool {
-			return len(db.list("SELECT slot_name FROM pg_replication_slots WHERE active AND slot_name = '"+db.name+"'")) == 1
-		})
+		db.awaitStreams(1)
 		startWriters()
 	}
 	rng := rand.New(rand.NewPCG(seed, 99))

@@ -23,9 +23,7 @@ func TestLargeTransaction(t *testing.T) {
 	db.run("CREATE TABLE a (id int PRIMARY KEY, note text)")
 	w.Create("cdc", db.source(nil))
 	topic := db.name + ".public.a"
-	rig.Wait(t, "stream", func() bool {
-		return db.list("SELECT count(*)::text FROM pg_replication_slots WHERE active AND database = current_database()")[0] == "1"
-	})
+	db.awaitStreams(1)
 	db.run(fmt.Sprintf("INSERT INTO a SELECT g, md5(g::text) FROM generate_series(1, %d) g", *rowCount))
 	rig.Wait(t, "first part", func() bool { return w.EndOffsets(topic) > int64(*rowCount)/4 })
 	w.Kill()

@@ -129,3 +129,13 @@ func (t *task) mustStart() *task {
 	t.MustStart()
 	return t
 }
+
+// awaitStreams waits until n connectors have finished their snapshots and are streaming changes. A slot is also active for a
+// moment while it is created, before the snapshot.
+func (d *database) awaitStreams(n int) {
+	d.t.Helper()
+	rig.Wait(d.t, "stream of each connector", func() bool {
+		return len(d.list(`SELECT slot_name FROM pg_replication_slots JOIN pg_stat_replication ON pid = active_pid
+			WHERE database = current_database() AND state <> 'startup'`)) == n
+	})
+}

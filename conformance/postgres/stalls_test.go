@@ -42,9 +42,7 @@ func TestASlotInUseFailsTheDoctorAndTheSecondConnector(t *testing.T) {
 	}
 	first := "première " + strings.Repeat("x", 60) // the server changes such a name
 	w.Create(first, filtered("public.a"))
-	rig.Wait(t, "streaming", func() bool {
-		return len(db.list("SELECT slot_name FROM pg_replication_slots WHERE active AND slot_name = current_database()")) == 1
-	})
+	db.awaitStreams(1)
 	for name, wrong := range map[string]bool{first: false, "second": true} {
 		found := weirconnect.Examine(t.Context(), cdc.NewTask(t, postgres.Source(), name, filtered("public.a")).Values)
 		if slices.ContainsFunc(found, func(f weirconnect.Finding) bool { return f.Verdict == weirconnect.Wrong }) != wrong {
