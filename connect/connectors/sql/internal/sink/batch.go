@@ -46,7 +46,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 	for range maxAttempts {
 		var b batch
 		err := s.plan(ctx, &b, records)
-		if err = cmp.Or(s.saveTypes(ctx), s.saveNotes(ctx), err); err == nil {
+		if err = cmp.Or(s.saveTypes(ctx), s.saveSeen(ctx), s.saveNotes(ctx), err); err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
 		s.endKeys(err == nil)
@@ -55,6 +55,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		} else if missing, ok := errors.AsType[missingLabelError](err); ok {
 			err = s.addLabels(ctx, missing)
 		}
+		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
 			s.checkOmissions(ctx, &b)
 			_ = s.saveNotes(ctx) // the rows are committed, so the write must not fail; the next one tries again

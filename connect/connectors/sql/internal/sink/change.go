@@ -18,6 +18,8 @@ type statement struct {
 	names, key []string // of the records
 	absent     []int    // fields without a column; their values are null
 	whole      bool     // the records have a schema, and all of its fields
+	lacked     []string // see [record]
+	clears     bool
 
 	params []param
 	text   string // for one row; empty if there is nothing to write
@@ -121,6 +123,7 @@ func (r *record) untypedNull(i int) bool { return r.values[i] == nil && r.schema
 func (t *table) cached(r *record) *statement {
 	for _, st := range slices.Backward(t.statements) {
 		if st.kind == r.kind && slices.Equal(st.names, r.names) && slices.Equal(st.key, r.key) &&
+			st.clears == r.clears && slices.Equal(st.lacked, r.lacked) &&
 			!slices.ContainsFunc(st.absent, func(i int) bool { return !r.untypedNull(i) }) {
 			return st
 		}
@@ -137,7 +140,7 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 		return st, nil
 	}
 	st := &statement{table: t, kind: r.kind, names: slices.Clone(r.names), key: slices.Clone(r.key)}
-	st.whole = !r.partial && !slices.Contains(r.schemas, nil)
+	st.whole, st.lacked, st.clears = !r.partial && !slices.Contains(r.schemas, nil), slices.Clone(r.lacked), r.clears
 	var all, key []field
 	for i, name := range r.names {
 		c := s.column(t, name)
@@ -155,7 +158,7 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 	if r.kind != insert && r.kind != truncate && (len(key) == 0 || len(key) < len(r.key)) {
 		return nil, recordError{fmt.Errorf("the record lacks a part of its key (%s); see pk.mode and pk.fields", strings.Join(r.key, ", "))}
 	}
-	s.compose(st, all, key)
+	s.compose(st, all, key, s.clearedFields(t, r, all))
 	for i, p := range st.params {
 		st.params[i].isEnum = r.schemas[p.field] != nil && r.schemas[p.field].Name == coerce.EnumName
 		st.params[i].caveat = s.caveatFor(r, p.field, p.column, slices.Contains(r.key, r.names[p.field]))
@@ -195,7 +198,7 @@ func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) err
 }
 
 // compose builds the SQL text of a statement.
-func (s *sink) compose(st *statement, all, key []field) {
+func (s *sink) compose(st *statement, all, key, cleared []field) {
 	name := database.Quoted(s.db, st.table.Table)
 	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
 		s.note(st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted; "+
@@ -212,17 +215,20 @@ func (s *sink) compose(st *statement, all, key []field) {
 		for _, f := range s.updatable(st.table, all, key) {
 			sets = append(sets, s.db.Quote(f.Name)+" = "+s.bind(st, f))
 		}
+		for _, f := range cleared {
+			sets = append(sets, s.db.Quote(f.Name)+" = "+s.clearedValue(f.Column))
+		}
 		if len(sets) > 0 {
 			st.text = "UPDATE " + name + " SET " + strings.Join(sets, ", ") + " WHERE " + s.condition(st, key)
 		}
 	case ensure:
 		s.composeEnsure(st, name, all, key)
 	default:
-		s.composeInsert(st, name, all, key)
+		s.composeInsert(st, name, all, key, cleared)
 	}
 }
 
-func (s *sink) composeInsert(st *statement, name string, all, key []field) {
+func (s *sink) composeInsert(st *statement, name string, all, key, cleared []field) {
 	written := s.writable(st.table, all)
 	placeholders := make([]string, len(written))
 	for i, f := range written {
@@ -237,7 +243,7 @@ func (s *sink) composeInsert(st *statement, name string, all, key []field) {
 		st.head, st.row = "INSERT INTO "+name, " DEFAULT VALUES"
 	}
 	if st.kind == upsert {
-		others := namesOf(s.updatable(st.table, all, key))
+		others := namesOf(append(s.updatable(st.table, all, key), cleared...)) // in the row to insert, these have their defaults
 		st.tail = s.db.upsert(st.table, namesOf(key), others)
 	}
 	st.text = st.head + st.row + st.tail

@@ -91,7 +91,7 @@ func bytesLiteral(db database.Kind, value []byte) string {
 // is kept equal to another by key.
 func (s *sink) noteUnfilled(ctx context.Context, t database.Table, r *record, i int) {
 	first, known := r.firstType(i)
-	if r.kind == insert && !r.captured || known && first.Kind == "" { // the older rows had the field, and it was null
+	if (r.kind == insert || r.clears) && !r.captured || known && first.Kind == "" { // the older rows had the field, and it was null
 		return
 	}
 	// The statement that adds the column reports what is wrong with the table.

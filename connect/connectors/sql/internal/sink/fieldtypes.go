@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -50,8 +49,8 @@ func (s *sink) trackTypes(ctx context.Context, name database.Table, r *record) e
 	}
 	key := tableTopic{name, r.topic}
 	if r.first = s.firsts[key]; r.first == nil {
-		first, err := s.loadTypes(ctx, key)
-		if err != nil {
+		first := &firstTypes{fields: map[string]fieldType{}}
+		if err := s.loadState(ctx, key.stateKey(typesKey), &first.fields); err != nil {
 			return err
 		}
 		r.first, s.firsts[key] = first, first
@@ -69,29 +68,13 @@ func (s *sink) trackTypes(ctx context.Context, name database.Table, r *record) e
 	return nil
 }
 
-func (s *sink) loadTypes(ctx context.Context, key tableTopic) (*firstTypes, error) {
-	first := &firstTypes{fields: map[string]fieldType{}}
-	if s.history.store == nil {
-		return first, nil
-	}
-	stored, err := s.history.store.Get(ctx, key.stateKey(typesKey))
-	if err != nil || stored == "" {
-		return first, err
-	}
-	return first, json.Unmarshal([]byte(stored), &first.fields)
-}
-
 // saveTypes stores the types that a batch has added. It is called before the batch is written.
 func (s *sink) saveTypes(ctx context.Context) error {
 	for key, first := range s.firsts {
-		if !first.unsaved || s.history.store == nil {
+		if !first.unsaved {
 			continue
 		}
-		text, err := json.Marshal(first.fields)
-		if err == nil {
-			err = s.history.store.Set(ctx, key.stateKey(typesKey), string(text))
-		}
-		if err != nil {
+		if err := s.saveState(ctx, key.stateKey(typesKey), first.fields); err != nil {
 			return err
 		}
 		first.unsaved = false

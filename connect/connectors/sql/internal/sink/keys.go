@@ -107,6 +107,11 @@ func dataKeys() []plugin.Key {
 			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
 			Doc: "Whether a null is replaced by the field's default, also by converters and transforms unless their own key of this name is set.",
 		},
+		enumKey(plugin.Key{
+			Name: missingKey, Default: autoMissing, Importance: plugin.Low,
+			Doc: "What an upsert or an update does with the column of a field that its record lacks: clear sets it to its default or null, " +
+				"keep leaves it, and auto clears it for MongoDB's documents.",
+		}, autoMissing, clearMissing, keepMissing),
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
 			Name: "timestamp.precision.mode", Default: "microseconds", Importance: plugin.Low,

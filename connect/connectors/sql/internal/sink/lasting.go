@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -49,24 +48,17 @@ func (s *sink) forgetNotes(t database.Table) {
 
 // saveNotes stores the lasting notes if they have changed.
 func (s *sink) saveNotes(ctx context.Context) error {
-	if !s.lasting.unsaved || s.history.store == nil {
+	if !s.lasting.unsaved {
 		return nil
 	}
-	text, err := json.Marshal(s.lasting.all)
-	if err == nil {
-		err = s.history.store.Set(ctx, lastingKey, string(text))
-	}
+	err := s.saveState(ctx, lastingKey, s.lasting.all)
 	s.lasting.unsaved = err != nil
 	return err
 }
 
 // restoreNotes puts the notes of earlier runs into the status.
 func (s *sink) restoreNotes(ctx context.Context) error {
-	stored, err := s.history.store.Get(ctx, lastingKey)
-	if err != nil || stored == "" {
-		return err
-	}
-	if err := json.Unmarshal([]byte(stored), &s.lasting.all); err != nil {
+	if err := s.loadState(ctx, lastingKey, &s.lasting.all); err != nil {
 		return err
 	}
 	for _, n := range slices.Clone(s.lasting.all) {

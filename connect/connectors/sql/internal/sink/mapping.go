@@ -26,6 +26,8 @@ type mapping struct {
 	names       naming
 	redacts     bool // record errors omit their details
 
+	missingFields string
+
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known
 	placeholder toast.Placeholder
@@ -43,7 +45,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		mode: enumValue(c, "insert.mode"), keys: keyConfig{mode: enumValue(c, "pk.mode"), fields: c.List("pk.fields")},
 		deletes: c.Flag("delete.enabled"), truncates: c.Flag("truncate.enabled"), valueColumn: c.String("string.output.value.column.name"),
 		defaults: c.Flag("replace.null.with.default"), fields: newFieldFilter(c), redacts: c.Flag("trim.sensitive.log"),
-		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond,
+		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: enumValue(c, missingKey),
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
 	}
 	if m.mode == "multi" {

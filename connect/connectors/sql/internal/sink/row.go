@@ -41,6 +41,8 @@ type record struct {
 	captured      bool        // it comes from change capture
 	partial       bool        // unchanged long values are left out
 	omitted       []string    // those of their columns that have no note yet
+	lacked        []string    // fields that earlier records have had
+	clears        bool        // the columns of those are cleared
 	topic         string      // as it was read
 	first         *firstTypes // nil unless the types are tracked
 }
@@ -74,6 +76,8 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	}
 	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
 		err = s.evolveForDelete(ctx, t, from, e)
+	} else {
+		err = s.findLacked(ctx, t, from, e.Row, r)
 	}
 	if err != nil {
 		return t, nil, err

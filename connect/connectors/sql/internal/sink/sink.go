@@ -48,6 +48,9 @@ type sink struct {
 	firsts   map[tableTopic]*firstTypes
 	keyTypes map[tableTopic]*keyTypes
 
+	seen        map[tableTopic]*seenFields
+	keptMissing []string // topics; see [sink.restoreKeptMissing]
+
 	notes   *notes.Notes
 	warned  map[warningKey]bool
 	lasting lastingNotes
@@ -71,7 +74,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
-		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*keyTypes{},
+		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*keyTypes{}, seen: map[tableTopic]*seenFields{},
 	}
 	var opened plugin.Sink = s
 	if s.exactlyOnce {
@@ -93,6 +96,9 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 	s.history.store, s.claims.Store, s.claims.Subscribed = store, store, s.history.subscribed
 	if err := s.restoreHistory(ctx); err != nil {
+		return err
+	}
+	if err := s.restoreKeptMissing(ctx); err != nil {
 		return err
 	}
 	return s.restoreNotes(ctx)

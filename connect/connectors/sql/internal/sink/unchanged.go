@@ -56,7 +56,7 @@ func isTextColumn(c *database.Column) bool {
 
 // composeEnsure builds a statement that inserts a row only if its key does not exist.
 func (s *sink) composeEnsure(st *statement, name string, all, key []field) {
-	s.composeInsert(st, name, all, key)
+	s.composeInsert(st, name, all, key, nil)
 	from := ""
 	if s.db.Kind.IsMySQL() {
 		from = " FROM DUAL"

@@ -35,6 +35,7 @@ type history struct {
 
 	store      sinkstate.Store // nil outside of a worker
 	subscribed *regexp.Regexp  // the topics that the connector reads
+	resumed    []string        // the topics that had offsets when this task started
 }
 
 // readHistory initializes the history from the offsets in the database.
@@ -62,13 +63,13 @@ func (s *sink) restoreHistory(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	resumed := h.Topics
-	if stored != "" && len(resumed) == 0 && s.exactlyOnce { // without rows in weir_offsets, it resumes from the group's offsets
-		if resumed, err = store.GroupTopics(ctx); err != nil {
+	h.resumed = slices.Clone(h.Topics)
+	if stored != "" && len(h.resumed) == 0 && s.exactlyOnce { // without rows in weir_offsets, it resumes from the group's offsets
+		if h.resumed, err = store.GroupTopics(ctx); err != nil {
 			return err
 		}
 	}
-	if stored != "" && len(resumed) > 0 { // without any offsets the connector starts over
+	if stored != "" && len(h.resumed) > 0 { // without any offsets the connector starts over
 		return json.Unmarshal([]byte(stored), h)
 	}
 	userOffsets, err := store.Get(ctx, sinkstate.UserOffsets)

@@ -1,0 +1,162 @@
+package sink
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// A record may lack a field because it names only what has changed, or because it is a whole document from which the field was removed.
+// In the second case the column must be cleared. Only the columns that the topic has written are, since others may belong to another
+// topic or to the table's owner. So the connector's state has the fields that each topic has had.
+
+// The values of missing.fields.
+const (
+	missingKey   = "missing.fields"
+	autoMissing  = "auto"
+	clearMissing = "clear"
+	keepMissing  = "keep"
+)
+
+// Keys in the connector's state. Their values are lists in JSON.
+const (
+	seenKey        = "fields of " // followed by a table and a topic
+	keptMissingKey = "topics that kept missing fields"
+)
+
+const missingNote = "keeps its value when a record lacks the field. If each record is a whole row, set " + missingKey + "=" + clearMissing +
+	" and reset the connector's offsets; if records have only the changed fields, set " + missingKey + "=" + keepMissing
+
+// seenFields has the fields that the records of a topic have had for a table.
+type seenFields struct {
+	names   []string
+	written int // the names after these are from the current batch
+	unsaved bool
+
+	// The fields of the last row, which the next one usually has too, and the names that it lacked.
+	last, lacked []string
+}
+
+// lackedBy adds the fields of a row, and returns the other ones that are still written. The result is valid until the next call.
+func (f *seenFields) lackedBy(names []string, isWritten func(name string) bool) []string {
+	if slices.Equal(f.last, names) {
+		return f.lacked
+	}
+	f.last, f.lacked = append(f.last[:0], names...), f.lacked[:0]
+	for _, name := range names {
+		if !slices.Contains(f.names, name) {
+			f.names, f.unsaved = append(f.names, name), true
+		}
+	}
+	for _, name := range f.names {
+		if !slices.Contains(names, name) && isWritten(name) {
+			f.lacked = append(f.lacked, name)
+		}
+	}
+	return f.lacked
+}
+
+// findLacked sets r.lacked to the fields that earlier records have had and this one lacks, and r.clears if their columns are to be cleared.
+func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
+	if r.kind != upsert && r.kind != update || s.missingFields != clearMissing && (r.captured || hasRequiredField(row.Schema)) {
+		return nil
+	}
+	key := tableTopic{t, r.topic}
+	seen := s.seen[key]
+	if seen == nil {
+		seen = &seenFields{}
+		if err := s.loadState(ctx, key.stateKey(seenKey), &seen.names); err != nil {
+			return err
+		}
+		s.seen[key], seen.written = seen, len(seen.names)
+	}
+	lacked := seen.lackedBy(r.names, func(name string) bool { return s.fields.passes(from.Topic, name) })
+	if s.missingFields != keepMissing {
+		r.lacked = lacked
+		r.clears = s.missingFields == clearMissing || isInferred(row.Schema) ||
+			(hasID(row) || hasID(from.Key)) && !slices.Contains(s.keptMissing, r.topic)
+	}
+	return nil
+}
+
+// hasRequiredField reports whether a schema describes a fixed set of fields. One that was inferred from a document requires none.
+func hasRequiredField(s *plugin.Schema) bool {
+	return s != nil && slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return !f.Schema.Optional })
+}
+
+// isInferred reports whether a schema has a name that the MongoDB source gives to that of a document.
+func isInferred(s *plugin.Schema) bool {
+	return s != nil && (s.Name == "default" || s.Name == "fullDocument")
+}
+
+// hasID reports whether a key or a value has MongoDB's field _id. A key may be JSON text.
+func hasID(v plugin.Value) bool {
+	if text, isText := v.Data.(string); isText {
+		return strings.HasPrefix(text, `{"_id":`)
+	}
+	_, found := v.Field("_id")
+	return found
+}
+
+// clearedFields returns the columns that a row clears, or gives a note for those that it leaves. all has the row's fields.
+func (s *sink) clearedFields(t *table, r *record, all []field) (cleared []field) {
+	for _, name := range r.lacked {
+		c := s.column(t, name)
+		switch {
+		case c == nil || c.Generated || c.Identity || c.AutoIncrement || c.Key > 0:
+		case slices.Contains(namesOf(slices.Concat(all, cleared)), c.Name): // a field that differs in case
+		case r.clears:
+			cleared = append(cleared, field{Column: c})
+		default:
+			s.note(t.Table, c.Name, missingNote)
+		}
+	}
+	return cleared
+}
+
+// clearedValue returns what an UPDATE assigns to a cleared column. SQLite's has no DEFAULT.
+func (s *sink) clearedValue(c *database.Column) string {
+	if c.HasDefault && !c.IsSQLite {
+		return "DEFAULT"
+	}
+	return "NULL"
+}
+
+// saveSeen stores the fields that a batch has added. It is called before the batch is written.
+func (s *sink) saveSeen(ctx context.Context) error {
+	for key, seen := range s.seen {
+		if seen.unsaved {
+			if err := s.saveState(ctx, key.stateKey(seenKey), seen.names); err != nil {
+				return err
+			}
+			seen.unsaved = false
+		}
+	}
+	return nil
+}
+
+// endSeen forgets the new fields of a batch that is planned again, since its first records must not lack those of its last.
+func (s *sink) endSeen(again bool) {
+	for _, seen := range s.seen {
+		if again {
+			seen.names, seen.last = seen.names[:seen.written], nil
+		}
+		seen.written = len(seen.names)
+	}
+	if len(s.seen) >= maxCached {
+		clear(s.seen)
+	}
+}
+
+// restoreKeptMissing finds the topics that an earlier release has written. It kept the column of each missing field, and a user may
+// rely on that for records that merely have an _id.
+func (s *sink) restoreKeptMissing(ctx context.Context) error {
+	if err := s.loadState(ctx, keptMissingKey, &s.keptMissing); err != nil || s.keptMissing != nil {
+		return err
+	}
+	s.keptMissing = append([]string{}, s.history.resumed...)
+	return s.saveState(ctx, keptMissingKey, s.keptMissing)
+}

@@ -1,0 +1,30 @@
+package sink
+
+import (
+	"context"
+	"encoding/json"
+)
+
+// loadState decodes a value of the connector's state into v. It leaves v as it is if there is none, as outside of a worker.
+func (s *sink) loadState(ctx context.Context, key string, v any) error {
+	if s.history.store == nil {
+		return nil
+	}
+	stored, err := s.history.store.Get(ctx, key)
+	if err != nil || stored == "" {
+		return err
+	}
+	return json.Unmarshal([]byte(stored), v)
+}
+
+// saveState stores v as JSON in the connector's state.
+func (s *sink) saveState(ctx context.Context, key string, v any) error {
+	if s.history.store == nil {
+		return nil
+	}
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return s.history.store.Set(ctx, key, string(text))
+}
