@@ -14,7 +14,8 @@ import (
 // array and a missing one can be the same Go value. So the store keeps the document, and rows are decoded from it. A field that a
 // later version of the application adds to the type then has its value too.
 type documentChange interface {
-	// ApplyEncoded is like Apply. It returns an error if the result cannot be decoded.
+	// ApplyEncoded is like Apply, but always gets the old row. It returns an error if the result cannot be decoded, or if the old
+	// row is of another document with the same key.
 	ApplyEncoded(old []byte) ([]byte, error)
 }
 
@@ -39,10 +40,7 @@ func documentTable[K, V any, C RowChange[V]](
 		return func(r processor.Record[K, changeEvent[C]]) (err error) {
 			var document []byte
 			if change = r.Value.change; !r.NullKey && !r.NullValue {
-				if change.NeedsOld() {
-					document, _, _, err = documents(r.Key, op.Now)
-				}
-				if err == nil {
+				if document, _, _, err = documents(r.Key, op.Now); err == nil {
 					document, err = event.ApplyEncoded(document)
 				}
 			}

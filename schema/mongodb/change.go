@@ -106,15 +106,20 @@ func (c Change[T]) ApplyEncoded(old []byte) ([]byte, error) {
 	if after, err := c.Apply(nil); after == nil {
 		return nil, err
 	}
+	if c.Op == Insert || c.event.plain {
+		if err := checkSameID(old, c.event.after); err != nil {
+			return nil, err
+		}
+	}
 	return c.event.after, nil
 }
 
 // update applies the changed fields to a document.
 func (c Change[T]) update(old []byte) ([]byte, error) {
 	document, err := applyUpdate(old, c.event.update)
-	// With updateLookup, old may be missing, or newer than the update. If the lookup found nothing, a delete follows. A null does
-	// not prove that, since the default schema and whenAvailable also write it for live documents. So an update that fits is applied.
-	if c.event.lookupFailed && (errors.Is(err, errNoOldDocument) || errors.Is(err, errNoPath)) {
+	// With updateLookup, old may be missing, or newer than the update. If the lookup found nothing, a delete follows. In the records of
+	// MongoDB's own connector, a missing post-image looks the same, so an update that fits is applied.
+	if c.event.lookupFailed && (c.event.update == nil || errors.Is(err, errNoOldDocument) || errors.Is(err, errNoPath)) {
 		return old, nil
 	}
 	if err != nil {
@@ -135,8 +140,8 @@ func (Change[T]) RowSerde() any { return Codec[T]{coder: newCoder(forStores)} }
 func (*Change[T]) changeType() reflect.Type { return reflect.TypeFor[Change[T]]() }
 
 // read sets the change from a record in BSON.
-func (c *Change[T]) read(coder *coder, record []byte) (err error) {
-	e, err := readEvent(record)
+func (c *Change[T]) read(coder *coder, record, lookup []byte) (err error) {
+	e, err := readEvent(record, lookup)
 	if err != nil {
 		return err
 	}

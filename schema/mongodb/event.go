@@ -7,6 +7,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -16,14 +17,15 @@ type event struct {
 	database, collection       string
 	time                       bsoncore.Value
 	key, before, after, update []byte
-	lookupFailed               bool // fullDocument is null
+	lookupFailed               bool // the document of an update was deleted before it was looked up
+	plain                      bool // the record is a document
 }
 
 var errDefaultSchema = errors.New("the connector wrote a document with the schema of change events, which drops its fields; " +
 	"with publish.full.document.only, set output.schema.value, output.schema.infer.value or output.format.value=json")
 
-// readEvent splits a record. A plain document is a replace, and nil is a delete.
-func readEvent(record []byte) (*event, error) {
+// readEvent splits a record. A plain document is a replace, and nil is a delete. lookup is the value of [bsondelta.LookupHeader].
+func readEvent(record, lookup []byte) (*event, error) {
 	if record == nil {
 		return &event{op: Delete}, nil
 	}
@@ -32,7 +34,7 @@ func readEvent(record []byte) (*event, error) {
 		return nil, errDefaultSchema
 	}
 	if !isEvent(record, op) {
-		return &event{op: Replace, after: record}, nil
+		return &event{op: Replace, after: record, plain: true}, nil
 	}
 	e := &event{op: Op(bsonjson.Text(op))}
 	for name, v := range bsonjson.Elements(record) {
@@ -43,7 +45,9 @@ func readEvent(record []byte) (*event, error) {
 	if e.op == "" && e.after == nil {
 		return nil, errors.New("the event has no operationType; keep that field in the connector's pipeline and schema")
 	}
-	e.op = cmp.Or(e.op, Replace)
+	if e.op = cmp.Or(e.op, Replace); e.op == Update && e.after == nil {
+		e.lookupFailed = bsondelta.LookupFailed(string(lookup), bsonjson.Field(record, "fullDocument").Type, bsonjson.Field(record, "documentKey").Type)
+	}
 	return e, nil
 }
 
@@ -67,7 +71,6 @@ func (e *event) set(name []byte, v bsoncore.Value) (err error) {
 		e.before, err = asDocument(v)
 	case "fullDocument":
 		e.after, err = asDocument(v)
-		e.lookupFailed = v.Type == bsoncore.TypeNull
 	case "updateDescription":
 		e.update, err = asDocument(v)
 	}

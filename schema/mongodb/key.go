@@ -1,10 +1,10 @@
 package mongodb
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
@@ -41,7 +41,7 @@ func readKey[K any](c *coder, record []byte, key *K) error {
 		return nil
 	}
 	return c.encode(&keyDocument[K]{*key}, func(encoded []byte) error {
-		return checkKept(compound, bsonjson.Field(encoded, "_id"))
+		return checkKept(bsoncore.Value{Type: bsoncore.TypeEmbeddedDocument, Data: compound}, bsonjson.Field(encoded, "_id"))
 	})
 }
 
@@ -66,29 +66,44 @@ func idOf(key []byte) (bsoncore.Value, error) {
 	return id, nil
 }
 
-// checkKept returns an error if a compound _id has a field that the key's type has dropped, since different ids would be equal.
-func checkKept(id []byte, kept bsoncore.Value) error {
+// checkKept returns an error unless the key's type has kept the fields of a compound _id. MongoDB tells ids apart by the order of
+// their fields too, and a missing field from a null and a zero.
+func checkKept(id, kept bsoncore.Value) error {
 	if kept.Type != bsoncore.TypeEmbeddedDocument { // such as an ObjectId that arrived as JSON in a string
 		return nil
 	}
-	for name, v := range bsonjson.Elements(id) {
-		field := bsonjson.Field(kept.Data, string(name))
-		if field.Type == 0 && !isEmpty(v) {
-			return fmt.Errorf("the _id has the field %q, which the key's type lacks", name)
-		}
-		if v.Type == bsoncore.TypeEmbeddedDocument {
-			if err := checkKept(v.Data, field); err != nil {
-				return err
-			}
-		}
+	if sameLayout(id, kept, func(a, b bsoncore.Value) bool { return (a.Type == bsoncore.TypeNull) == (b.Type == bsoncore.TypeNull) }) {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("the _id %.200s would become %.200s, which is another one. Give the key's type the same fields in the same order, "+
+		"with a pointer and omitempty for one that may be missing, or use bson.D", jsonOf(id), jsonOf(kept))
 }
 
-// isEmpty reports whether the tag omitempty may leave a value out.
-func isEmpty(v bsoncore.Value) bool {
-	if v.Type == bsoncore.TypeString {
-		return len(bsonjson.Text(v)) == 0
+// checkSameID returns an error if two documents with equal keys have ids of different types, such as an ObjectId and its digits in
+// a string. A key cannot show that, since some formats have strings for all ids.
+func checkSameID(stored, inserted []byte) error {
+	a, b := bsonjson.Field(stored, "_id"), bsonjson.Field(inserted, "_id")
+	if a.Type == 0 || b.Type == 0 || sameLayout(a, b, func(a, b bsoncore.Value) bool { return a.Type == b.Type || a.IsNumber() && b.IsNumber() }) {
+		return nil
 	}
-	return !slices.ContainsFunc(v.Data, func(b byte) bool { return b != 0 })
+	return fmt.Errorf("the documents with the _id %.200s and %.200s have the same key; use the key type any. "+
+		"If they are one document, and the connector's format has changed, copy the collection again", jsonOf(a), jsonOf(b))
 }
+
+// sameLayout reports whether two values have the same fields in the same order at every level, and whether the rest of them match.
+func sameLayout(a, b bsoncore.Value, match func(a, b bsoncore.Value) bool) bool {
+	if a.Type != b.Type || a.Type != bsoncore.TypeEmbeddedDocument && a.Type != bsoncore.TypeArray {
+		return match(a, b)
+	}
+	rest := b.Data[4:] // after the length
+	for name, v := range bsonjson.Elements(a.Data) {
+		other, after, ok := bsoncore.ReadElement(rest)
+		if !ok || !bytes.Equal(name, other.KeyBytes()) || !sameLayout(v, other.Value(), match) {
+			return false
+		}
+		rest = after
+	}
+	return len(rest) == 1 // the terminator
+}
+
+func jsonOf(v bsoncore.Value) []byte { return bsonjson.Legacy.AppendValue(nil, v) }

@@ -22,6 +22,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
@@ -35,7 +36,7 @@ type Codec[T any] struct {
 // changePointer is implemented by *Change[T].
 type changePointer interface {
 	changeType() reflect.Type
-	read(c *coder, record []byte) error
+	read(c *coder, record, lookup []byte) error
 	document() any
 }
 
@@ -76,9 +77,19 @@ func (c Codec[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
 }
 
 // Decode reads a record. The result shares no memory with b.
-func (c Codec[T]) Decode(_ string, b []byte) (T, error) {
+func (c Codec[T]) Decode(topic string, b []byte) (T, error) {
+	return c.DecodeWithHeaders(topic, b, nil)
+}
+
+// DecodeWithHeaders is like Decode, and also reads the header in which the source says why an update has no document. header returns
+// the last value of a key, or nil.
+func (c Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string) []byte) (T, error) {
+	var lookup []byte
+	if c.event && header != nil {
+		lookup = header(bsondelta.LookupHeader)
+	}
 	var v T
-	err := c.decode(b, &v)
+	err := c.decode(b, lookup, &v)
 	if err == nil {
 		return v, nil
 	}
@@ -88,7 +99,7 @@ func (c Codec[T]) Decode(_ string, b []byte) (T, error) {
 	return v, fmt.Errorf("decode %v: %w", reflect.TypeFor[T](), err)
 }
 
-func (c Codec[T]) decode(b []byte, v *T) error {
+func (c Codec[T]) decode(b, lookup []byte, v *T) error {
 	if c.coder.use == forStores && !c.event && bsonjson.IsFramed(b) { // a row, even if it looks like an event
 		return c.coder.decodeDocument(bytes.Clone(b), v)
 	}
@@ -100,9 +111,9 @@ func (c Codec[T]) decode(b []byte, v *T) error {
 		return readKey(c.coder, record, v)
 	}
 	if change, ok := any(v).(changePointer); ok && c.event {
-		return change.read(c.coder, record)
+		return change.read(c.coder, record, lookup)
 	}
-	e, err := readEvent(record)
+	e, err := readEvent(record, nil)
 	switch {
 	case err != nil:
 		return err

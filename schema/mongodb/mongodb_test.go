@@ -218,10 +218,12 @@ func TestKeys(t *testing.T) {
 	wantDecoded(t, mongodb.Key[any](), `{"_id": null}`, nil)
 	wantDecoded(t, mongodb.Key[string](), `{"fullDocument": {"_id": "{\"a\": 1}"}}`, `{"a": 1}`)
 	wantDecoded(t, mongodb.Key[bson.ObjectID](), `{"fullDocument._id": "{\"$oid\": \"010200000000000000000003\"}"}`, sample().ID)
-	wantDecoded(t, mongodb.Key[compound](), `{"_id": {"a": {"x": 1}, "b": "", "c": 0}}`, compound{A: struct{ X int }{1}})
+	wantDecoded(t, mongodb.Key[compound](), `{"_id": {"a": {"x": 1}, "c": 2}}`, compound{A: struct{ X int }{1}, C: 2})
+	wantDecoded(t, mongodb.Key[compound](), `{"documentKey._id": {"a": "{\"x\": 1}", "c": "2"}}`, compound{A: struct{ X int }{1}, C: 2})
 	for record, want := range map[string]string{
 		`{"id": 1}`: "has no _id", `{"_id": null}`: "is null", `{"_id": 1}`: "cannot decode", `{"_id": "{\"_data\": \"82\"}"}`: "resume token",
-		`{"_id": {"a": {"x": 1, "y": 2}}}`: `the field "y", which the key's type lacks`,
+		`{"_id": {"a": {"x": 1, "y": 2}}}`: `the _id {"a": {"x": 1, "y": 2}} would become {"a": {"x": 1}}`,
+		`{"_id": {"c": 2, "a": {"x": 1}}}`: "same order", `{"_id": {"a": {"x": 1}, "c": 0}}`: "would become",
 	} {
 		_, err := mongodb.Key[compound]().Decode("", []byte(record))
 		wantError(t, err, want)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -60,9 +61,9 @@ func drive(t *testing.T, b *streams.Builder, opts ...streamstest.Option) *stream
 }
 
 // pipe processes a record, and returns its error. An empty value is a tombstone.
-func (tb *table[V]) pipe(key, value string) error {
+func (tb *table[V]) pipe(key, value string, headers ...streams.Header) error {
 	tb.t.Helper()
-	m := streams.Message{Topic: "in", Key: []byte(key)}
+	m := streams.Message{Topic: "in", Key: []byte(key), Headers: headers}
 	if tb.err = nil; value != "" {
 		m.Value = []byte(value)
 	}
@@ -256,6 +257,8 @@ func TestEventsOfATable(t *testing.T) {
 		"fields that the row lacks": {one, update(`"updatedFields": {"other.list.0": 2, "n": 2}`), "map[1:{2 []}]", ""},
 		"an int64 and a shard key":  {`{"region": "eu", "_id": {"$numberLong": "1"}}`, update(`"removedFields": ["n", "none"]`), "map[1:{0 []}]", ""},
 		"a full document":           {one, event("update", `"fullDocument": {"n": 3}, "updateDescription": {"updatedFields": {"n": 2}},`), "map[1:{3 []}]", ""},
+		"an id of another width":    {one, insert(`{"_id": {"$numberLong": "1"}, "n": 2}`), "map[1:{2 []}]", ""},
+		"an id of another type":     {`{"_id": "1"}`, insert(`{"_id": "1", "n": 2}`), first, `the documents with the _id 1 and "1" have the same key`},
 		"a plain document":          {one, `{"_id": 1, "n": 2, "operationType": "delete", "ns": 1}`, "map[1:{2 []}]", ""},
 		"a delete":                  {one, event("delete", ""), "map[]", ""},
 		"a tombstone":               {one, "", "map[]", ""},
@@ -263,6 +266,7 @@ func TestEventsOfATable(t *testing.T) {
 		"no post-image":             {one, lookedUp(`"updatedFields": {"n": 2}`), "map[1:{2 []}]", ""},
 		"deleted, and newer":        {one, lookedUp(`"updatedFields": {"n": 2, "gone.a": 2}`), first, ""},
 		"deleted, and unknown":      {`{"_id": 2}`, lookedUp(`"updatedFields": {"n": 2}`), first, ""},
+		"deleted, and no fields":    {one, event("update", `"fullDocument": null,`), first, ""},
 		"an index":                  {token, event("createIndexes", ""), first, ""},
 		"an index with a key":       {one, event("createIndexes", ""), first, ""},
 		"a drop":                    {token, event("drop", ""), first, `the drop event of "shop.orders" does not name`},
@@ -285,13 +289,91 @@ func TestEventsOfATable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, opts := range [][]streams.Option{nil, {streams.Store("rows"), streams.NoCache()}} {
 				tb := newTable[row](t, opts...)
-				wantError(t, tb.pipe(one, insert(`{"n": 1, "tags": [], "other": {"list": [1]}}`)), "")
+				wantError(t, tb.pipe(one, insert(`{"_id": 1, "n": 1, "tags": [], "other": {"list": [1]}}`)), "")
 				if wantError(t, tb.pipe(c.key, c.value), c.err); fmt.Sprint(tb.rows) != c.rows {
 					t.Errorf("rows %v, want %s", tb.rows, c.rows)
 				}
 			}
 		})
 	}
+}
+
+// Only an update whose document was deleted may be skipped.
+func TestNullDocumentOfAnUnknownRow(t *testing.T) {
+	t.Parallel()
+	const plain, defaultSchema = `{"_id": 1}`, `"{\"_id\": 1}"`
+	for _, c := range []struct{ documentKey, lookup, err string }{
+		{plain, "", ""}, {plain, "none", "copy_existing"}, {defaultSchema, "", "copy_existing"}, {defaultSchema, "failed", ""},
+	} {
+		var headers []streams.Header
+		if c.lookup != "" {
+			headers = []streams.Header{{Key: "weir.mongodb.lookup", Value: []byte(c.lookup)}}
+		}
+		record := event("update", `"documentKey": `+c.documentKey+`, "fullDocument": null, "updateDescription": {"updatedFields": {"n": 2}},`)
+		wantError(t, newTable[bson.M](t).pipe(plain, record, headers...), c.err)
+	}
+}
+
+// MongoDB tells ids apart that one Go value would stand for. The table must have a row for each document, or fail.
+func TestDifferentIDsNeverShareARow(t *testing.T) {
+	t.Parallel()
+	type inner struct{ X, Y int }
+	type plain struct {
+		A int
+		B inner
+	}
+	type optional struct {
+		A *int   `bson:",omitempty"`
+		B *inner `bson:",omitempty"`
+	}
+	type omitted struct {
+		A int `bson:",omitempty"`
+		B *inner
+	}
+	compound := []string{`{}`, `{"a": 0}`, `{"a": null}`, `{"a": "0"}`}
+	for _, b := range []string{`{"x": 0, "y": 0}`, `{"y": 0, "x": 0}`, `{"x": 0}`, `{"x": 0, "y": null}`, `{"x": 0, "y": 0, "z": 0}`, `null`} {
+		compound = append(compound, `{"a": 0, "b": `+b+`}`, `{"b": `+b+`, "a": 0}`, `{"b": `+b+`}`, `{"a": "0", "b": `+b+`}`)
+	}
+	for name, accepted := range map[string]int{
+		"plain": acceptedIDs[plain](t, compound), "optional": acceptedIDs[optional](t, compound), "omitted": acceptedIDs[omitted](t, compound),
+		"map":      acceptedIDs[map[string]any](t, compound),
+		"integer":  acceptedIDs[int64](t, []string{`12`, `"12"`}),
+		"ObjectId": acceptedIDs[bson.ObjectID](t, []string{`"010200000000000000000003"`, `{"$oid": "010200000000000000000003"}`}),
+		"time":     acceptedIDs[time.Time](t, []string{`{"$date": 5}`, `5`}),
+	} {
+		if accepted == 0 {
+			t.Errorf("%s: all ids were refused", name)
+		}
+	}
+	if accepted := acceptedIDs[bson.D](t, compound); accepted != len(compound) {
+		t.Errorf("bson.D holds %d of %d ids", accepted, len(compound))
+	}
+}
+
+// acceptedIDs inserts a document for each id, checks that the table has a row for each that did not fail, and returns their number.
+func acceptedIDs[K any](t *testing.T, ids []string) (accepted int) {
+	t.Helper()
+	type row struct{ N int }
+	b, rows := streams.NewBuilder(), map[string]bool{}
+	streams.TableFromChanges(b, "in", mongodb.Key[K](), mongodb.Serde[mongodb.Change[row]]()).ToStream().To("out", mongodb.Key[K](), mongodb.Serde[row]())
+	d := drive(t, b, streamstest.OnError(func(streams.ErrorEvent) streams.Decision {
+		accepted--
+		return streams.Continue
+	}))
+	for i, id := range ids {
+		accepted++
+		document := fmt.Sprintf(`{"_id": %s, "n": %d}`, id, i)
+		if err := d.PipeMessage(streams.Message{Topic: "in", Key: []byte(`{"_id": ` + id + `}`), Value: []byte(insert(document))}); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range d.Drain() {
+			rows[string(m.Key)] = true
+		}
+	}
+	if len(rows) != accepted {
+		t.Errorf("%v: %d documents have %d rows", reflect.TypeFor[K](), accepted, len(rows))
+	}
+	return accepted
 }
 
 // The store has the fields that the row's type lacks, so a later version of the application can read them.

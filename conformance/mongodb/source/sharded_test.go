@@ -108,7 +108,9 @@ func documentMovesToAnotherShard(t *testing.T, f *fixture) {
 func shardKeyChangesWithinAShard(t *testing.T, f *fixture) {
 	f.insert("c", `{_id: 1, k: 1}`)
 	task := f.streaming(1, config{"publish.full.document.only": true})
+	events := f.streaming(1, config{"change.stream.full.document": "updateLookup"})
 	f.setInTransaction([2]bson.M{{"_id": 1, "k": 1}, {"k": 2}})
+	want(t, events, "c update {_id: 1, k: 2}")
 	if got := task.Next(1)[0].Value.Data; got != `{"_id": 1, "k": 2}` {
 		t.Errorf("got %s", got)
 	}

@@ -163,7 +163,11 @@ func runTable(t *testing.T, topic string, records []*kgo.Record) map[int64][]*ro
 	must(t, err)
 	defer d.Close()
 	for _, r := range records {
-		if err := d.PipeMessage(streams.Message{Topic: topic, Key: r.Key, Value: r.Value}); err != nil {
+		m := streams.Message{Topic: topic, Key: r.Key, Value: r.Value}
+		for _, h := range r.Headers {
+			m.Headers = append(m.Headers, streams.Header{Key: h.Key, Value: h.Value})
+		}
+		if err := d.PipeMessage(m); err != nil {
 			t.Errorf("%s: %v\n%s", topic, err, r.Value)
 			break
 		}

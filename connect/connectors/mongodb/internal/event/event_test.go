@@ -50,6 +50,43 @@ func summary(r *plugin.Record) string {
 	return strings.ReplaceAll(convert.Print(r.Key)+" "+convert.Print(r.Value), `"`, "")
 }
 
+func TestLookupHeader(t *testing.T) {
+	const delta, null = `{` + head + `, operationType: "update"}`, `{` + head + `, operationType: "update", fullDocument: null}`
+	own := func(field string) config {
+		return config{
+			"output.format.value": "schema",
+			"output.schema.value": `{"type": "record", "name": "r", "fields": [{"name": "` + field + `", "type": ["null", "string"]}]}`,
+		}
+	}
+	standard, inferred := config{"output.format.value": "schema"}, config{"output.format.value": "schema", "output.schema.infer.value": "true"}
+	for _, c := range []struct {
+		config      config
+		looksUp     bool
+		event, want string
+	}{
+		{nil, false, delta, ""},
+		{nil, true, null, ""},
+		{nil, false, null, "none"},
+		{inferred, false, delta, ""},
+		{standard, false, delta, ""},
+		{standard, false, null, ""},
+		{standard, true, null, "failed"},
+		{own("fullDocument"), false, delta, "none"},
+		{own("fullDocument"), false, deleted, ""},
+		{own("fullDocument"), true, null, ""},
+		{own("operationType"), false, delta, ""},
+	} {
+		b, got := newBuilder(t, c.config), ""
+		b.LooksUp = c.looksUp
+		for _, h := range record(t, b, c.event).Headers {
+			got += convert.Print(h.Value)
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
 func TestKeysAndValues(t *testing.T) {
 	const only, tombstones = "publish.full.document.only", "publish.full.document.only.tombstone.on.delete"
 	for _, c := range []struct {

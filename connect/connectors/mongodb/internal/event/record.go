@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -20,6 +21,8 @@ type Builder struct {
 	// OmitShardKey reduces a record's key to the _id. The events of a sharded collection also have the shard key, which a snapshot
 	// does not know and an update may change. The records of one document would then be in several partitions, and out of order.
 	OmitShardKey bool
+	// LooksUp says that the stream has the option updateLookup.
+	LooksUp bool
 
 	topics                                *topicNames
 	key, value                            encoder
@@ -27,6 +30,7 @@ type Builder struct {
 	keyFromEvent                          bool
 	json                                  bsonjson.Format
 	text, bytes                           *plugin.Schema
+	valueSchema                           *plugin.Schema // nil unless all values have it
 	scratch, keyScratch, arena            []byte
 	records                               []plugin.Record // allocated together
 }
@@ -77,6 +81,9 @@ func (b *Builder) newEncoder(c plugin.Config, part, defaultSchema string) (encod
 	if err != nil {
 		return nil, fmt.Errorf("output.schema.%s: %w", part, err)
 	}
+	if part == "value" {
+		b.valueSchema = schema
+	}
 	return func(document []byte) (plugin.Value, error) { return b.toStruct(schema, document) }, nil
 }
 
@@ -101,14 +108,16 @@ func (b *Builder) keepText(text []byte) string {
 
 var errNoNamespace = errors.New("the event has no ns.db, from which its topic is named; let the pipeline keep the field ns")
 
-// parts are the fields of an event that choose its topic, key and value.
-type parts struct{ id, namespace, key, document bsoncore.Value }
+// parts are the fields of an event that choose its topic, key, value and headers.
+type parts struct{ id, operation, namespace, key, document bsoncore.Value }
 
 func partsOf(event []byte) (p parts) {
 	for name, v := range bsonjson.Elements(event) {
 		switch string(name) {
 		case "_id":
 			p.id = v
+		case "operationType":
+			p.operation = v
 		case "ns":
 			p.namespace = v
 		case "documentKey":
@@ -137,6 +146,9 @@ func (b *Builder) Record(event []byte) *plugin.Record {
 	if r.Key, r.Failed = b.key(key); r.Failed == nil && value != nil {
 		r.Value, r.Failed = b.value(value)
 	}
+	if !b.documentOnly && documentOf(p.document) == nil && string(bsonjson.Text(p.operation)) == "update" {
+		r.Headers = b.lookupHeader(p)
+	}
 	if r.Topic == "" {
 		r.Failed = errNoNamespace
 	} else if r.Failed != nil && documentOf(p.key) != nil {
@@ -147,6 +159,28 @@ func (b *Builder) Record(event []byte) *plugin.Record {
 		r.Value = plugin.Value{Schema: b.text, Data: string(bsonjson.Legacy.AppendDocument(nil, value))}
 	}
 	return r
+}
+
+// lookupHeader returns the header that an update without a document needs if its value would mislead a reader, and otherwise nil.
+func (b *Builder) lookupHeader(p parts) []plugin.Header {
+	failed, document, key := b.LooksUp && p.document.Type == bsoncore.TypeNull, p.document.Type, p.key.Type
+	if s := b.valueSchema; s != nil {
+		if s.Index("fullDocument") < 0 {
+			return nil
+		}
+		document = bsoncore.TypeNull
+		if i := s.Index("documentKey"); i >= 0 && s.Fields[i].Schema.Kind == plugin.String {
+			key = bsoncore.TypeString
+		}
+	}
+	if failed == bsondelta.LookupFailed("", document, key) {
+		return nil
+	}
+	var value any = bsondelta.NoLookup
+	if failed {
+		value = bsondelta.FailedLookup
+	}
+	return []plugin.Header{{Name: bsondelta.LookupHeader, Value: plugin.Value{Schema: b.text, Data: value}}}
 }
 
 func (b *Builder) keyDocument(event []byte, p parts) []byte {

@@ -65,8 +65,11 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 		}
 	}
 	s.selective = len(s.copyPipeline) > 0 || !s.pipeline.keepsInserts()
-	s.records, err = event.NewBuilder(c)
-	return s, err
+	if s.records, err = event.NewBuilder(c); err != nil {
+		return nil, err
+	}
+	s.records.LooksUp = s.postImages == "updateLookup"
+	return s, nil
 }
 
 func (s *settings) parseCollation(text string) error {

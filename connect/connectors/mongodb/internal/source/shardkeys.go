@@ -8,20 +8,20 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
-	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
-// followShardKeys replaces the events that would spoil a copy after an update of a shard key with an insert of the document.
+// followShardKeys gives the document to the events that would spoil a copy after an update of a shard key.
 //
 // A move to another shard is a delete and an insert in one transaction. A mongos may send the old shard's events after the new one's,
-// so the delete is the only one that is certain to follow them. Within a shard, updateLookup searches for the old key and finds nothing.
+// so the delete is the only one that is certain to follow them, and it becomes an insert. Within a shard, updateLookup searches for the
+// old key and finds nothing, as if the document were deleted.
 func (s *source) followShardKeys(ctx context.Context, changes []change) error {
-	documentsOnly := s.Flag(event.FullDocumentOnlyKey)
 	for i := range changes {
 		c := &changes[i]
 		about, at := c.outline, c.token.time()
-		if documentsOnly && bsonjson.Field(c.event, "fullDocument").Type == bsoncore.TypeNull {
+		notFound := s.records.LooksUp && bsonjson.Field(c.event, "fullDocument").Type == bsoncore.TypeNull
+		if notFound {
 			about, at = c.event, latest
 		} else if !c.is("delete") || bsonjson.Field(about, "lsid").Type == 0 {
 			continue
@@ -37,11 +37,24 @@ func (s *source) followShardKeys(ctx context.Context, changes []change) error {
 		if err != nil {
 			return fmt.Errorf("look for a document of %s whose shard key may have changed: %w", namespaceIn(about, "ns"), err)
 		}
-		if insert != nil {
+		if document := bsonjson.Field(insert, "fullDocument"); notFound && document.Type != 0 {
+			c.event = withFullDocument(c.event, document)
+		} else if !notFound && insert != nil {
 			c.event = insert
 		}
 	}
 	return nil
+}
+
+func withFullDocument(event []byte, document bsoncore.Value) []byte {
+	start, out := bsoncore.ReserveLength(nil)
+	for name, v := range bsonjson.Elements(event) {
+		if string(name) == "fullDocument" {
+			v = document
+		}
+		out = appendElement(out, name, v)
+	}
+	return bsonjson.EndDocument(out, start)
 }
 
 // idBesideShardKey returns the _id of an event's documentKey if that has other fields too.

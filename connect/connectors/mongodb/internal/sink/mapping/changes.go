@@ -53,13 +53,23 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 }
 
 func (m *Mapper) mapDelta(w *Write) error {
-	// The default schema, which has the key as text, has a null in every update without a document.
-	w.LookupFailed = m.value.Get("fullDocument").Type == bsoncore.TypeNull && m.value.Get("documentKey").Type == bsoncore.TypeEmbeddedDocument
+	var lookup string
+	for _, h := range m.record.Headers {
+		if h.Name == bsondelta.LookupHeader {
+			lookup, _ = h.Value.Data.(string)
+		}
+	}
+	w.LookupFailed = bsondelta.LookupFailed(lookup, m.value.Get("fullDocument").Type, m.value.Get("documentKey").Type)
 	description, err := eventPart(m.value.Get("updateDescription"))
-	if err == nil && !description.IsDocument() {
-		err = errors.New("it is missing, and so is fullDocument")
-	} else if err == nil {
+	switch {
+	case err != nil:
+	case description.IsDocument():
 		w.Delta, err = bsondelta.Parse(description.Data)
+	case w.LookupFailed:
+		w.Kind = Skip
+		return nil
+	default:
+		err = errors.New("it is missing, and so is fullDocument")
 	}
 	if w.Kind = Patch; err != nil {
 		return fmt.Errorf("updateDescription: %w", err)

@@ -258,6 +258,7 @@ func TestChangeStream(t *testing.T) {
 		{changeStream, nil, event + `"insert", fullDocument: {_id: 1, a: "` + placeholder + `"}}`, "replace d.t 1 {_id:1,a:" + placeholder + "}"},
 		{changeStream, nil, structOf("operationType", "update", "documentKey", `{"_id": 1}`, "fullDocument", `{"_id": 1}`), "replace d.t 1 {_id:1}"},
 		{changeStream, nil, event + `"update", fullDocument: null, updateDescription: {}}`, "patch d.t 1"},
+		{changeStream, nil, event + `"update", fullDocument: null}`, "skip d.t"},
 		{changeStream, nil, event + `"update", fullDocument: {_id: 1.0}, updateDescription: {}}`, "patch d.t 1"},
 		{changeStream, nil, event + `"delete"}`, "delete d.t 1"},
 		{changeStream, nil, `{operationType: "drop"}`, "skip d.t keeps documents"},
@@ -269,6 +270,18 @@ func TestChangeStream(t *testing.T) {
 		{changeStream, nil, event + `"insert", fullDocument: "{"}`, "error: fullDocument:"},
 		{changeStream, nil, event + `"update"}`, "error: updateDescription: it is missing"},
 	})
+}
+
+func TestHeaderSaysWhyADocumentIsNull(t *testing.T) {
+	for _, c := range []struct{ key, lookup, want string }{
+		{`{_id: 1}`, "none", "error"}, {`"{_id: 1}"`, "", "error"}, {`"{_id: 1}"`, "failed", "skip"},
+	} {
+		r := record(nil, `{operationType: "update", fullDocument: null, documentKey: `+c.key+`}`)
+		r.Headers = []plugin.Header{{Name: "weir.mongodb.lookup", Value: plugin.Value{Data: c.lookup}}}
+		if got := describe(t, changeStream, r); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
 }
 
 func TestRows(t *testing.T) {
