@@ -29,22 +29,28 @@ func TestElectionAndRestartLoseNothing(t *testing.T) {
 	want(t, task, "c insert {_id: 3}", "c insert {_id: 4}")
 }
 
-func TestRestoredServer(t *testing.T) {
-	f := fixtureOn(t, rig.StartMongoDB(t, 1))
-	member, backup := f.server.Members[0], filepath.Join(t.TempDir(), "backup")
+// backUp copies the files of the only member, and returns a function that restores them.
+func (f *fixture) backUp() (restore func()) {
+	member, backup := f.server.Members[0], filepath.Join(f.t.TempDir(), "backup")
 	copyDirectory := func(to, from string) {
 		member.Stop()
 		if err := os.RemoveAll(to); err != nil {
-			t.Fatal(err)
+			f.t.Fatal(err)
 		}
 		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-			t.Fatal(err)
+			f.t.Fatal(err)
 		}
-		member.Start(t)
-		f.server.Primary(t)
+		member.Start(f.t)
+		f.server.Primary(f.t)
 	}
-	f.insert("c", `{_id: 1}`)
 	copyDirectory(backup, member.Dir)
+	return func() { copyDirectory(member.Dir, backup) }
+}
+
+func TestRestoredServer(t *testing.T) {
+	f := fixtureOn(t, rig.StartMongoDB(t, 1))
+	f.insert("c", `{_id: 1}`)
+	restore := f.backUp()
 	running := f.streaming(1, nil)
 	f.insert("c", `{_id: 2}`)
 	want(t, running, "c insert {_id: 2}")
@@ -55,7 +61,7 @@ func TestRestoredServer(t *testing.T) {
 	withoutEvents := f.streaming(2, nil)
 	withoutEvents.Stop()
 
-	copyDirectory(member.Dir, backup)
+	restore()
 	f.insert("c", `{_id: 3}`)
 	for _, task := range []*cdc.Task{running, withoutEvents} {
 		cdc.WantError(t, task.Failure(), "restored from a backup", "--reset", "mongo.errors.tolerance=all")
@@ -65,6 +71,48 @@ func TestRestoredServer(t *testing.T) {
 	running.Values["mongo.errors.tolerance"] = "all"
 	want(t, running.MustStart(), "c insert {_id: 1}", "c insert {_id: 3}")
 	wantNote(t, running, "Copies may differ", "restored from a backup")
+}
+
+// No event follows these snapshots, and their user cannot look for their time in the oplog.
+func TestRestoredServerWithoutAccessToTheOplog(t *testing.T) {
+	f := fixtureOn(t, rig.StartSecureMongoDB(t, rig.NewCA(t), 1))
+	f.runIn("admin", `{createUser: %q, pwd: %q, roles: [{role: "read", db: %q}]}`, rig.User, rig.Password(rig.User), f.Name())
+	snapshot := func(collection string, n int) *cdc.Task {
+		task := f.streaming(n, config{"connection.uri": f.server.SecureURI(rig.User), "collection": collection})
+		task.Stop()
+		return task
+	}
+	f.insert("changed", `{_id: 1}`)
+	f.insert("unchanged", `{_id: 1}`)
+	restore := f.backUp()
+	f.insert("changed", `{_id: 2}`)
+	changed, unchanged, empty := snapshot("changed", 2), snapshot("unchanged", 1), snapshot("empty", 0)
+	restore()
+	cdc.WantError(t, changed.Failure(), "restored from a backup")
+	for collection, task := range map[string]*cdc.Task{"unchanged": unchanged, "empty": empty} {
+		task.MustStart().WantNoRecords()
+		if task.Stop(); task.Backlog != "" {
+			t.Errorf("%s has the note %s", collection, task.Backlog)
+		}
+	}
+	delete(unchanged.Offset, "last_event") // as if the oplog had had none
+	wantNote(t, unchanged.MustStart(), "cannot tell whether the server was restored", "local")
+	f.insert("unchanged", `{_id: 2}`)
+	want(t, unchanged, "unchanged insert {_id: 2}")
+}
+
+func TestAnotherShardedCluster(t *testing.T) {
+	testkit.Soak(t, "it runs eight servers")
+	f := fixtureOn(t, rig.StartShardedMongoDB(t))
+	f.insert("c", `{_id: 1}`)
+	task := f.streaming(1, nil)
+	task.Stop()
+	task.MustStart().WantNoRecords()
+	if task.Stop(); task.Backlog != "" {
+		t.Errorf("got the note %s", task.Backlog)
+	}
+	task.Values["connection.uri"] = rig.StartShardedMongoDB(t).URI()
+	cdc.WantError(t, task.Failure(), "or is another one")
 }
 
 func TestAnotherReplicaSet(t *testing.T) {
@@ -90,11 +138,7 @@ func TestOplogRollsOver(t *testing.T) {
 	want(t, idle, "c insert {_id: 2}")
 	want(t, stopped, "c insert {_id: 2}")
 	stopped.Stop()
-	idle.ReadUntil("the oplog has rolled over", func() bool {
-		f.runIn("elsewhere", `{insert: "c", documents: [{text: %q}]}`, strings.Repeat("x", 50_000))
-		n, err := f.Client().Database("local").Collection("oplog.rs").CountDocuments(t.Context(), bson.M{"ns": f.Name() + ".c"})
-		return err == nil && n == 0
-	})
+	idle.ReadUntil("the oplog has rolled over", f.fillOplog)
 	before := idle.Offset["_id"]
 	idle.ReadUntil("a new position", func() bool { return idle.Offset["_id"] != before })
 	idle.Stop()
@@ -106,6 +150,24 @@ func TestOplogRollsOver(t *testing.T) {
 	wantNote(t, stopped.MustStart(), "has left the oplog")
 	f.insert("c", `{_id: 4}`)
 	want(t, stopped, "c insert {_id: 4}")
+}
+
+func TestSnapshotOfACollectionThatIsOlderThanTheOplog(t *testing.T) {
+	testkit.Soak(t, "it waits for the server to truncate its oplog")
+	f := fixtureOn(t, rig.StartSecureMongoDB(t, rig.NewCA(t), 1, "--oplogSize=1", "--syncdelay=1"))
+	f.runIn("admin", `{createUser: %q, pwd: %q, roles: [{role: "read", db: %q}]}`, rig.User, rig.Password(rig.User), f.Name())
+	f.insert("c", `{_id: 1}`)
+	rig.Wait(t, "the oplog has rolled over", f.fillOplog)
+	task := f.streaming(1, config{"connection.uri": f.server.SecureURI(rig.User)})
+	task.Stop()
+	wantNote(t, task.MustStart(), "cannot tell whether the server was restored")
+}
+
+// fillOplog writes to another database, and reports whether the changes of the collection c have left the oplog.
+func (f *fixture) fillOplog() bool {
+	f.runIn("elsewhere", `{insert: "c", documents: [{text: %q}]}`, strings.Repeat("x", 50_000))
+	n, err := f.Client().Database("local").Collection("oplog.rs").CountDocuments(f.t.Context(), bson.M{"ns": f.Name() + ".c"})
+	return err == nil && n == 0
 }
 
 // The worker calls Read again after an error that comes later than its deadline.

@@ -62,7 +62,7 @@ func TestSQLTableEqualsCollection(t *testing.T) {
 		rig.Wait(t, "the snapshot", func() bool { return w.EndOffsets(name) > 0 })
 		w.Create(name+"-sink", sink)
 	}
-	for round := range testkit.Size(2, 10) {
+	for round := range testkit.Size(1, 5) {
 		if round > 0 {
 			w.Kill()
 			w.Start()

@@ -20,6 +20,7 @@ const (
 	snapshotTooOld      = 239
 	snapshotUnavailable = 246
 	historyLost         = 286
+	atlasError          = 8000 // a shared cluster of Atlas denies a command
 	documentTooLarge    = 10334
 	fragmentTooLarge    = 7182500
 )
@@ -63,17 +64,30 @@ func (s *source) checkContinuity(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.lastRead > s.lastEvent && !s.client.IsSharded() {
-		if err := s.findLastRead(ctx); client.Code(err) != client.Unauthorized { // reading the oplog is an optional privilege
-			return err
-		}
+	if s.lastRead <= s.lastEvent {
+		return nil
+	}
+	if err := s.findLastRead(ctx); !errors.Is(err, errNoOplog) {
+		return err
+	}
+	if s.lastEvent == 0 && s.hasCopied() {
+		s.unverified = true
+		s.reportGaps()
 	}
 	return nil
 }
 
+const unverifiedNote = "The task cannot tell whether the server was restored from a backup since the snapshot, because it knows of no " +
+	"change to look for. Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."
+
+// newTokenCursor returns a stream of all events of the scope, with nothing but their tokens.
+func (s *source) newTokenCursor(from clusterTime, wait time.Duration) *cursor {
+	return s.newCursor(s.client, markAt(from), wait, stage("$project", stage("_id", 1)))
+}
+
 func (s *source) findLastEvent(ctx context.Context) error {
 	const patience = 30 * time.Second // an idle server advances its time every 10 s
-	c := s.newCursor(s.client, markAt(s.lastEvent), idleWait, stage("$project", stage("_id", 1)))
+	c := s.newTokenCursor(s.lastEvent, idleWait)
 	defer c.close()
 	c.maxBatch = 1
 	for began := time.Now(); time.Since(began) < patience; {
@@ -89,10 +103,19 @@ func (s *source) findLastEvent(ctx context.Context) error {
 		"and that their clocks are right", s.lastEvent)
 }
 
+// errNoOplog means that the oplog cannot be read. That is an optional privilege, and a mongos has none.
+var errNoOplog = errors.New("the oplog cannot be read")
+
 func (s *source) findLastRead(ctx context.Context) error {
+	if s.client.IsSharded() {
+		return errNoOplog
+	}
 	oplog := s.client.Database("local", options.Database().SetReadPreference(readpref.Primary())).Collection("oplog.rs") // a secondary may lag
 	fields := options.FindOne().SetProjection(bson.M{"ts": 1, "o.msg": 1})
-	if err := oplog.FindOne(ctx, stage("ts", s.lastRead.timestamp()), fields).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
+	switch err := oplog.FindOne(ctx, stage("ts", s.lastRead.timestamp()), fields).Err(); {
+	case client.Code(err) == client.Unauthorized || client.Code(err) == atlasError:
+		return errNoOplog
+	case !errors.Is(err, mongo.ErrNoDocuments):
 		return err
 	}
 	var first struct {

@@ -113,9 +113,16 @@ func (s *settings) watches(namespace string) bool {
 }
 
 func (s *source) reportGaps() {
-	if len(s.causes) > 0 && s.task.Backlog != nil {
-		s.task.Backlog(0, "Copies may differ from their collections: "+strings.Join(s.causes, "; ")+". To rebuild them, "+s.howToCopyAgain()+
+	var notes []string
+	if len(s.causes) > 0 {
+		notes = append(notes, "Copies may differ from their collections: "+strings.Join(s.causes, "; ")+". To rebuild them, "+s.howToCopyAgain()+
 			". To accept the difference, remove the field gaps from the connector's offset.")
+	}
+	if s.unverified {
+		notes = append(notes, unverifiedNote)
+	}
+	if len(notes) > 0 && s.task.Backlog != nil {
+		s.task.Backlog(0, strings.Join(notes, " "))
 	}
 }
 

@@ -19,7 +19,8 @@ import (
 // state is the decoded form of an offset. Its partition and its fields _id and copy are those of MongoDB's connector.
 type state struct {
 	position token
-	// The times of the last event and of the last snapshot read. A server that lacks them is not the one that the records came from.
+	// The times of the last event, which may precede the snapshot, and of the last snapshot read.
+	// A server that lacks them is not the one that the records came from.
 	lastEvent, lastRead clusterTime
 	copied              *progress // nil unless a snapshot is unfinished
 	gaps
@@ -124,6 +125,9 @@ func (s *settings) loadState(t plugin.Task) (latest *state, err error) {
 	}
 	return latest, nil
 }
+
+// hasCopied reports whether a snapshot is past its first chunk, or there is none.
+func (s *state) hasCopied() bool { return s.copied == nil || s.copied.namespace != "" }
 
 func (s *state) isAfter(o *state) bool {
 	return s.position.after(o.position) || s.position == o.position && o.copied != nil

@@ -34,6 +34,7 @@ type copier struct {
 	expired    bool      // the server can no longer read at the last time
 	until      time.Time // the end of the reads at this time; zero until the stream has reached it
 	namespaces []string  // those that remain, sorted
+	searched   bool      // [source.ensureLastEvent] has run
 
 	span      int    // documents in a chunk
 	chunk     *chunk // nil between chunks
@@ -117,6 +118,9 @@ func (s *source) catchUp(ctx context.Context) error {
 		if reached, err := s.readChanges(ctx, c.at); err != nil || !reached || len(s.out) > 0 {
 			return err
 		}
+	}
+	if err := s.ensureLastEvent(ctx); err != nil {
+		return fmt.Errorf("find the last change before the snapshot: %w", err)
 	}
 	all, err := s.listNamespaces(ctx, s.client)
 	if err != nil {

@@ -5,6 +5,7 @@
 //	stream.go      batches of events
 //	snapshot.go    the copy of the existing documents, which alternates with the stream
 //	continuity.go  lost history and restored servers
+//	lastevent.go   the search for an event by which to recognize the server
 //	gaps.go        drops and renames
 //	doctor.go      the checks of the server and the user
 package source
@@ -67,6 +68,8 @@ type source struct {
 	failure error // sticky, because the worker takes an error after its deadline for an interruption, and the cursors have moved
 	partial bool  // the worker has a part of a chunk
 	missing bool  // the status says that the scope has no collection
+
+	unverified bool // the task has resumed without a way to detect a restore
 
 	unsaved     bool // the offset is to be stored without waiting for a record
 	filled      debezium.LargeField

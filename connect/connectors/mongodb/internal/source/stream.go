@@ -145,8 +145,7 @@ func (s *source) takeChanges(ctx context.Context, limit clusterTime) (changes []
 			return nil, false, err
 		}
 		if next == nil {
-			// A mongos may wait for a shard in the middle of the events of one time.
-			reached = s.events.scanned > limit || s.events.scanned == limit && !s.client.IsSharded()
+			reached = s.hasScanned(s.events, limit)
 			break
 		}
 		if reached = next.token.time() > limit; reached {
@@ -157,6 +156,12 @@ func (s *source) takeChanges(ctx context.Context, limit clusterTime) (changes []
 	}
 	s.changes, s.behind = changes, len(changes) == s.maxBatch || size >= maxBatchBytes/2
 	return changes, reached, nil
+}
+
+// hasScanned reports whether a cursor that has returned no event has none left up to a time. A mongos may wait for a shard in the
+// middle of the events of one time.
+func (s *source) hasScanned(c *cursor, limit clusterTime) bool {
+	return c.scanned > limit || c.scanned == limit && !s.client.IsSharded()
 }
 
 // useEventsAsOutlines is readOutlines without a pipeline.
