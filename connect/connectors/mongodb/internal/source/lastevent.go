@@ -21,15 +21,7 @@ func (s *source) ensureLastEvent(ctx context.Context) error {
 	}
 	err := s.findLastRead(ctx)
 	if errors.Is(err, errNoOplog) {
-		limited, cancel := context.WithCancel(ctx) // with a deadline, the driver would fail its last requests in other ways
-		defer cancel()
-		defer time.AfterFunc(searchTimeout, cancel).Stop()
-		s.lastEvent, err = searchLastEvent(s.copier.at, func(from, to clusterTime, all bool) (clusterTime, error) {
-			return s.scanEvents(limited, from, to, all)
-		})
-		if limited.Err() != nil {
-			err = ctx.Err()
-		}
+		s.lastEvent, err = searchBriefly(ctx, s.copier.at, s.scanEvents)
 		if err == nil && s.lastEvent == 0 && len(s.copied.filled) == 0 {
 			s.lastRead = 0 // the snapshot sends nothing, so there is nothing to verify
 		}
@@ -38,12 +30,27 @@ func (s *source) ensureLastEvent(ctx context.Context) error {
 	return err
 }
 
+// scanner is like [source.scanEvents].
+type scanner func(ctx context.Context, from, to clusterTime, all bool) (clusterTime, error)
+
+// searchBriefly is like [searchLastEvent], but returns 0 after searchTimeout.
+func searchBriefly(ctx context.Context, at clusterTime, scan scanner) (clusterTime, error) {
+	limited, cancel := context.WithCancel(ctx) // with a deadline, the driver would fail its last requests in other ways
+	defer cancel()
+	defer time.AfterFunc(searchTimeout, cancel).Stop()
+	found, err := searchLastEvent(limited, at, scan)
+	if limited.Err() != nil {
+		err = ctx.Err()
+	}
+	return found, err
+}
+
 // errBeforeOplog means that a scan starts before the oplog does.
 var errBeforeOplog = errors.New("the time has left the oplog")
 
 // searchLastEvent returns the time of the last event up to at, or 0 if the oplog has none. A change stream only runs forward, so it
-// takes ever longer steps back, and then bisects. scan is like [source.scanEvents].
-func searchLastEvent(at clusterTime, scan func(from, to clusterTime, all bool) (clusterTime, error)) (clusterTime, error) {
+// takes ever longer steps back, and then bisects.
+func searchLastEvent(ctx context.Context, at clusterTime, scan scanner) (clusterTime, error) {
 	const second = clusterTime(1) << 32
 	const maxAge = 10 * 365 * 24 * 60 * 60 * second
 	var low, found clusterTime // the event is in [low, high]; none is in (high, at]
@@ -52,7 +59,7 @@ func searchLastEvent(at clusterTime, scan func(from, to clusterTime, all bool) (
 			return 0, nil // a complete oplog takes any time, however early
 		}
 		from := high - min(step, (high-low)/2)
-		switch first, err := scan(from, high, false); {
+		switch first, err := scan(ctx, from, high, false); {
 		case errors.Is(err, errBeforeOplog):
 			low = from
 		case err != nil:
@@ -66,7 +73,7 @@ func searchLastEvent(at clusterTime, scan func(from, to clusterTime, all bool) (
 	if found == 0 {
 		return 0, nil
 	}
-	last, err := scan(found, at, true)
+	last, err := scan(ctx, found, at, true)
 	if err != nil && !errors.Is(err, errBeforeOplog) {
 		return 0, err
 	}

@@ -1,10 +1,12 @@
 package source
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 func TestSearchFindsTheLastEvent(t *testing.T) {
@@ -21,7 +23,7 @@ func TestSearchFindsTheLastEvent(t *testing.T) {
 		}
 		slices.Sort(events)
 		scans := 0
-		got, err := searchLastEvent(at, func(from, to clusterTime, all bool) (found clusterTime, _ error) {
+		got, err := searchLastEvent(t.Context(), at, func(_ context.Context, from, to clusterTime, all bool) (found clusterTime, _ error) {
 			if scans++; from < oldest {
 				return 0, errBeforeOplog
 			}
@@ -47,7 +49,7 @@ func TestSearchReturnsTheErrorOfAScan(t *testing.T) {
 		err, wantErr error
 		want         clusterTime
 	}{{false, broken, broken, 0}, {true, broken, broken, 0}, {true, errBeforeOplog, nil, at}} {
-		got, err := searchLastEvent(at, func(_, _ clusterTime, all bool) (clusterTime, error) {
+		got, err := searchBriefly(t.Context(), at, func(_ context.Context, _, _ clusterTime, all bool) (clusterTime, error) {
 			if all == c.inLastScan {
 				return 0, c.err
 			}
@@ -57,4 +59,21 @@ func TestSearchReturnsTheErrorOfAScan(t *testing.T) {
 			t.Errorf("%+v: got %d and %v", c, got, err)
 		}
 	}
+}
+
+func TestSlowSearchFindsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		endless := func(ctx context.Context, _, _ clusterTime, _ bool) (clusterTime, error) {
+			<-ctx.Done()
+			return 0, ctx.Err()
+		}
+		if got, err := searchBriefly(t.Context(), 1<<62, endless); got != 0 || err != nil {
+			t.Errorf("got %d and %v", got, err)
+		}
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		if _, err := searchBriefly(stopped, 1<<62, endless); !errors.Is(err, context.Canceled) {
+			t.Errorf("a stopped task got %v", err)
+		}
+	})
 }
