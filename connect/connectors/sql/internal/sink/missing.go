@@ -61,7 +61,7 @@ func (f *seenFields) lackedBy(names []string, isWritten func(name string) bool) 
 
 // findLacked sets r.lacked to the fields that earlier records have had and this one lacks, and r.clears if their columns are to be cleared.
 func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
-	if r.kind != upsert && r.kind != update || s.missingFields != clearMissing && (r.captured || hasRequiredField(row.Schema)) {
+	if r.kind != upsert && r.kind != update || s.missingFields != clearMissing && (r.captured || hasFixedFields(row.Schema)) {
 		return nil
 	}
 	key := tableTopic{t, r.topic}
@@ -82,9 +82,10 @@ func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Re
 	return nil
 }
 
-// hasRequiredField reports whether a schema describes a fixed set of fields. One that was inferred from a document requires none.
-func hasRequiredField(s *plugin.Schema) bool {
-	return s != nil && slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return !f.Schema.Optional })
+// hasFixedFields reports whether a schema cannot have been inferred from a document. Such a schema requires no field, and has a name,
+// which a transform may have changed.
+func hasFixedFields(s *plugin.Schema) bool {
+	return s != nil && (s.Name == "" || slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return !f.Schema.Optional }))
 }
 
 // isInferred reports whether a schema has a name that the MongoDB source gives to that of a document.
