@@ -41,6 +41,18 @@ func appendElement(dst, name []byte, v bsoncore.Value) []byte {
 	return append(append(append(append(dst, byte(v.Type)), name...), 0), v.Data...)
 }
 
+// withFullDocument returns a copy of an event that has another value in its field fullDocument.
+func withFullDocument(event []byte, document bsoncore.Value) []byte {
+	out := make([]byte, 4, len(event))
+	for name, v := range bsonjson.Elements(event) {
+		if string(name) == "fullDocument" {
+			v = document
+		}
+		out = appendElement(out, name, v)
+	}
+	return bsonjson.EndDocument(out, 0)
+}
+
 // appendUnexpanded appends an event without the fields that showExpandedEvents adds. The connector always asks for them, since only
 // they tell the field "a.b" from b inside a. An update keeps disambiguatedPaths if it cannot be applied without.
 func appendUnexpanded(dst, event []byte) []byte {

@@ -19,14 +19,7 @@ func (r *postImageRepair) apply(event []byte) []byte {
 	if string(bsonjson.Text(bsonjson.Field(event, "operationType"))) != "update" || !r.hasRepeats(image) {
 		return event
 	}
-	repaired := make([]byte, 4, len(event))
-	for name, v := range bsonjson.Elements(event) {
-		if string(name) == "fullDocument" {
-			v = withoutRepeats(v)
-		}
-		repaired = appendElement(repaired, name, v)
-	}
-	return bsonjson.EndDocument(repaired, 0)
+	return withFullDocument(event, withoutRepeats(image))
 }
 
 func hasElements(v bsoncore.Value) bool {

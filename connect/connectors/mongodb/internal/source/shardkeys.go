@@ -46,17 +46,6 @@ func (s *source) followShardKeys(ctx context.Context, changes []change) error {
 	return nil
 }
 
-func withFullDocument(event []byte, document bsoncore.Value) []byte {
-	start, out := bsoncore.ReserveLength(nil)
-	for name, v := range bsonjson.Elements(event) {
-		if string(name) == "fullDocument" {
-			v = document
-		}
-		out = appendElement(out, name, v)
-	}
-	return bsonjson.EndDocument(out, start)
-}
-
 // idBesideShardKey returns the _id of an event's documentKey if that has other fields too.
 func idBesideShardKey(event []byte) bsoncore.Value {
 	key, _ := bsonjson.Field(event, "documentKey").DocumentOK()

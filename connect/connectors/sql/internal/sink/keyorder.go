@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
@@ -172,11 +171,7 @@ func (s *sink) loadKeyTypes(ctx context.Context, at tableTopic) (*keyTypes, erro
 		return k, nil
 	}
 	k := &keyTypes{first: map[int32]int64{}}
-	stored, err := s.history.store.Get(ctx, at.stateKey(keyTypesKey))
-	if err == nil && stored != "" {
-		err = json.Unmarshal([]byte(stored), k)
-	}
-	if err != nil {
+	if err := s.loadState(ctx, at.stateKey(keyTypesKey), k); err != nil {
 		return nil, err
 	}
 	if len(s.keyTypes) >= maxCached {
@@ -189,10 +184,7 @@ func (s *sink) loadKeyTypes(ctx context.Context, at tableTopic) (*keyTypes, erro
 
 func (s *sink) saveKeyTypes(ctx context.Context, at tableTopic, k *keyTypes) error {
 	s.noteKeyOrder(at, k)
-	text, err := json.Marshal(k)
-	if err == nil {
-		err = s.history.store.Set(ctx, at.stateKey(keyTypesKey), string(text))
-	}
+	err := s.saveState(ctx, at.stateKey(keyTypesKey), k)
 	if err != nil {
 		delete(s.keyTypes, at)
 	}
