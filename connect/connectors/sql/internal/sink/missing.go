@@ -82,10 +82,10 @@ func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Re
 	return nil
 }
 
-// hasFixedFields reports whether a schema cannot have been inferred from a document. Such a schema requires no field, and has a name,
-// which a transform may have changed.
+// hasFixedFields reports whether a schema describes all records of its source, so that a missing field was dropped there. An inferred
+// schema that a transform has renamed does not count: it has a name, and requires no field.
 func hasFixedFields(s *plugin.Schema) bool {
-	return s != nil && (s.Name == "" || slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return !f.Schema.Optional }))
+	return s != nil && !isInferred(s) && (s.Name == "" || slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return !f.Schema.Optional }))
 }
 
 // isInferred reports whether a schema has a name that the MongoDB source gives to that of a document.

@@ -22,6 +22,9 @@ func TestFieldsThatARecordLacks(t *testing.T) {
 			return structOf(schema, field, plugin.Value{Schema: optional, Data: data})
 		}
 	}
+	required := func(schema string) func(field, data string) plugin.Value {
+		return func(field, data string) plugin.Value { return structOf(schema, field, data) }
+	}
 	for name, c := range map[string]struct {
 		value          func(field, data string) plugin.Value
 		settings, want string
@@ -36,7 +39,8 @@ func TestFieldsThatARecordLacks(t *testing.T) {
 		"another schema":               {value: named("order"), want: kept, note: true},
 		"a schema without a name":      {value: named(""), want: kept},
 		"change capture":               {value: named("orders.Value"), want: kept},
-		"a required field":             {value: func(field, data string) plugin.Value { return structOf("default", field, data) }, want: kept},
+		"a required field":             {value: required("order"), want: kept},
+		"one added to a document":      {value: required("default"), want: cleared},
 		"clear":                        {value: plain, settings: "missing.fields=clear", upgraded: true, want: cleared},
 		"keep":                         {value: withID, settings: "missing.fields=keep", want: kept},
 		"a field that is now excluded": {value: withID, settings: "field.exclude.list=a", want: kept},
