@@ -24,7 +24,7 @@ type event struct {
 var errDefaultSchema = errors.New("the connector wrote a document with the schema of change events, which drops its fields; " +
 	"with publish.full.document.only, set output.schema.value, output.schema.infer.value or output.format.value=json")
 
-// readEvent splits a record. A plain document is a replace, and nil is a delete. lookup is the value of [bsondelta.LookupHeader].
+// readEvent splits a record. A plain document is a replace, and nil is a delete. lookup is the value of schemaformat.LookupHeader.
 func readEvent(record, lookup []byte) (*event, error) {
 	if record == nil {
 		return &event{op: Delete}, nil

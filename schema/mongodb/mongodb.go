@@ -22,7 +22,6 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
@@ -86,7 +85,7 @@ func (c Codec[T]) Decode(topic string, b []byte) (T, error) {
 func (c Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string) []byte) (T, error) {
 	var lookup []byte
 	if c.event && header != nil {
-		lookup = header(bsondelta.LookupHeader)
+		lookup = header(schemaformat.LookupHeader)
 	}
 	var v T
 	err := c.decode(b, lookup, &v)

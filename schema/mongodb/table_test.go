@@ -298,7 +298,7 @@ func TestEventsOfATable(t *testing.T) {
 	}
 }
 
-// Only an update whose document was deleted may be skipped.
+// Only an update whose document was deleted may be skipped, or count as no row in a global table.
 func TestNullDocumentOfAnUnknownRow(t *testing.T) {
 	t.Parallel()
 	const plain, defaultSchema = `{"_id": 1}`, `"{\"_id\": 1}"`
@@ -311,7 +311,23 @@ func TestNullDocumentOfAnUnknownRow(t *testing.T) {
 		}
 		record := event("update", `"documentKey": `+c.documentKey+`, "fullDocument": null, "updateDescription": {"updatedFields": {"n": 2}},`)
 		wantError(t, newTable[bson.M](t).pipe(plain, record, headers...), c.err)
+		if err := joinGlobally(t, plain, record, headers); (err == nil) != (c.err == "") {
+			t.Errorf("%+v: the global table gave %v", c, err)
+		}
 	}
+}
+
+// joinGlobally puts a record into a global table, and returns the error of a join with its key.
+func joinGlobally(t *testing.T, key, value string, headers []streams.Header) error {
+	t.Helper()
+	b, id := streams.NewBuilder(), mongodb.Key[int64]()
+	streams.JoinGlobal(streams.From(b, "in", id, serde.String()), streams.GlobalTableFromChanges(b, "global", id, mongodb.Serde[mongodb.Change[bson.M]]()),
+		func(id int64, _ string) (int64, bool) { return id, true }, func(_ int64, v string, _ bson.M) string { return v }).To("out", id, serde.String())
+	d := drive(t, b)
+	if err := d.PipeMessage(streams.Message{Topic: "global", Key: []byte(key), Value: []byte(value), Headers: headers}); err != nil {
+		t.Fatal(err)
+	}
+	return d.PipeMessage(streams.Message{Topic: "in", Key: []byte(key), Value: []byte("x")})
 }
 
 // MongoDB tells ids apart that one Go value would stand for. The table must have a row for each document, or fail.

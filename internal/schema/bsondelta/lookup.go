@@ -2,11 +2,8 @@ package bsondelta
 
 import "go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
-// LookupHeader says why the fullDocument of an update is null. MongoDB's connector has no such header, so the source sends it only
-// where [LookupFailed] would be wrong without it.
-const LookupHeader = "weir.mongodb.lookup"
-
-// The values of [LookupHeader].
+// The values of schemaformat.LookupHeader. MongoDB's connector has no such header, so the source sends it only where [LookupFailed]
+// would be wrong without it.
 const (
 	FailedLookup = "failed" // updateLookup found no document
 	NoLookup     = "none"   // the null is from a schema, or stands for a missing post-image

@@ -30,6 +30,9 @@ const (
 	ValueHeader = "__value_schema_id"
 )
 
+// LookupHeader says why the fullDocument of a MongoDB update is null. It is declared here so that streams can keep it without linking BSON.
+const LookupHeader = "weir.mongodb.lookup"
+
 // Limits on a schema. They bound the memory and the time that parsing takes.
 const (
 	// MaxSize is the length of the longest schema text, in bytes.

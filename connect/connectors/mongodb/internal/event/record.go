@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Builder makes the records of one task.
@@ -180,7 +181,7 @@ func (b *Builder) lookupHeader(p parts) []plugin.Header {
 	if failed {
 		value = bsondelta.FailedLookup
 	}
-	return []plugin.Header{{Name: bsondelta.LookupHeader, Value: plugin.Value{Schema: b.text, Data: value}}}
+	return []plugin.Header{{Name: schemaformat.LookupHeader, Value: plugin.Value{Schema: b.text, Data: value}}}
 }
 
 func (b *Builder) keyDocument(event []byte, p parts) []byte {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // mapChangeStream maps an event of a MongoDB change stream.
@@ -55,7 +56,7 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 func (m *Mapper) mapDelta(w *Write) error {
 	var lookup string
 	for _, h := range m.record.Headers {
-		if h.Name == bsondelta.LookupHeader {
+		if h.Name == schemaformat.LookupHeader {
 			lookup, _ = h.Value.Data.(string)
 		}
 	}
