@@ -14,7 +14,8 @@ import (
 )
 
 // Start runs a lightweight broker until the test ends, and returns its addresses. It is for client tests: the broker
-// does not fsync, and its internal topics have 3 partitions instead of 50.
+// does not fsync, and its internal topics have 3 partitions instead of 50. If the test fails, the broker's log and data
+// are kept.
 func Start(tb testing.TB) []string {
 	tb.Helper()
 	return StartWith(tb, nil)
@@ -33,6 +34,9 @@ func start(tb testing.TB, extra map[string]string, logger *slog.Logger) []string
 		"share.coordinator.state.topic.num.partitions": "3",
 	}
 	maps.Copy(properties, extra)
+	if logger == nil {
+		logger = slog.New(slog.NewTextHandler(testkit.KeptLog(tb, "broker.log"), nil))
+	}
 	brokers, shutdown, err := run(tb.Context(), testkit.MemDir(tb), properties, logger)
 	if err != nil {
 		tb.Fatal(err)

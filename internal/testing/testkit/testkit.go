@@ -1,17 +1,13 @@
-// Package testkit has helpers that keep tests fast: test sizes, parallelism and in-memory directories. It does not import
-// the broker, so any test can use it without increasing its link time.
+// Package testkit has helpers for test sizes, skips, parallelism and directories. It does not import the broker, so any
+// test can use it without increasing its link time.
 package testkit
 
 import (
-	"crypto/rand"
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"testing"
-
-	"github.com/weirstream/weir/internal/env"
 )
 
 // Full reports whether TEST_FULL=1 requests full-size tests. It is an environment variable because go test ./... fails
@@ -32,6 +28,16 @@ func Soak(tb testing.TB, reason string) {
 	if !Full() {
 		tb.Skip(reason + "; TEST_FULL=1 runs it")
 	}
+}
+
+// SkipMissing skips a test that lacks a server, a tool or a privilege. With TEST_STRICT=1 the test fails instead, so that
+// a run which is meant to cover everything cannot pass without it.
+func SkipMissing(tb testing.TB, format string, args ...any) {
+	tb.Helper()
+	if os.Getenv("TEST_STRICT") == "1" {
+		tb.Fatalf("TEST_STRICT=1 forbids this skip: %s", fmt.Sprintf(format, args...))
+	}
+	tb.Skipf(format, args...)
 }
 
 // Overlap raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
@@ -73,40 +79,4 @@ func setDefault(name, value string) {
 	if err := flag.Set(name, value); err != nil {
 		panic(fmt.Sprintf("testkit: %v", err))
 	}
-}
-
-// MemDir is like t.TempDir, but uses an in-memory file system, where fsync is free. It falls back to t.TempDir if there
-// is none or it is too small, as in containers.
-func MemDir(tb testing.TB) string {
-	tb.Helper()
-	return dirIn(tb, "/dev/shm", 1<<30)
-}
-
-// dirIn returns a temporary directory in parent if that has minFree bytes free, and tb.TempDir otherwise.
-func dirIn(tb testing.TB, parent string, minFree int64) string {
-	tb.Helper()
-	dir := filepath.Join(parent, "weir-"+rand.Text())
-	if freeBytes(parent) < minFree || env.RealFS().MkdirAll(dir, 0o700) != nil {
-		return tb.TempDir()
-	}
-	tb.Cleanup(func() {
-		if err := env.RealFS().RemoveAll(dir); err != nil {
-			tb.Error(err)
-		}
-	})
-	return dir
-}
-
-// freeBytes returns the free space of the file system of dir, or 0 if it is unknown.
-func freeBytes(dir string) int64 {
-	volume, err := env.RealFS().Volume(dir)
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = volume.Close() }()
-	_, free, err := volume.Space()
-	if err != nil {
-		return 0
-	}
-	return free
 }

@@ -1,0 +1,82 @@
+package testkit
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeTest is a test whose result and end are controlled by the real one.
+type fakeTest struct {
+	testing.TB
+	failed   bool
+	log      string
+	cleanups []func()
+}
+
+func (f *fakeTest) Failed() bool                      { return f.failed }
+func (f *fakeTest) Cleanup(cleanup func())            { f.cleanups = append(f.cleanups, cleanup) }
+func (f *fakeTest) Logf(format string, args ...any)   { f.log += fmt.Sprintf(format, args...) + "\n" }
+func (f *fakeTest) Skipf(format string, args ...any)  { f.Logf("skip: "+format, args...) }
+func (f *fakeTest) Fatalf(format string, args ...any) { f.Logf("fail: "+format, args...) }
+
+func (f *fakeTest) end() {
+	for len(f.cleanups) > 0 {
+		last := f.cleanups[len(f.cleanups)-1]
+		f.cleanups = f.cleanups[:len(f.cleanups)-1]
+		last()
+	}
+}
+
+func TestStrictRunFailsInsteadOfSkipping(t *testing.T) {
+	for value, want := range map[string]string{"": "skip: no kcat", "1": "fail: TEST_STRICT=1 forbids this skip: no kcat"} {
+		t.Setenv("TEST_STRICT", value)
+		f := &fakeTest{TB: t}
+		if SkipMissing(f, "no %s", "kcat"); !strings.HasPrefix(f.log, want) {
+			t.Errorf("TEST_STRICT=%s: %q, want %q", value, f.log, want)
+		}
+	}
+}
+
+func TestOnlyFailedTestKeepsItsFiles(t *testing.T) {
+	for _, failed := range []bool{false, true} {
+		t.Run(fmt.Sprint(failed), func(t *testing.T) {
+			f, memory := &fakeTest{TB: t, failed: failed}, t.TempDir()
+			dir := Dir(f)
+			parent := filepath.Dir(dir)
+			defer os.RemoveAll(parent)
+			if !strings.HasPrefix(parent, filepath.Dir(memory)) {
+				t.Errorf("%s is not named like %s", dir, memory)
+			}
+			for _, file := range []string{filepath.Join(dir, "disk"), filepath.Join(dirIn(f, memory, 0), "memory")} {
+				if err := os.WriteFile(file, []byte(filepath.Base(file)), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			fmt.Fprint(KeptLog(f, "log"), "log")
+			f.end()
+
+			var got, want []string
+			files, _ := filepath.Glob(filepath.Join(parent, "*", "*"))
+			for _, file := range files {
+				text, _ := os.ReadFile(file)
+				got = append(got, string(text))
+			}
+			if failed {
+				want = []string{"disk", "log", "memory"}
+			}
+			if !slices.Equal(got, want) || strings.Contains(f.log, "kept in "+parent) != failed {
+				t.Errorf("kept %v, want %v; logged %q", got, want, f.log)
+			}
+			if _, err := os.Stat(parent); (err == nil) != failed {
+				t.Errorf("%s after the test: %v", parent, err)
+			}
+			if left, _ := os.ReadDir(memory); len(left) > 0 {
+				t.Errorf("%v remain in memory", left)
+			}
+		})
+	}
+}
