@@ -146,12 +146,9 @@ func (l *load) client(opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// logger returns a client logger if a single seed was selected with -seed, and otherwise nil.
+// logger returns a client logger that writes to the cluster's log.
 func (l *load) logger() kgo.Logger {
-	if *seedFlag == 0 {
-		return nil
-	}
-	return kgo.BasicLogger(os.Stderr, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") })
+	return kgo.BasicLogger(l.w.output, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") })
 }
 
 // reader returns a read_committed consumer that starts at the beginning of a topic.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -40,10 +39,8 @@ func TestClustersGrowAndShrink(all *testing.T) {
 }
 
 func growAndShrink(t *testing.T, seed uint64) {
-	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 21)), net: env.NewMemNetwork(), log: slog.New(slog.DiscardHandler), snapshotBytes: 4096}
-	if os.Getenv("CLUSTER_LOG") != "" {
-		w.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
+	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 21)), net: env.NewMemNetwork(), snapshotBytes: 4096}
+	w.keepOnFailure(os.Getenv("CLUSTER_LOG") != "")
 	w.joined = seed%3 == 0
 	w.configure = func(i int, p map[string]string) { p["broker.rack"] = []string{"a", "a", "b", "c", "c"}[i] }
 	w.bootstrap()

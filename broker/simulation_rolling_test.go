@@ -130,10 +130,9 @@ func rollJoined(ca, _ *secure.CA) []roll {
 
 func rollCluster(t *testing.T, joined bool, rtt time.Duration, rolls []roll) {
 	logged := new(testkit.LogBuffer)
-	w := &world{
-		t: t, seed: 1, rng: rand.New(rand.NewPCG(1, 20)), net: env.NewMemNetwork(), joined: joined, snapshotBytes: 4096,
-		log: slog.New(slog.NewTextHandler(logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
-	}
+	w := &world{t: t, seed: 1, rng: rand.New(rand.NewPCG(1, 20)), net: env.NewMemNetwork(), joined: joined, snapshotBytes: 4096}
+	w.keepOnFailure(false)
+	w.log = slog.New(slog.NewMultiHandler(w.log.Handler(), slog.NewTextHandler(logged, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	var applied [3]int
 	w.configure = func(i int, p map[string]string) {
 		for _, change := range rolls[:applied[i]] {

@@ -3,9 +3,9 @@ package broker_test
 import (
 	"flag"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -84,11 +84,12 @@ type world struct {
 	net           *env.MemNetwork
 	nodes         []*machine
 	log           *slog.Logger
-	joined        bool // the cluster is formed by --join, and not by controller.quorum.voters
-	snapshotBytes int  // of metadata commands between two snapshots
-	hosts         int  // how many host names were given out
-	crashed       bool // a broker has lost power, even if it has been retired since
-	allGroupTypes bool // the load has members with the consumer protocol, and a share group
+	output        io.Writer // receives the logs of brokers and clients
+	joined        bool      // the cluster is formed by --join, and not by controller.quorum.voters
+	snapshotBytes int       // of metadata commands between two snapshots
+	hosts         int       // how many host names were given out
+	crashed       bool      // a broker has lost power, even if it has been retired since
+	allGroupTypes bool      // the load has members with the consumer protocol, and a share group
 	events        []string
 	distances     sync.Map // the round-trip time between a host and the other brokers
 
@@ -100,10 +101,8 @@ type world struct {
 const operationsPerRun = 5
 
 func simulate(t *testing.T, seed uint64, allGroupTypes bool) {
-	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 20)), net: env.NewMemNetwork(), log: slog.New(slog.DiscardHandler)}
-	if *seedFlag > 0 {
-		w.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
+	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 20)), net: env.NewMemNetwork()}
+	w.keepOnFailure(*seedFlag > 0)
 	w.allGroupTypes = allGroupTypes
 	w.joined, w.snapshotBytes = seed%3 == 0, 1024<<(2*w.rng.IntN(4))
 	if *secureFlag || seed/3%3 == 1 {
