@@ -140,6 +140,7 @@ type batchRun struct {
 	killed          chan *batchInstance
 	replayed        bool
 	steady          bool // no task moves or restarts
+	appLog          *testkit.LogBuffer
 }
 
 type batchInstance struct {
@@ -151,6 +152,7 @@ func newBatchRun(t *testing.T, seed uint64, generate generator) *batchRun {
 	t.Helper()
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
 	r := &batchRun{wordCount: w, pipeline: generate(seed, w.prefix, time.Now().Add(-6*time.Hour).Truncate(time.Hour), 500), killed: make(chan *batchInstance, 1)}
+	r.appLog = testkit.KeptLog(t, "app.log")
 	if r.choose("exactly once", "at least once") == "at least once" {
 		w.guarantee = streams.AtLeastOnce
 	}
@@ -168,7 +170,7 @@ func newBatchRun(t *testing.T, seed uint64, generate generator) *batchRun {
 		instances, r.kills, r.steady = 1, 0, true
 	}
 	for range instances {
-		r.instances = append(r.instances, &batchInstance{dir: t.TempDir()})
+		r.instances = append(r.instances, &batchInstance{dir: testkit.Dir(t)})
 	}
 	r.choose(fmt.Sprint(instances, " instances"))
 	forever := map[string]*string{"retention.ms": new("-1")}
@@ -247,7 +249,10 @@ func (r *batchRun) launch(i *batchInstance, ending string) {
 		CommitInterval: ms(20 + r.Int64N(300)), SessionTimeout: 6 * time.Second, TransactionTimeout: 5 * time.Second, StopTimeout: 3 * time.Second,
 		Buffered: 10 + r.IntN(100), StopAtEnd: ending == "bounded run", OnError: r.onError, RetryBackoff: time.Millisecond,
 		ClientOptions: []kgo.Opt{kgo.Dialer(network.dial), kgo.FetchMaxPartitionBytes(512)},
-		Logger:        slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger: slog.New(slog.NewMultiHandler(
+			slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}),
+			slog.NewTextHandler(r.appLog, nil).WithAttrs([]slog.Attr{slog.String("state_dir", i.dir)}),
+		)),
 	}
 	if r.steady {
 		cfg.Workers = 1
@@ -291,7 +296,7 @@ func (r *batchRun) logCommits() {
 func (r *batchRun) restart(i *batchInstance) {
 	_ = i.shutdown() // it cannot commit
 	if r.choose("kill", "kill", "kill with loss of state") != "kill" {
-		i.dir = r.t.TempDir()
+		i.dir = testkit.Dir(r.t)
 	}
 	r.replayed = true
 	r.armKill()

@@ -51,7 +51,7 @@ type cluster struct {
 	adm        *kadm.Client
 	partitions int32
 	topics     map[string]bool
-	log        testkit.LogBuffer
+	log        *testkit.LogBuffer
 
 	guarantee streams.Guarantee
 	configure func(*streams.Config) // may be nil
@@ -66,7 +66,7 @@ func newCluster(t *testing.T, guarantee streams.Guarantee, partitions int32, ins
 	t.Helper()
 	c := &cluster{
 		t: t, id: fmt.Sprintf("d%x", time.Now().UnixNano()), guarantee: guarantee, partitions: partitions,
-		topics: map[string]bool{}, killed: make(chan *instance, 1),
+		topics: map[string]bool{}, killed: make(chan *instance, 1), log: testkit.KeptLog(t, "app.log"),
 	}
 	if c.kafka.Brokers = strings.Split(os.Getenv("WEIR_TEST_BROKERS"), ","); c.kafka.Brokers[0] == "" {
 		c.kafka.Brokers = testcluster.Start(t)
@@ -184,7 +184,7 @@ func (c *cluster) newApp(i *instance) *streams.App {
 		ApplicationID: c.id, Brokers: c.kafka.Brokers, StateDir: i.dir, Guarantee: c.guarantee, LeaveOnStop: true,
 		StopTimeout: 3 * time.Second, CommitInterval: 20 * time.Millisecond, SessionTimeout: 20 * time.Second, TransactionTimeout: 20 * time.Second,
 		ClientOptions: []kgo.Opt{kgo.Dialer(network.dial), kgo.HeartbeatInterval(100 * time.Millisecond)},
-		Logger:        slog.New(slog.NewTextHandler(&c.log, nil)),
+		Logger:        slog.New(slog.NewTextHandler(c.log, nil)),
 	}
 	for _, f := range []func(*streams.Config){c.configure, i.options} {
 		if f != nil {

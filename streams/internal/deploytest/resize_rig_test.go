@@ -19,7 +19,11 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
+// keptLogger returns a logger whose output is kept if the test fails.
+func keptLogger(t testing.TB) *slog.Logger {
+	t.Helper()
+	return slog.New(slog.NewTextHandler(testkit.KeptLog(t, "app.log"), nil))
+}
 
 // rig is an application with its own broker.
 type rig struct {
@@ -42,7 +46,7 @@ func newRigOn(t testing.TB, brokers []string, partitions map[string]int32, decla
 	t.Cleanup(cancel)
 	r := &rig{t: t, ctx: ctx, declare: declare, config: streams.Config{
 		ApplicationID: "app", Brokers: brokers, StateDir: testkit.MemDir(t), CommitInterval: 20 * time.Millisecond,
-		LeaveOnStop: true, DisableReports: true, Logger: discard(),
+		LeaveOnStop: true, DisableReports: true, Logger: keptLogger(t),
 	}}
 	r.cl = r.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	r.adm = kadm.NewClient(r.cl)

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
@@ -441,8 +442,8 @@ func TestMissingPermissions(t *testing.T) {
 	allow(kadm.NewACLs().Topics("app-"), kadm.OpWrite, kadm.OpCreate, kadm.OpDelete, kadm.OpDescribeConfigs)
 	r := &rig{t: t, ctx: t.Context(), declare: func(b *streams.Builder) { streams.GroupByKey(lines(b)).Count(streams.Store("counts")) }}
 	r.config = streams.Config{
-		ApplicationID: "app", Brokers: secure.Brokers, ClientProperties: secure.AddUser(t, "app"), StateDir: t.TempDir(),
-		LeaveOnStop: true, DisableReports: true, Logger: discard(),
+		ApplicationID: "app", Brokers: secure.Brokers, ClientProperties: secure.AddUser(t, "app"), StateDir: testkit.Dir(t),
+		LeaveOnStop: true, DisableReports: true, Logger: keptLogger(t),
 	}
 	r.drain()
 	for _, missing := range []struct {
