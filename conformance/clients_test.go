@@ -306,7 +306,7 @@ func (h saramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.
 // header cannot repeat the record's value.
 func kcat(t *testing.T) clientDriver {
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Run("kcat", func(t *testing.T) { t.Skip("kcat is not installed") })
+		t.Run("kcat", func(t *testing.T) { testkit.SkipMissing(t, "kcat is not installed") })
 		return clientDriver{}
 	}
 	produce := func(t *testing.T, b *broker, topic, codec string, from, to int) {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -28,7 +29,7 @@ func kafkaLibs(t *testing.T) string {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS is not set to a directory of Kafka's jars")
+		testkit.SkipMissing(t, "KAFKA_LIBS is not set to a directory of Kafka's jars")
 	}
 	return libs
 }
@@ -36,7 +37,7 @@ func kafkaLibs(t *testing.T) string {
 // writeProperties writes the server.properties of a single node, which Kafka and Weir both accept, and returns its path.
 func writeProperties(t *testing.T, listener, addr string, extra ...string) string {
 	t.Helper()
-	dir, quorum := t.TempDir(), rig.FreeAddr(t)
+	dir, quorum := testkit.Dir(t), rig.FreeAddr(t)
 	lines := append([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + quorum,
 		"listeners=" + listener + "://" + addr + ",CONTROLLER://" + quorum, "controller.listener.names=CONTROLLER",

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestADiskThatFillsAndEmpties runs the test of the same name in package streams on a small real file system
@@ -12,7 +14,7 @@ import (
 func TestADiskThatFillsAndEmpties(t *testing.T) {
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("cannot mount a file system, which requires root: %v", err)
+		testkit.SkipMissing(t, "cannot mount a file system, which requires root: %v", err)
 	}
 	defer func() {
 		if err := syscall.Unmount(disk, 0); err != nil {

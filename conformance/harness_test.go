@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -34,7 +35,7 @@ type broker struct {
 
 func newBroker(t *testing.T, args ...string) *broker {
 	t.Helper()
-	b := &broker{t: t, addr: rig.FreeAddr(t), dir: t.TempDir(), starts: 1}
+	b := &broker{t: t, addr: rig.FreeAddr(t), dir: testkit.Dir(t), starts: 1}
 	b.process = rig.Spawn(t, func() bool { return true }, append([]string{
 		"server", "--data", b.dir, "--listen", b.addr, "--log-level", "warn",
 		"--set", "weir.admin.listener=", "--set", "group.initial.rebalance.delay.ms=0",

@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -52,7 +53,7 @@ func accessLog(t *testing.T, name string) string {
 		}
 	}
 	fmt.Fprintf(&text, "a line of %s that counts for nothing\n", name)
-	path := filepath.Join(t.TempDir(), "access.log")
+	path := filepath.Join(testkit.Dir(t), "access.log")
 	if err := os.WriteFile(path, text.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func accessLog(t *testing.T, name string) string {
 func newPVUV(t *testing.T, bin, addr, name string) *pvuv {
 	t.Helper()
 	return &pvuv{t: t, bin: bin, addr: addr, args: []string{
-		"-once", "-json", "-input", accessLog(t, name), "-data", t.TempDir(), "-brokers", addr,
+		"-once", "-json", "-input", accessLog(t, name), "-data", testkit.Dir(t), "-brokers", addr,
 	}}
 }
 
@@ -71,7 +72,7 @@ func (p *pvuv) start(rate int) {
 	p.output.Reset()
 	p.out.Reset()
 	p.cmd = exec.Command(p.bin, append(p.args, "-rate", strconv.Itoa(rate))...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.output
+	p.cmd.Stdout, p.cmd.Stderr = &p.out, io.MultiWriter(&p.output, testkit.KeptLog(p.t, "pv-uv.log"))
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}

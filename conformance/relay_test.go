@@ -80,7 +80,7 @@ type relayProcess struct {
 
 func startRelay(t *testing.T, addr string) *relayProcess {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.Dir(t)
 	output, err := os.Create(filepath.Join(dir, "stderr"))
 	if err != nil {
 		t.Fatal(err)

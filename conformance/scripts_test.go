@@ -35,7 +35,7 @@ func TestPython(t *testing.T) {
 	for module, script := range map[string]string{"confluent_kafka": "confluent.py", "kafka": "pure.py"} {
 		t.Run(module, func(t *testing.T) {
 			if err := exec.Command(python, "-c", "import "+module).Run(); err != nil {
-				t.Skipf("the Python module %s is not installed", module)
+				testkit.SkipMissing(t, "the Python module %s is not installed", module)
 			}
 			runTool(t, "", "", python, filepath.Join("testdata", script), newBroker(t).addr)
 		})
@@ -47,14 +47,14 @@ func installKafkaJS(t *testing.T) string {
 	t.Helper()
 	for _, tool := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed", tool)
+			testkit.SkipMissing(t, "%s is not installed", tool)
 		}
 	}
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "npm", "install", "--no-audit", "--no-fund", "kafkajs@2.2.4")
 	install.Dir = dir
 	if out, err := install.CombinedOutput(); err != nil {
-		t.Skipf("npm cannot install kafkajs: %v\n%.300s", err, out)
+		testkit.SkipMissing(t, "npm cannot install kafkajs: %v\n%.300s", err, out)
 	}
 	return dir
 }
@@ -85,7 +85,7 @@ func TestJavaClient(t *testing.T) {
 func TestOldJavaClients(t *testing.T) {
 	testkit.Soak(t, "needs a JVM")
 	if _, err := exec.LookPath("mvn"); err != nil {
-		t.Skip("Maven is not installed")
+		testkit.SkipMissing(t, "Maven is not installed")
 	}
 	for _, version := range []string{"2.1.1", "3.9.1"} {
 		t.Run(version, func(t *testing.T) {

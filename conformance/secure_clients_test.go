@@ -135,7 +135,7 @@ func startJava(t *testing.T) runJob {
 func startPython(t *testing.T, python, module string) runJob {
 	t.Helper()
 	if err := exec.CommandContext(t.Context(), python, "-c", "import "+module).Run(); err != nil {
-		t.Skipf("the Python module %s is not installed", module)
+		testkit.SkipMissing(t, "the Python module %s is not installed", module)
 	}
 	return startDriver(t, nil, python, "testdata/secure.py", module)
 }
@@ -152,7 +152,7 @@ func installFromPyPI(t *testing.T, requirement string) string {
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "python3", "-m", "pip", "install", "--target", dir, requirement)
 	if out, err := install.CombinedOutput(); err != nil {
-		t.Skipf("pip cannot install %s: %v\n%.300s", requirement, err, out)
+		testkit.SkipMissing(t, "pip cannot install %s: %v\n%.300s", requirement, err, out)
 	}
 	return dir
 }
@@ -195,7 +195,7 @@ func (j job) tls(t *testing.T) *tls.Config {
 func startKcat(t *testing.T) runJob {
 	t.Helper()
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Skip("kcat is not installed")
+		testkit.SkipMissing(t, "kcat is not installed")
 	}
 	return func(t *testing.T, j job) (string, error) {
 		settings := []string{"security.protocol=SASL_SSL", "sasl.mechanism=" + j.Login, "sasl.username=" + j.User, "sasl.password=" + j.Secret}

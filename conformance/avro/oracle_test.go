@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // ask returns the answers of testdata/Oracle.java.
@@ -13,7 +15,7 @@ func ask[A, Q any](t *testing.T, mode string, questions []Q) []A {
 	t.Helper()
 	libs := os.Getenv("AVRO_LIBS")
 	if libs == "" {
-		t.Skip("AVRO_LIBS is not set to the directory of Avro's jars")
+		testkit.SkipMissing(t, "AVRO_LIBS is not set to the directory of Avro's jars")
 	}
 	var in, log bytes.Buffer
 	for _, q := range questions {

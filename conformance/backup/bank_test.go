@@ -93,7 +93,7 @@ func (b bank) startApp(t *testing.T, s *site, stateDir string, purgeInterval tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, err := os.OpenFile(filepath.Join(t.ArtifactDir(), "app.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(filepath.Join(rig.LogDir(t), "app.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}

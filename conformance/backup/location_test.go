@@ -16,6 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/sinks"
@@ -24,7 +25,7 @@ import (
 // location is the arguments that name a backup.
 type location []string
 
-func newDirectory(t *testing.T, _ int) location { return location{t.TempDir()} }
+func newDirectory(t *testing.T, _ int) location { return location{testkit.Dir(t)} }
 
 // startBucket starts MinIO, and returns a function that gives each seed a prefix in it.
 func startBucket(t *testing.T) func(t *testing.T, seed int) location {

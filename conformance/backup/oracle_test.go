@@ -66,7 +66,7 @@ type scenario struct {
 
 // newScenario creates the topics and starts the app.
 func newScenario(t *testing.T, seed int, source *site, l location) *scenario {
-	s := &scenario{t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), site: source, location: l, stateDir: t.TempDir()}
+	s := &scenario{t: t, rng: rand.New(rand.NewPCG(uint64(seed), 0)), site: source, location: l, stateDir: testkit.Dir(t)}
 	s.bank = bank(fmt.Sprint("s", seed, "."))
 	// With the short times, tombstones and repartitioned records disappear while the backup is down.
 	s.bank.createTopics(t, source, pickOne(s.rng, "300", "86400000"))
@@ -132,7 +132,7 @@ func (s *scenario) restorePoints(points []point, shared *site) {
 	for _, i := range slices.Backward(picked) {
 		p, kind, newerState := points[i], pickOne(s.rng, "fresh", "fresh", "shared", "shared", "source"), s.rng.IntN(3) > 0
 		if !newerState {
-			s.stateDir = s.t.TempDir()
+			s.stateDir = testkit.Dir(s.t)
 		}
 		s.t.Run(fmt.Sprintf("point%d-%s-state=%t", p.Number, kind, newerState), func(t *testing.T) {
 			if !p.Consistent {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/sinks"
@@ -56,7 +57,7 @@ func (b broker) createTopic(t *testing.T, partitions int32) {
 func startMinIO(t *testing.T) (_ *minio.Core, pid int) {
 	program := os.Getenv("MINIO_BIN")
 	if program == "" {
-		t.Skip("MINIO_BIN is not set")
+		testkit.SkipMissing(t, "MINIO_BIN is not set")
 	}
 	if info, err := os.Stat(program); err == nil && info.IsDir() {
 		program = filepath.Join(program, "minio")

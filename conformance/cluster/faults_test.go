@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -88,11 +89,16 @@ func mountSmallDisk(t *testing.T, n *rig.Node) {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, testkit.Size("size=256m", "size=3g")); err != nil {
-		t.Logf("cannot mount a tmpfs: %v", err)
+		t.Run("full disk", func(t *testing.T) { testkit.SkipMissing(t, "cannot mount a tmpfs: %v", err) })
 		return
 	}
 	t.Cleanup(func() {
 		n.Stop(syscall.SIGKILL)
+		if t.Failed() { // unmounting discards the data
+			if out, err := exec.Command("cp", "-a", "--sparse=always", data, data+"-tmpfs").CombinedOutput(); err != nil {
+				t.Logf("cannot keep the data of broker %d: %v\n%s", n.ID, err, out)
+			}
+		}
 		if err := syscall.Unmount(data, syscall.MNT_DETACH); err != nil {
 			t.Error(err)
 		}

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -37,7 +39,7 @@ func (o *operator) startPageViews() *pageViews {
 	o.t.Helper()
 	binary := rig.Program(o.t, "./examples/pv-uv")
 	cmd := exec.CommandContext(o.t.Context(), binary,
-		"-input", "-", "-json", "-http", "off", "-data", o.t.TempDir(), "-brokers", strings.Join(o.c.Addrs(), ","))
+		"-input", "-", "-json", "-http", "off", "-data", testkit.Dir(o.t), "-brokers", strings.Join(o.c.Addrs(), ","))
 	cmd.Stderr = o.t.Output()
 	in, err := cmd.StdinPipe()
 	o.check(err)

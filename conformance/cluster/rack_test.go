@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -82,7 +83,7 @@ func TestConsumerReadsFromFollower(t *testing.T) {
 	t.Run("franz-go", func(t *testing.T) { readFromFollower(t, (*rackReader).startFranz) })
 	t.Run("Java", func(t *testing.T) {
 		if os.Getenv("KAFKA_LIBS") == "" {
-			t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
+			testkit.SkipMissing(t, "KAFKA_LIBS is not set to the directory of Kafka's jars")
 		}
 		readFromFollower(t, (*rackReader).startJava)
 	})

@@ -288,7 +288,7 @@ func (o *operator) checksums(dir string) (sums []string) {
 // expectNotAdmitted runs an old binary on an empty directory until it logs why it cannot be a broker of the cluster.
 func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 	o.t.Helper()
-	log, err := os.Create(filepath.Join(o.t.TempDir(), "log"))
+	log, err := os.Create(filepath.Join(testkit.Dir(o.t), "log"))
 	o.check(err)
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
@@ -308,7 +308,7 @@ func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 func (o *operator) expectJoinRefused(old string) {
 	o.t.Helper()
 	via := o.c.Nodes[0]
-	o.expectNotAdmitted(exec.Command(old, "server", "--data", o.t.TempDir(), "--listen", rig.FreeAddr(o.t),
+	o.expectNotAdmitted(exec.Command(old, "server", "--data", testkit.Dir(o.t), "--listen", rig.FreeAddr(o.t),
 		"--join", via.PeerAddr(), "--set", "weir.admin.listener="))
 	o.await(func(ctx context.Context) error { return o.weir(ctx, via, "cluster", "status", "--check") })
 	o.awaitQuorum()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/bench"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var records = flag.Int("records", 20_000, "records that each group handles")
@@ -41,7 +42,7 @@ func TestGroup(t *testing.T) {
 }
 
 func startWeir(t *testing.T) []string {
-	brokers, stopBroker, err := testcluster.Broker(t.Context(), t.TempDir())
+	brokers, stopBroker, err := testcluster.Broker(t.Context(), testkit.Dir(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,9 +57,9 @@ func startWeir(t *testing.T) []string {
 func startKafka(t *testing.T) []string {
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
+		testkit.SkipMissing(t, "KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
-	b, err := bench.StartKafka(t.Context(), libs, t.TempDir())
+	b, err := bench.StartKafka(t.Context(), libs, testkit.Dir(t))
 	if err != nil {
 		t.Fatal(err)
 	}

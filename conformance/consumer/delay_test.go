@@ -7,13 +7,15 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/delay/service"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // startDelayService runs a delay service until the test ends.
 func startDelayService(t *testing.T, brokers []string) {
 	t.Helper()
 	s, err := service.New(service.Config{
-		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Dir: testkit.Dir(t),
+		Logger: slog.New(slog.NewTextHandler(testkit.KeptLog(t, "delay.log"), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -70,14 +70,14 @@ func runMember(brokers []string, mode string) error {
 type member struct {
 	t      *testing.T
 	cmd    *exec.Cmd
-	stderr strings.Builder
+	stderr *testkit.LogBuffer
 }
 
 func newMember(t *testing.T, brokers []string, mode string) *member {
 	t.Helper()
-	m := &member{t: t, cmd: exec.Command(os.Args[0])}
+	m := &member{t: t, cmd: exec.Command(os.Args[0]), stderr: testkit.KeptLog(t, "member.log")}
 	m.cmd.Env = append(os.Environ(), "CONFORMANCE_MEMBER="+strings.Join(brokers, ","), "CONFORMANCE_MODE="+mode)
-	m.cmd.Stderr = &m.stderr
+	m.cmd.Stderr = m.stderr
 	if err := m.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func (m *member) kill() {
 	m.t.Helper()
 	_ = m.cmd.Process.Kill()
 	if err := m.cmd.Wait(); err == nil {
-		m.t.Errorf("a member exited before it was killed:\n%s", &m.stderr)
+		m.t.Errorf("a member exited before it was killed:\n%s", m.stderr)
 	}
 }
 
@@ -103,6 +103,6 @@ func (m *member) stop() {
 	m.t.Helper()
 	_ = m.cmd.Process.Signal(syscall.SIGTERM)
 	if err := m.cmd.Wait(); err != nil {
-		m.t.Errorf("a member that was stopped exited with %v:\n%s", err, &m.stderr)
+		m.t.Errorf("a member that was stopped exited with %v:\n%s", err, m.stderr)
 	}
 }

@@ -39,7 +39,7 @@ func newDatabase(t *testing.T, server *rig.Server, seed uint64, r route) *databa
 	if r.documents {
 		d.name += "_mongodb" // both sinks may run a seed at the same time
 	}
-	d.must(server.EnsureStarted())
+	server.Use(t)
 	admin := cdc.Connect(t, server, "")
 	for _, name := range []string{d.name, d.name + "_copy"} {
 		_, err := admin.ExecContext(t.Context(), "CREATE DATABASE "+name)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -38,7 +39,7 @@ func pooler(t *testing.T, db *database) string {
 	t.Helper()
 	const program = "/usr/sbin/pgbouncer"
 	if _, err := os.Stat(program); err != nil {
-		t.Skip("PgBouncer is not installed; .ci/run conformance installs it")
+		testkit.SkipMissing(t, "PgBouncer is not installed; .ci/run conformance installs it")
 	}
 	address := rig.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(address)

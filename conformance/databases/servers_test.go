@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
 	_ "modernc.org/sqlite"
 
 	"github.com/weirstream/weir/conformance/rig"
@@ -39,13 +40,11 @@ var databases struct {
 func open(t *testing.T, kind string) *database {
 	t.Helper()
 	if kind == "sqlite" {
-		path := filepath.Join(t.TempDir(), "test.db")
+		path := filepath.Join(testkit.Dir(t), "test.db")
 		return connect(t, &database{t: t, kind: kind, url: "jdbc:sqlite:" + path}, "sqlite", "file:"+path+"?_pragma=busy_timeout(20000)&_pragma=journal_mode(wal)")
 	}
 	s := servers[kind]
-	if err := s.EnsureStarted(); err != nil {
-		t.Fatal(err)
-	}
+	s.Use(t)
 	databases.Lock()
 	databases.n++
 	name := fmt.Sprintf("test%d", databases.n)

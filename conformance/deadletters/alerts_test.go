@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -171,7 +172,7 @@ func fullDisk(t *testing.T) string {
 	t.Helper()
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=64m"); err != nil {
-		t.Logf("cannot mount a tmpfs, which requires root: %v", err)
+		t.Run("full disk", func(t *testing.T) { testkit.SkipMissing(t, "cannot mount a tmpfs, which requires root: %v", err) })
 		return ""
 	}
 	t.Cleanup(func() {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -28,7 +29,7 @@ func lookPath(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
-		t.Skipf("%s is not installed: %v", name, err)
+		testkit.SkipMissing(t, "%s is not installed: %v", name, err)
 	}
 	return path
 }
@@ -87,7 +88,7 @@ type fixture struct {
 func newFixture(t *testing.T, args ...string) *fixture {
 	t.Helper()
 	fx := &fixture{t: t, addr: rig.FreeAddr(t)}
-	start(t, "weir is ready", rig.Binary(), append([]string{"server", "--data", t.TempDir(), "--listen", fx.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
+	start(t, "weir is ready", rig.Binary(), append([]string{"server", "--data", testkit.Dir(t), "--listen", fx.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
 	var err error
 	if fx.cl, err = kgo.NewClient(kgo.SeedBrokers(fx.addr), kgo.RecordPartitioner(kafka.Partitioner())); err != nil {
 		t.Fatal(err)

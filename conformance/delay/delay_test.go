@@ -66,7 +66,7 @@ func forEachBroker(t *testing.T, test func(t *testing.T, c *rig.Cluster)) {
 // serve runs a delay service in a separate process.
 func serve(t *testing.T, c *rig.Cluster) *rig.Process {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.Dir(t)
 	properties := filepath.Join(dir, "client.properties")
 	if err := os.WriteFile(properties, []byte(strings.Join(c.Lines(), "\n")), 0o600); err != nil {
 		t.Fatal(err)

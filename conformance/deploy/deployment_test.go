@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore/leveldb"
 	"github.com/weirstream/weir/streams"
 
@@ -77,7 +78,7 @@ func newDeployment(t *testing.T, c *rig.Cluster, seed uint64) *deployment {
 	d.create("side", 2)
 	d.create("results", 1)
 	for range 1 + r.IntN(3) {
-		d.instances = append(d.instances, &instance{dir: t.TempDir()})
+		d.instances = append(d.instances, &instance{dir: testkit.Dir(t)})
 	}
 	t.Cleanup(d.stopAll)
 	d.log.Info("TEST starting", slog.Int("instances", len(d.instances)), slog.Int("workers", d.config.Workers),
@@ -96,7 +97,7 @@ func (d *deployment) newProducer() {
 }
 
 func (d *deployment) openLog() {
-	file, err := os.Create(filepath.Join(d.t.TempDir(), "app.log"))
+	file, err := os.Create(filepath.Join(testkit.Dir(d.t), "app.log"))
 	d.must(err)
 	d.log = slog.New(slog.NewTextHandler(file, nil))
 	d.t.Cleanup(func() {

@@ -128,7 +128,7 @@ func (f trackedFile) Open() (io.ReadCloser, error) { return os.Open(filepath.Joi
 func trackedFiles(t *testing.T) []zip.File {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
-		t.Skipf("this is not a git checkout: %v", err)
+		testkit.SkipMissing(t, "this is not a git checkout: %v", err)
 	}
 	var files []zip.File
 	for name := range strings.SplitSeq(strings.TrimSuffix(run(t, root, nil, "git", "ls-files", "-z"), "\x00"), "\x00") {

@@ -45,7 +45,7 @@ func TestSecureKafkaSource(t *testing.T) {
 func startSecureWeirSite(t *testing.T, ca *rig.CA) *site {
 	s := &site{addrs: rig.FreeAddr(t), login: ca.Login(rig.Admin), toolArgs: []string{"--command-config", ca.ClientProperties(t, rig.Admin)}}
 	lines := slices.Concat(ca.BrokerProperties(t), siteSettings(1), []string{
-		"log.dirs=" + t.TempDir(), "listeners=SASL_SSL://" + s.addrs, "sasl.enabled.mechanisms=SCRAM-SHA-512", "weir.admin.listener=",
+		"log.dirs=" + testkit.Dir(t), "listeners=SASL_SSL://" + s.addrs, "sasl.enabled.mechanisms=SCRAM-SHA-512", "weir.admin.listener=",
 		"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 	})
 	s.connect(t)

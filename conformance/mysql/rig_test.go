@@ -86,9 +86,7 @@ var databases, connectorIDs atomic.Int64
 // open creates a database on the shared server.
 func open(t *testing.T) *database {
 	t.Helper()
-	if err := server.EnsureStarted(); err != nil {
-		t.Fatal(err)
-	}
+	server.Use(t)
 	name := fmt.Sprintf("test%d", databases.Add(1))
 	connectTo(t, server, "").run("CREATE DATABASE " + name)
 	return connectTo(t, server, name)

@@ -39,9 +39,7 @@ var databases atomic.Int64
 
 func open(t *testing.T) *database {
 	t.Helper()
-	if err := server.EnsureStarted(); err != nil {
-		t.Fatal(err)
-	}
+	server.Use(t)
 	name := fmt.Sprintf("test%d", databases.Add(1))
 	all := connect(t, "")
 	all.run("CREATE DATABASE " + name)

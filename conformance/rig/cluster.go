@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // Cluster is a Weir or Kafka cluster, described by its client properties.
@@ -77,7 +78,7 @@ func FreeAddr(t testing.TB) string {
 // StartWeir starts a broker with additional key=value settings.
 func StartWeir(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
-	dir, addr := t.TempDir(), FreeAddr(t)
+	dir, addr := testkit.Dir(t), FreeAddr(t)
 	c := &Cluster{Properties: map[string]string{"bootstrap.servers": addr}}
 	args := []string{"server", "--data", filepath.Join(dir, "data"), "--listen", addr, "--log-level", "warn"}
 	for _, s := range append([]string{"weir.admin.listener=", "group.initial.rebalance.delay.ms=0"}, settings...) {
@@ -95,9 +96,9 @@ func StartSecureKafka(t testing.TB) *Cluster {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
+		testkit.SkipMissing(t, "KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
-	dir, addr, quorum := t.TempDir(), FreeAddr(t), FreeAddr(t)
+	dir, addr, quorum := testkit.Dir(t), FreeAddr(t), FreeAddr(t)
 	authority, keystore := certificates(t, dir)
 	const module = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 	properties := filepath.Join(dir, "server.properties")

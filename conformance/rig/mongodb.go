@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -35,6 +37,7 @@ type MongoDB struct {
 	dir        string
 	once       sync.Once
 	err        error
+	keep       atomic.Bool // a test that used the servers has failed
 }
 
 // Mongod is a member of a [MongoDB].
@@ -91,21 +94,26 @@ func (m *MongoDB) useOnce(t testing.TB) *MongoDB {
 func (m *MongoDB) Use(t testing.TB) *MongoDB {
 	t.Helper()
 	if os.Getenv("MONGOBIN") == "" {
-		t.Skip("MONGOBIN is not set to the directory of mongod")
+		testkit.SkipMissing(t, "MONGOBIN is not set to the directory of mongod")
 	}
-	if m.once.Do(func() { m.err = m.start() }); m.err != nil {
+	m.once.Do(func() { m.err = m.start() })
+	keepOnFailure(t, &m.keep, "MongoDB", m.dir)
+	if m.err != nil {
 		t.Fatal(m.err)
 	}
 	return m
 }
 
-// Close kills the servers, if they were started, and removes their files.
+// Close kills the servers, if they were started, and removes their files unless a test that used them has failed.
 func (m *MongoDB) Close() error {
 	if m.Client != nil {
 		disconnect(m.Client)
 	}
 	for _, member := range m.Members {
 		member.Kill()
+	}
+	if m.keep.Load() {
+		return nil
 	}
 	return os.RemoveAll(m.dir) // it may be ""
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -29,11 +30,11 @@ func StartShardedMongoDB(t testing.TB) *MongoDB {
 func startNamedSet(t testing.TB, name string, args ...string) string {
 	t.Helper()
 	if os.Getenv("MONGOBIN") == "" {
-		t.Skip("MONGOBIN is not set to the directory of mongod")
+		testkit.SkipMissing(t, "MONGOBIN is not set to the directory of mongod")
 	}
 	// A mongos holds back an event until each shard has passed its time, which takes an idle one 10 s by default.
 	d := NewMongoDB(0, append(args, "--replSet="+name, "--setParameter=periodicNoopIntervalSecs=1")...).Members[0]
-	d.Addr, d.Dir, d.Log = FreeAddr(t), t.TempDir(), filepath.Join(t.TempDir(), "log")
+	d.Addr, d.Dir, d.Log = FreeAddr(t), testkit.Dir(t), filepath.Join(testkit.Dir(t), "log")
 	t.Cleanup(d.Kill)
 	d.Start(t)
 	client, err := d.connect()
@@ -49,7 +50,7 @@ func startNamedSet(t testing.TB, name string, args ...string) string {
 func (m *MongoDB) withMongos(t testing.TB, configServer string) *MongoDB {
 	t.Helper()
 	d := m.Members[0]
-	d.Addr, d.Log = FreeAddr(t), filepath.Join(t.TempDir(), "log")
+	d.Addr, d.Log = FreeAddr(t), filepath.Join(testkit.Dir(t), "log")
 	_, port, err := net.SplitHostPort(d.Addr)
 	if err != nil {
 		t.Fatal(err)

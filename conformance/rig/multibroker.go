@@ -18,12 +18,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // MultiBroker is a cluster of several brokers.
 type MultiBroker struct {
 	Nodes   []*Node
 	t       *testing.T
+	logs    string // directory for the logs of brokers and clients
 	clients atomic.Int32
 
 	// Only in a secured cluster:
@@ -85,7 +87,7 @@ func StartKafkaCluster(t *testing.T, n int, prepare func(*MultiBroker)) *MultiBr
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
+		testkit.SkipMissing(t, "KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	f := newMultiBroker(t, n)
 	for _, n := range f.Nodes {
@@ -108,7 +110,7 @@ func StartKafkaCluster(t *testing.T, n int, prepare func(*MultiBroker)) *MultiBr
 
 func newMultiBroker(t *testing.T, n int) *MultiBroker {
 	t.Helper()
-	f := &MultiBroker{t: t}
+	f := &MultiBroker{t: t, logs: LogDir(t)}
 	for range n {
 		f.newNode()
 	}
@@ -117,8 +119,8 @@ func newMultiBroker(t *testing.T, n int) *MultiBroker {
 
 func (m *MultiBroker) newNode() *Node {
 	t, id := m.t, len(m.Nodes)+1
-	n := &Node{ID: id, Addr: FreeAddr(t), Dir: t.TempDir(), voter: FreeAddr(t)}
-	n.file, n.log = filepath.Join(n.Dir, "server.properties"), filepath.Join(t.ArtifactDir(), fmt.Sprint("broker", id, ".log"))
+	n := &Node{ID: id, Addr: FreeAddr(t), Dir: testkit.Dir(t), voter: FreeAddr(t)}
+	n.file, n.log = filepath.Join(n.Dir, "server.properties"), filepath.Join(m.logs, fmt.Sprint("broker", id, ".log"))
 	n.Set(fmt.Sprint("node.id=", id), "log.dirs="+filepath.Join(n.Dir, "data"), "process.roles=broker,controller",
 		"default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
 		"group.initial.rebalance.delay.ms=0")
@@ -150,7 +152,7 @@ func (m *MultiBroker) start(prepare func(m *MultiBroker)) *MultiBroker {
 		sig := syscall.SIGKILL
 		if m.t.Failed() {
 			m.logStatus()
-			sig = syscall.SIGQUIT // dumps the stacks; -artifacts keeps the logs
+			sig = syscall.SIGQUIT // dumps the stacks into the logs
 		}
 		for _, n := range m.Nodes {
 			if n.peers == nil { // a JVM does not exit on SIGQUIT
@@ -262,10 +264,10 @@ func (m *MultiBroker) Addrs() []string {
 	return all
 }
 
-// Client returns a client with default settings whose log is saved as a test artifact. The caller closes it.
+// Client returns a client with default settings whose log is saved in a [LogDir]. The caller closes it.
 func (m *MultiBroker) Client(opts ...kgo.Opt) *kgo.Client {
 	m.t.Helper()
-	log, err := os.Create(filepath.Join(m.t.ArtifactDir(), fmt.Sprintf("client%d.log", m.clients.Add(1))))
+	log, err := os.Create(filepath.Join(m.logs, fmt.Sprintf("client%d.log", m.clients.Add(1))))
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // ReleasedBinary returns the path of weir as it was at a commit. That is CONFORMANCE_BIN_<commit> if the variable is set.
@@ -26,7 +28,7 @@ func ReleasedBinary(t *testing.T, commit string) string {
 		return binary
 	}
 	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("this clone lacks commit %s: run git fetch --unshallow, or set %s to a binary of it (%v: %s)", commit, variable, err, out)
+		testkit.SkipMissing(t, "this clone lacks commit %s: run git fetch --unshallow, or set %s to a binary of it (%v: %s)", commit, variable, err, out)
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)

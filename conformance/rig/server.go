@@ -12,7 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"testing"
 	"time"
 
 	_ "github.com/go-sql-driver/mysql" // for database/sql
@@ -39,6 +41,7 @@ type Server struct {
 	once sync.Once
 	cmd  *exec.Cmd
 	err  error
+	keep atomic.Bool // a test that used the server has failed
 }
 
 // DSN returns the database/sql data source name for a user and database.
@@ -48,6 +51,27 @@ func (s *Server) DSN(user, database string) string { return s.dsn(s.Port, user, 
 func (s *Server) EnsureStarted() error {
 	s.once.Do(func() { s.err = s.start() })
 	return s.err
+}
+
+// Use starts the server on the first call. If the test fails, [Server.Stop] keeps the server's log and data.
+func (s *Server) Use(t testing.TB) {
+	t.Helper()
+	err := s.EnsureStarted()
+	keepOnFailure(t, &s.keep, s.Scheme, s.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// keepOnFailure sets keep if the test fails. A shared server outlives the test, so it cannot have one of the test's directories.
+func keepOnFailure(t testing.TB, keep *atomic.Bool, server, dir string) {
+	t.Helper()
+	t.Cleanup(func() {
+		if t.Failed() && dir != "" {
+			keep.Store(true)
+			t.Logf("the log and data of the %s server are kept in %s", server, dir)
+		}
+	})
 }
 
 // PostgresBin returns the directory with PostgreSQL's programs: $PGBIN, or that of Debian's version 15.
@@ -249,11 +273,14 @@ func (s *Server) Restart() error {
 	return s.launch()
 }
 
-// Stop stops the server, if it was started, and removes its files.
+// Stop stops the server, if it was started, and removes its files unless a test that used it has failed.
 func (s *Server) Stop() error {
 	if s.Dir == "" {
 		return nil
 	}
 	s.halt()
+	if s.keep.Load() {
+		return nil
+	}
 	return os.RemoveAll(s.Dir)
 }

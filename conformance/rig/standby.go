@@ -17,7 +17,7 @@ func (s *Server) Start(t *testing.T) *Server {
 			t.Error(err)
 		}
 	})
-	check(t, s.EnsureStarted())
+	s.Use(t)
 	return s
 }
 

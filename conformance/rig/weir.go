@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var built struct {
@@ -83,6 +86,15 @@ func Main(m *testing.M, servers ...*Server) int {
 	return code
 }
 
+// LogDir returns a directory for logs. It is kept if the test fails, and with -artifacts also if it passes.
+func LogDir(t testing.TB) string {
+	t.Helper()
+	if f := flag.Lookup("test.artifacts"); f != nil && f.Value.String() == "true" {
+		return t.ArtifactDir()
+	}
+	return testkit.Dir(t)
+}
+
 // Process is a process of the weir binary.
 type Process struct {
 	Args []string
@@ -114,7 +126,7 @@ func (p *Process) Start() {
 // Spawn starts a process of weir, which is killed at the end of the test.
 func Spawn(t testing.TB, up func() bool, args ...string) *Process {
 	t.Helper()
-	p := &Process{t: t, Args: args, Log: filepath.Join(t.TempDir(), "weir.log"), Up: up}
+	p := &Process{t: t, Args: args, Log: filepath.Join(testkit.Dir(t), "weir.log"), Up: up}
 	p.Start()
 	t.Cleanup(func() {
 		p.Kill()
@@ -171,7 +183,7 @@ func StartWorkerOn(t testing.TB, c *Cluster, group string, settings ...string) *
 // StartWorkerWithBinary is like [StartWorkerOn], but runs another binary, such as a [ReleasedBinary].
 func StartWorkerWithBinary(t testing.TB, program string, c *Cluster, group string, settings ...string) *Worker {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.Dir(t)
 	w := &Worker{Cluster: c, Broker: c.Addr(), URL: "http://" + FreeAddr(t)}
 	properties := filepath.Join(dir, "worker.properties")
 	text := strings.Join(slices.Concat(c.Lines(), []string{

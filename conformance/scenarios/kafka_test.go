@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // kafka is a process of Kafka's test driver, which runs one scenario after another.
@@ -21,7 +23,7 @@ func startKafka(t *testing.T) *kafka {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
+		testkit.SkipMissing(t, "KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	if found, err := filepath.Glob(filepath.Join(libs, "kafka-streams-test-utils-*")); err != nil || len(found) == 0 {
 		t.Fatalf("%s has no kafka-streams-test-utils; run scripts/kafka-libs again", libs)

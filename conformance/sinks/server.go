@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
 // Server starts a program and waits until it is up. It runs until kill is called or the test ends.
 func Server(tb testing.TB, cmd *exec.Cmd, up func() bool) (kill func()) {
 	tb.Helper()
-	log, err := os.Create(filepath.Join(tb.TempDir(), "server.log"))
+	log, err := os.Create(filepath.Join(testkit.Dir(tb), "server.log"))
 	if err != nil {
 		tb.Fatal(err)
 	}

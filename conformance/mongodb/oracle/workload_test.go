@@ -69,6 +69,9 @@ func newWorkload(t *testing.T, r route, client *mongo.Client, c *counts, existin
 func dropDatabases(t *testing.T, client *mongo.Client, r route) {
 	t.Helper()
 	for _, name := range []string{"a", "b", "c", "copy"} {
+		if t.Failed() {
+			keepDocuments(t, client.Database(r.database(name)))
+		}
 		if err := rig.RetryFor(context.Background(), 30*time.Second, client.Database(r.database(name)).Drop); err != nil {
 			t.Error(err)
 		}

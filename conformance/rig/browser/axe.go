@@ -1,6 +1,10 @@
 package browser
 
-import "os"
+import (
+	"os"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
 
 // CheckAccessibility reports each serious or critical finding of axe-core on the current page as an error of the test. It does
 // nothing unless $AXE_CORE names the file axe.min.js of the npm package axe-core.
@@ -8,6 +12,9 @@ func (b *Browser) CheckAccessibility(view string) {
 	b.t.Helper()
 	file := os.Getenv("AXE_CORE")
 	if file == "" {
+		if os.Getenv("TEST_STRICT") == "1" { // in other runs, a skip would lose the rest of the test
+			testkit.SkipMissing(b.t, "AXE_CORE is not set to the file axe.min.js")
+		}
 		return
 	}
 	if !Eval[bool](b, `"axe" in window`) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // stepTimeout is generous, because it only ends a step that has failed.
@@ -38,7 +39,7 @@ func New(t *testing.T) *Browser {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skipf("chromium is not installed: %v", err)
+		testkit.SkipMissing(t, "chromium is not installed: %v", err)
 	}
 	ctx, cancel := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.WindowSize(1280, 1100),

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -38,13 +39,13 @@ func (j Judge) Start(t *testing.T, more ...string) (w *Worker, pid int) {
 	t.Helper()
 	kafka, plugin := os.Getenv("KAFKA_LIBS"), os.Getenv(j.Libs)
 	if kafka == "" || plugin == "" {
-		t.Skipf("KAFKA_LIBS and %s are not set to directories of jars", j.Libs)
+		testkit.SkipMissing(t, "KAFKA_LIBS and %s are not set to directories of jars", j.Libs)
 	}
 	port, err := env.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, cluster := t.TempDir(), rig.StartWeir(t, "message.max.bytes=67108864")
+	dir, cluster := testkit.Dir(t), rig.StartWeir(t, "message.max.bytes=67108864")
 	w = &Worker{&rig.Worker{Cluster: cluster, Broker: cluster.Addr(), URL: "http://127.0.0.1:" + port}, t}
 	write := func(name string, lines ...string) string {
 		file := filepath.Join(dir, name)

@@ -71,7 +71,7 @@ func TestPyarrowReadsParquet(t *testing.T) {
 		modules := t.TempDir()
 		install := exec.CommandContext(t.Context(), "python3", "-m", "pip", "install", "--no-compile", "--target", modules, "pyarrow==26.0.1")
 		if out, err := install.CombinedOutput(); err != nil {
-			t.Skipf("pip cannot install pyarrow: %v\n%.300s", err, out)
+			testkit.SkipMissing(t, "pip cannot install pyarrow: %v\n%.300s", err, out)
 		}
 		t.Setenv("PYTHONPATH", modules)
 	}

@@ -30,8 +30,9 @@ func startServer(tb testing.TB) server {
 	if running != "" {
 		return server(running)
 	}
-	if home == "" || !testkit.Full() {
-		tb.Skip("needs OPENSEARCH_HOME and TEST_FULL=1")
+	testkit.Soak(tb, "OpenSearch needs a JVM")
+	if home == "" {
+		testkit.SkipMissing(tb, "OPENSEARCH_HOME is not set")
 	}
 	must := func(err error) {
 		tb.Helper()
@@ -46,7 +47,13 @@ func startServer(tb testing.TB) server {
 	must(os.MkdirAll(home+"/plugins", 0o755))  // conda's package lacks it
 	dir, err := os.MkdirTemp("", "opensearch") //nolint:usetesting // another user cannot enter the parent of TempDir
 	must(err)
-	tb.Cleanup(func() { os.RemoveAll(dir) })
+	tb.Cleanup(func() {
+		if tb.Failed() {
+			tb.Logf("the data of OpenSearch is kept in %s", dir)
+			return
+		}
+		os.RemoveAll(dir)
+	})
 	addr := rig.FreeAddr(tb)
 	_, port, _ := net.SplitHostPort(addr)
 	for name, text := range map[string]string{
