@@ -21,7 +21,7 @@ import (
 func needDuckDB(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("duckdb"); err != nil {
-		t.Skip("the command duckdb is not on the PATH")
+		testkit.SkipMissing(t, "the command duckdb is not on the PATH")
 	}
 }
 
@@ -54,7 +54,7 @@ func TestQueriesEqualSQL(t *testing.T) {
 // TestFlinkEqualsSQL needs Java and Flink, which CI installs under --all.
 func TestFlinkEqualsSQL(t *testing.T) {
 	if os.Getenv("FLINK_LIBS") == "" {
-		t.Skip("FLINK_LIBS is not set")
+		testkit.SkipMissing(t, "FLINK_LIBS is not set")
 	}
 	o := testOptions(t)
 	o.events, o.rate, o.flinkLibs = 1_000_000, 3000, os.Getenv("FLINK_LIBS")

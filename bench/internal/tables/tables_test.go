@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/bench/internal/rig"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestTextIsTheFormatOfCopy(t *testing.T) {
@@ -28,7 +29,7 @@ func TestTextIsTheFormatOfCopy(t *testing.T) {
 func TestWorkloads(t *testing.T) {
 	program := os.Getenv("CONFORMANCE_BIN")
 	if program == "" {
-		t.Skip("CONFORMANCE_BIN is not set to a weir binary")
+		testkit.SkipMissing(t, "CONFORMANCE_BIN is not set to a weir binary")
 	}
 	const rows = 60_000
 	broker := testcluster.Start(t)[0]
@@ -39,7 +40,7 @@ func TestWorkloads(t *testing.T) {
 			c := rig.Config{Program: program, Libs: libs, Broker: broker, ID: id, Dir: filepath.Join(t.TempDir(), id)}
 			f, copied, err := w.Run(t.Context(), c)
 			if errors.Is(err, rig.ErrNoPostgres) {
-				t.Skip(err)
+				testkit.SkipMissing(t, "%v", err)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -56,5 +57,9 @@ func TestWorkloads(t *testing.T) {
 	}
 	if kafka, debezium := os.Getenv("KAFKA_LIBS"), os.Getenv("DEBEZIUM_LIBS"); kafka != "" && debezium != "" {
 		run(Workload{Connector: Snapshot, Debezium: debezium}, kafka)
+	} else {
+		t.Run("Debezium", func(t *testing.T) {
+			testkit.SkipMissing(t, "KAFKA_LIBS and DEBEZIUM_LIBS are not set to directories of jars")
+		})
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func must[T any](v T, err error) T {
@@ -270,7 +271,7 @@ func TestPKCS12WithCAEntriesBesideTheKey(t *testing.T) {
 func TestEncryptedPEMKeysFromOpenSSL(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
+		testkit.SkipMissing(t, "openssl is not installed")
 	}
 	own := newFixture().files["own"]
 	_, chain := pem.Decode(own)
