@@ -157,7 +157,7 @@ func TestLargeLibrariesAreNotLinked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, library := range []string{"go-mysql-org", "go-redis", "minio-go", "parquet-go"} {
+	for _, library := range []string{"go-mysql-org", "redigo", "minio-go", "parquet-go"} {
 		if strings.Contains(string(deps), library) {
 			t.Errorf("package connect imports %s", library)
 		}

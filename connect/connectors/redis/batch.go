@@ -33,7 +33,7 @@ func (w *words) addValue(v plugin.Value) error {
 
 func (w *words) reset() { w.text, w.ends = w.text[:0], w.ends[:0] }
 
-func (w *words) appendTo(all []string) []string {
+func (w *words) appendTo(all []any) []any {
 	text, start := string(w.text), 0
 	for _, end := range w.ends {
 		all, start = append(all, text[start:end]), end
@@ -45,7 +45,6 @@ func (w *words) appendTo(all []string) []string {
 type batch struct {
 	keys, args words
 
-	flat    []string
 	request []any
 }
 
@@ -71,13 +70,10 @@ func (b *batch) addCommand(name string, arguments int) {
 
 func (b *batch) size() int { return len(b.keys.text) + len(b.args.text) }
 
-// eval returns the EVAL request, which is valid until the next call.
-func (b *batch) eval() []any {
-	clear(b.flat)
-	b.flat = b.args.appendTo(b.keys.appendTo(b.flat[:0]))
-	b.request = append(b.request[:0], "EVAL", writeScript, len(b.keys.ends))
-	for i := range b.flat {
-		b.request = append(b.request, &b.flat[i]) // unlike a string, a pointer fits an interface without an allocation
-	}
-	return b.request
+// eval returns the EVAL command, which is valid until the next call.
+func (b *batch) eval() command {
+	clear(b.request) // the words of a longer batch would keep its text in memory
+	b.request = append(b.request[:0], writeScript, len(b.keys.ends))
+	b.request = b.args.appendTo(b.keys.appendTo(b.request))
+	return command{"EVAL", b.request}
 }

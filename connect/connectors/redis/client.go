@@ -10,8 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	goredis "github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
+	redigo "github.com/gomodule/redigo/redis"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
@@ -21,14 +20,18 @@ import (
 // minVersion introduced script flags and redis.acl_check_cmd, without which write.lua could fail halfway.
 const minVersion = 7
 
-// client is a connection to a server that is suitable for the sink.
+// client sends requests to a server that is suitable for the sink.
 type client struct {
-	*goredis.Client
+	pool
 	close func() error
 }
 
 // connect returns a client that is closed when ctx is done. Nothing else interrupts a request that awaits its response.
 func connect(ctx context.Context, c plugin.Config) (*client, error) {
+	return connectOver(ctx, env.RealNetwork(), c)
+}
+
+func connectOver(ctx context.Context, network env.Network, c plugin.Config) (*client, error) {
 	e, err := parseEndpoint(c)
 	if err != nil {
 		return nil, err
@@ -37,23 +40,22 @@ func connect(ctx context.Context, c plugin.Config) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cl := &client{Client: goredis.NewClient(&goredis.Options{
-		Addr: e.addr(), DB: e.database, ClientName: e.clientName,
-		Username: e.user, Password: e.password, AuthEmptyPassword: e.user != "",
-		Dialer:      func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, config, addr), nil },
-		DialTimeout: c.Duration("redis.socket.connect.timeout.ms"), ReadTimeout: e.timeout,
-		// One retry replaces a connection that the server has closed. It cannot write a batch twice, because the script
-		// compares the offsets.
-		MaxRetries: 1, DialerRetries: 1, PipelinePoolSize: -1,
-		Protocol: 2, DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	})}
-	closeOnce := sync.OnceValue(cl.Close)
+	dial := func(ctx context.Context) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.Duration("redis.socket.connect.timeout.ms"))
+		defer cancel()
+		if config != nil {
+			return secure.Dial(ctx, network, config, e.addr())
+		}
+		return network.Dial(ctx, e.addr())
+	}
+	cl := &client{pool: pool{endpoint: e, dial: dial}}
+	closeOnce := sync.OnceValue(cl.closeAll)
 	stop := context.AfterFunc(ctx, func() { _ = closeOnce() })
 	cl.close = func() error {
 		stop()
 		return closeOnce()
 	}
-	hello, err := cl.Do(ctx, "HELLO", 2).Slice()
+	hello, err := redigo.Values(cl.do(ctx, "HELLO", 2))
 	if err = cl.explain(err); err == nil {
 		err = checkServer(hello)
 	}
@@ -63,35 +65,12 @@ func connect(ctx context.Context, c plugin.Config) (*client, error) {
 	return cl, nil
 }
 
-// dial returns a connection, which after a failure only returns the error. go-redis would print the error of a dialer
-// to a global logger, which belongs to the program that embeds the worker.
-func dial(ctx context.Context, config *tls.Config, addr string) (conn net.Conn) {
-	var err error
-	if config != nil {
-		conn, err = secure.Dial(ctx, env.RealNetwork(), config, addr)
-	} else {
-		conn, err = env.RealNetwork().Dial(ctx, addr)
-	}
-	if err != nil {
-		conn, _ = net.Pipe()
-		return failedConn{conn, fmt.Errorf("%w", err)} // go-redis unwraps an error of the handshake once
-	}
-	return conn
-}
-
-type failedConn struct {
-	net.Conn // for addresses and deadlines
-	err      error
-}
-
-func (c failedConn) Read([]byte) (int, error)  { return 0, c.err }
-func (c failedConn) Write([]byte) (int, error) { return 0, c.err }
-
 // checkServer checks the response to HELLO, which unlike INFO needs no permission.
 func checkServer(hello []any) error {
 	server := map[string]string{}
 	for i := 1; i < len(hello); i += 2 {
-		server[fmt.Sprint(hello[i-1])] = fmt.Sprint(hello[i])
+		name, _ := redigo.String(hello[i-1], nil) // the fields that matter are strings
+		server[name], _ = redigo.String(hello[i], nil)
 	}
 	major, _, _ := strings.Cut(server["version"], ".")
 	switch version, _ := strconv.Atoi(major); {
@@ -107,7 +86,7 @@ func checkServer(hello []any) error {
 
 // mayEvictOffsets reports whether the server evicts keys that have no TTL. It reports false if INFO is not permitted.
 func (cl *client) mayEvictOffsets(ctx context.Context) bool {
-	info := cl.Info(ctx, "memory").Val()
+	info, _ := redigo.String(cl.do(ctx, "INFO", "memory"))
 	return strings.Contains(info, "\nmaxmemory_policy:allkeys-") && !strings.Contains(info, "\nmaxmemory:0\r")
 }
 
@@ -116,14 +95,14 @@ func (cl *client) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("request to Redis at %s: %w; %s", cl.Options().Addr, err, remedy(err))
+	return fmt.Errorf("request to Redis at %s: %w; %s", cl.endpoint.addr(), err, remedy(err))
 }
 
 func remedy(err error) string {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return "set redis.cacert to the server's CA, and use a host name of its certificate"
 	}
-	response, ok := errors.AsType[goredis.Error](err)
+	response, ok := errors.AsType[redigo.Error](err)
 	if !ok {
 		return "check that the server is running, and that redis.tls and redis.key.cert match its configuration"
 	}

@@ -1,29 +1,17 @@
 package redis
 
 import (
-	"context"
 	"errors"
 	"net/http/httptest"
 	"strings"
 	"syscall"
 	"testing"
 
-	goredis "github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
-
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 )
 
-type failingLogger struct{ *testing.T }
-
-func (l failingLogger) Printf(_ context.Context, format string, args ...any) {
-	l.Errorf("go-redis logged: "+format, args...)
-}
-
 func TestFailedDialIsOnlyReturned(t *testing.T) {
-	goredis.SetLogger(failingLogger{t})
-	defer logging.Enable()
 	addr, err := env.FreeAddr()
 	if err != nil {
 		t.Fatal(err)

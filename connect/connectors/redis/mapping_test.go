@@ -25,6 +25,13 @@ func configOf(settings string) plugin.Config {
 	return plugin.NewConfig(keys(), values)
 }
 
+func texts(w words) (all []string) {
+	for _, word := range w.appendTo(nil) {
+		all = append(all, word.(string))
+	}
+	return all
+}
+
 // commands returns the commands of a record as text, or the error.
 func commands(settings string, r *plugin.Record) string {
 	m, err := newMapping(configOf(settings))
@@ -37,9 +44,9 @@ func commands(settings string, r *plugin.Record) string {
 		return "error: " + err.Error()
 	}
 	var all []string
-	for args := b.args.appendTo(nil)[2:]; len(args) > 0; {
+	for args := texts(b.args)[2:]; len(args) > 0; {
 		n, _ := strconv.Atoi(args[2])
-		all = append(all, strings.Join(append([]string{args[1], b.keys.appendTo(nil)[1]}, args[3:3+n]...), " "))
+		all = append(all, strings.Join(append([]string{args[1], texts(b.keys)[1]}, args[3:3+n]...), " "))
 		args = args[3+n:]
 	}
 	return strings.Join(all, "; ")

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"sync"
 
-	goredis "github.com/redis/go-redis/v9"
+	redigo "github.com/gomodule/redigo/redis"
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -89,12 +89,12 @@ func (o *offsets) register(ctx context.Context, spans []plugin.Span) error {
 }
 
 func (o *offsets) storeFirstOffset(ctx context.Context, span plugin.Span) error {
-	pipe := o.cl.Pipeline()
+	var commands []command
 	if log := o.logs[span.Place]; log != "" { // Redis may have lost it while the partition was empty
-		pipe.HSetNX(ctx, o.key, logField(span.Place), log)
+		commands = append(commands, newCommand("HSETNX", o.key, logField(span.Place), log))
 	}
-	pipe.HSetNX(ctx, o.key, offsetField(span.Place), span.From)
-	if _, err := pipe.Exec(ctx); err != nil {
+	commands = append(commands, newCommand("HSETNX", o.key, offsetField(span.Place), span.From))
+	if _, err := o.cl.pipeline(ctx, commands...); err != nil {
 		return o.cl.explain(err)
 	}
 	return o.state.Set(ctx, stateKey(span.Place), "stored")
@@ -104,7 +104,7 @@ func (o *offsets) storeFirstOffset(ctx context.Context, span plugin.Span) error 
 func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	stored, err := o.cl.HGetAll(ctx, o.key).Result()
+	stored, err := redigo.StringMap(o.cl.do(ctx, "HGETALL", o.key))
 	if err != nil {
 		return nil, o.cl.explain(err)
 	}
@@ -146,7 +146,8 @@ func (o *offsets) resolveMissing(ctx context.Context, p plugin.Place) (string, e
 	if o.behavior == "none" || p.Topic == o.retryTopic { // old replays of dead letters would overwrite newer records
 		return "", o.state.Set(ctx, stateKey(p), "")
 	}
-	return "0", o.cl.explain(o.cl.HSetNX(ctx, o.key, offsetField(p), 0).Err())
+	_, err := o.cl.do(ctx, "HSETNX", o.key, offsetField(p), 0)
+	return "0", o.cl.explain(err)
 }
 
 // unregister makes a partition new again.
@@ -154,7 +155,8 @@ func (o *offsets) unregister(ctx context.Context, p plugin.Place) error {
 	if err := o.state.Set(ctx, stateKey(p), ""); err != nil {
 		return err
 	}
-	return o.cl.explain(o.cl.HDel(ctx, o.key, offsetField(p)).Err())
+	_, err := o.cl.do(ctx, "HDEL", o.key, offsetField(p))
+	return o.cl.explain(err)
 }
 
 func (o *offsets) resetAdvice() string {
@@ -163,7 +165,7 @@ func (o *offsets) resetAdvice() string {
 
 // Logs implements task.LogStore.
 func (o *offsets) Logs(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]string, error) {
-	stored, err := o.cl.HGetAll(ctx, o.key).Result()
+	stored, err := redigo.StringMap(o.cl.do(ctx, "HGETALL", o.key))
 	logs := map[plugin.Place]string{}
 	for _, p := range partitions {
 		if log := stored[logField(p)]; log != "" {
@@ -177,11 +179,12 @@ func (o *offsets) Logs(ctx context.Context, partitions []plugin.Place) (map[plug
 // SetLogs implements task.LogStore.
 func (o *offsets) SetLogs(ctx context.Context, logs map[plugin.Place]string) error {
 	o.rememberLogs(logs)
-	values := map[string]string{}
+	args := []any{o.key}
 	for p, log := range logs {
-		values[logField(p)] = log
+		args = append(args, logField(p), log)
 	}
-	return o.cl.explain(o.cl.HSet(ctx, o.key, values).Err())
+	_, err := o.cl.do(ctx, "HSET", args...)
+	return o.cl.explain(err)
 }
 
 func (o *offsets) rememberLogs(logs map[plugin.Place]string) {
@@ -196,15 +199,14 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 	if err != nil {
 		return err
 	}
-	_, err = cl.Pipelined(ctx, func(pipe goredis.Pipeliner) error {
-		key := offsetsKey(name, c)
-		if next == nil {
-			pipe.Del(ctx, key)
-		}
-		for p, offset := range next { // a user's offset refers to the current log
-			pipe.HSet(ctx, key, offsetField(p), max(offset, -1), logField(p), "")
-		}
-		return nil
-	})
+	key := offsetsKey(name, c)
+	var commands []command
+	if next == nil {
+		commands = append(commands, newCommand("DEL", key))
+	}
+	for p, offset := range next { // a user's offset refers to the current log
+		commands = append(commands, newCommand("HSET", key, offsetField(p), max(offset, -1), logField(p), ""))
+	}
+	_, err = cl.pipeline(ctx, commands...)
 	return errors.Join(cl.explain(err), cl.close())
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
-	goredis "github.com/redis/go-redis/v9"
+	redigo "github.com/gomodule/redigo/redis"
 
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -56,20 +56,22 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 	if err := s.register(ctx, spans); err != nil {
 		return err
 	}
-	pipe := s.cl.Pipeline() // WAIT applies to the writes of its own connection
-	result := pipe.Do(ctx, s.batch.eval()...)
-	var wait *goredis.Cmd
-	if s.replicas > 0 {
-		wait = pipe.Do(ctx, "WAIT", s.replicas, s.replicaTimeoutMillis)
+	commands := []command{s.batch.eval()}
+	if s.replicas > 0 { // WAIT applies to the writes of its own connection
+		commands = append(commands, newCommand("WAIT", s.replicas, s.replicaTimeoutMillis))
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
+	responses, err := s.cl.pipeline(ctx, commands...)
+	if err != nil {
 		return s.cl.explain(err)
 	}
-	response, _ := result.StringSlice() // any other response is unexpected
-	if err := s.responseError(response, records); err != nil || wait == nil {
+	response, err := redigo.Strings(responses[0], nil)
+	if err != nil {
+		response = nil // responseError reports it as unexpected
+	}
+	if err := s.responseError(response, records); err != nil || s.replicas == 0 {
 		return err
 	}
-	if n, _ := wait.Int64(); n < s.replicas {
+	if n, _ := redigo.Int64(responses[1], nil); n < s.replicas {
 		return fmt.Errorf("%d of %d replicas acknowledged the batch; repair them, raise redis.wait.timeout, or lower redis.wait.replicas",
 			n, s.replicas)
 	}
