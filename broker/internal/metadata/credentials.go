@@ -108,7 +108,7 @@ func (c AlterCredentials) apply(img *Image, _ int64) (*Image, Result) {
 	if c.IfEmpty && img.EverHadCredentials() {
 		return &next, Result{}
 	}
-	next.credentials = img.credentials.Copy()
+	next.credentials = copyMap(img.credentials)
 	deleted := each(c.Delete, func(id CredentialID) error {
 		if err := next.CheckDeleteCredential(id); err != nil {
 			return err

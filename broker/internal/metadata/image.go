@@ -11,8 +11,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tidwall/btree"
-
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/security/acl"
 )
@@ -154,16 +152,16 @@ type Image struct {
 	features      map[string]int16
 	brokers       []Broker // sorted by id
 	configs       map[Resource]map[string]string
-	topics        *btree.Map[string, *Topic]
-	ids           *btree.Map[string, *Topic]
-	collisionKeys *btree.Map[string, string] // maps a name with every '.' replaced by '_' to the real name
-	deleted       []ID                       // deleted topic ids, oldest first
-	anchors       []Anchor                   // the oldest first
-	quotas        *btree.Map[string, Quota]  // by QuotaEntity.Key; nil until the first one is set
+	topics        sortedMap[string, *Topic]
+	ids           sortedMap[string, *Topic]
+	collisionKeys sortedMap[string, string] // maps a name with every '.' replaced by '_' to the real name
+	deleted       []ID                      // deleted topic ids, oldest first
+	anchors       []Anchor                  // the oldest first
+	quotas        sortedMap[string, Quota]  // by QuotaEntity.Key; nil until the first one is set
 	acls          acl.Set
 	partitions    int
 	index         partitionIndex
-	credentials   *btree.Map[string, *Credential]
+	credentials   sortedMap[string, *Credential]
 	generation    Generation
 	decoy         Decoy
 	plan          Plan
@@ -175,13 +173,8 @@ type Image struct {
 
 // Empty returns an empty image.
 func Empty() *Image {
-	img := &Image{
-		topics:        &btree.Map[string, *Topic]{},
-		credentials:   &btree.Map[string, *Credential]{},
-		ids:           &btree.Map[string, *Topic]{},
-		collisionKeys: &btree.Map[string, string]{},
-	}
-	img.index.detach()
+	img := new(Image).edit()
+	img.credentials = copyMap(img.credentials)
 	return img
 }
 
@@ -209,7 +202,7 @@ func (i *Image) Broker(id int32) (*Broker, bool) {
 }
 
 // Topic returns the topic with the given name.
-func (i *Image) Topic(name string) (*Topic, bool) { return i.topics.Get(name) }
+func (i *Image) Topic(name string) (*Topic, bool) { return findTopic(i.topics, name) }
 
 // Partition returns a partition of the named topic.
 func (i *Image) Partition(topic string, index int32) (*Partition, bool) {
@@ -221,7 +214,7 @@ func (i *Image) Partition(topic string, index int32) (*Partition, bool) {
 }
 
 // TopicByID returns the topic with the given id.
-func (i *Image) TopicByID(id ID) (*Topic, bool) { return i.ids.Get(string(id[:])) }
+func (i *Image) TopicByID(id ID) (*Topic, bool) { return findTopic(i.ids, string(id[:])) }
 
 // Topics returns a new slice of all topics, sorted by name.
 func (i *Image) Topics() []*Topic { return i.topics.Values() }
@@ -262,7 +255,7 @@ func (i *Image) Features() map[string]int16 { return i.features }
 // Config returns a resource's overrides without defaults, or nil if there are none. The caller must not modify them.
 func (i *Image) Config(r Resource) map[string]string {
 	if r.Type == TopicResource {
-		if t, ok := i.topics.Get(r.Name); ok {
+		if t, ok := i.Topic(r.Name); ok {
 			return t.Configs
 		}
 		return nil
@@ -315,7 +308,7 @@ func compareTopicPartition(a, b TopicPartition) int {
 func (i *Image) edit() *Image {
 	next := *i
 	next.fresh = nil
-	next.topics, next.ids, next.collisionKeys = copyTree(i.topics), copyTree(i.ids), copyTree(i.collisionKeys)
+	next.topics, next.ids, next.collisionKeys = copyMap(i.topics), copyMap(i.ids), copyMap(i.collisionKeys)
 	next.index.detach()
 	return &next
 }

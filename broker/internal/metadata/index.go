@@ -1,23 +1,20 @@
 package metadata
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // partitionIndex finds partitions without a scan. It is derived from the topics, so it is not part of a snapshot, and no
 // command's result depends on its order. Like the topics, it is shared between images and copied on write.
 type partitionIndex struct {
-	numbers    *btree.Map[string, uint32] // of the topics; they differ between nodes
-	names      *btree.Map[uint32, string]
+	numbers    sortedMap[string, uint32] // of the topics; they differ between nodes
+	names      sortedMap[uint32, string]
 	nextNumber uint32
-	byBroker   *btree.Map[int32, *holdings] // includes unregistered brokers that still have replicas
+	byBroker   sortedMap[int32, *holdings] // includes unregistered brokers that still have replicas
 	// unsettled has at least the partitions for which isSettled is false. Usually these are the offline ones.
-	unsettled            *keySet
+	unsettled            keySet
 	offline, reassigning int
 	// generation grows with each copy. The holdings of this generation are not shared yet, and may be modified in place.
 	generation uint64
@@ -27,29 +24,19 @@ type partitionIndex struct {
 // be about as large as the partitions.
 type partitionKey uint64
 
-type keySet = btree.Map[partitionKey, struct{}]
+type keySet = sortedMap[partitionKey, struct{}]
 
 // holdings describes the replicas of one broker. Its counters follow Partition.Target, as placement does.
 type holdings struct {
 	generation        uint64
-	partitions        *keySet
+	partitions        keySet
 	replicas, leaders int
-	successors        *btree.Map[int32, int32] // counts the partitions that prefer this broker, by their second replica
-}
-
-// copyTree returns a copy-on-write copy of a tree that is never modified again, or an empty tree for nil. Unlike Copy, it does
-// not write to the original, which other goroutines may be copying too.
-func copyTree[K cmp.Ordered, V any](tree *btree.Map[K, V]) *btree.Map[K, V] {
-	if tree == nil {
-		return &btree.Map[K, V]{}
-	}
-	header := *tree
-	return header.Copy()
+	successors        sortedMap[int32, int32] // counts the partitions that prefer this broker, by their second replica
 }
 
 // detach makes a copied or zero index writable.
 func (x *partitionIndex) detach() {
-	x.numbers, x.names, x.byBroker, x.unsettled = copyTree(x.numbers), copyTree(x.names), copyTree(x.byBroker), copyTree(x.unsettled)
+	x.numbers, x.names, x.byBroker, x.unsettled = copyMap(x.numbers), copyMap(x.names), copyMap(x.byBroker), copyMap(x.unsettled)
 	x.generation++
 }
 
@@ -80,7 +67,7 @@ func (x *partitionIndex) editHoldings(id int32) *holdings {
 	if ok {
 		*h = *old
 	}
-	h.generation, h.partitions, h.successors = x.generation, copyTree(h.partitions), copyTree(h.successors)
+	h.generation, h.partitions, h.successors = x.generation, copyMap(h.partitions), copyMap(h.successors)
 	x.byBroker.Set(id, h)
 	return h
 }

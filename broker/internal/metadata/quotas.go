@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -59,10 +58,7 @@ func (AlterQuotas) level() int16 { return LevelSecurity }
 
 func (c AlterQuotas) apply(img *Image, _ int64) (*Image, Result) {
 	next := img.edit()
-	next.quotas = &btree.Map[string, Quota]{}
-	if img.quotas != nil {
-		next.quotas = img.quotas.Copy()
-	}
+	next.quotas = copyMap(img.quotas)
 	r := Result{Items: make([]error, len(c.Changes))}
 	for i, change := range c.Changes {
 		if r.Items[i] = change.Check(); r.Items[i] != nil {
@@ -159,7 +155,7 @@ func (i *Image) SharesQuotas(other *Image) bool { return other != nil && i.quota
 func (i *Image) restoreQuotas(quotas []Quota) {
 	for _, q := range quotas {
 		if i.quotas == nil {
-			i.quotas = &btree.Map[string, Quota]{}
+			i.quotas = copyMap(i.quotas)
 		}
 		i.quotas.Set(q.Entity.Key(), q)
 	}
