@@ -109,7 +109,7 @@ func (p *Policy) AllowsAny(acls *Set, r Request) bool {
 	ops := operations(1<<r.Operation | 1<<All)
 	s := search{principal: r.Principal, host: appendHost(nil, r.Host), allowing: ops, denying: ops}
 	names := acls.byType[r.Type]
-	for name, n := range names.all() {
+	for name, n := range entries(names) {
 		if name == Wildcard { // the literal one applies to every resource, so only its own denial cancels it
 			var f finding
 			if s.principals(&f, n.literal); f.Allowed() {
@@ -162,7 +162,7 @@ func (s *search) survives(names *tree[named], name string, acls *principals, lit
 // resource searches the wildcard, the prefixes of a name and, if literal is set, the name itself.
 func (s *search) resource(f *finding, names *tree[named], name string, literal bool) {
 	s.principals(f, lookup(names, Wildcard).literal)
-	for t := names; t != nil && strings.HasPrefix(name, t.label); t = t.child(name[0]) {
+	for t := names; t != nil && strings.HasPrefix(name, t.label); t = subtree(t, name[0]) {
 		s.principals(f, t.value.prefixed)
 		if name = name[len(t.label):]; name == "" {
 			if literal {

@@ -84,9 +84,9 @@ func (s *Set) toggle(b Binding, growth int) Set {
 	if *e.of(b.Permission) ^= 1 << b.Operation; e.allowed|e.denied == 0 {
 		e = nil
 	}
-	*byPrincipal = (*byPrincipal).with(b.Principal, byHost.with(b.Host, e))
+	*byPrincipal = withValue(*byPrincipal, b.Principal, withValue(byHost, b.Host, e))
 	next := *s
-	next.byType[b.Type] = s.byType[b.Type].with(b.Name, n)
+	next.byType[b.Type] = withValue(s.byType[b.Type], b.Name, n)
 	next.len += growth
 	return next
 }
@@ -98,8 +98,8 @@ func (s *Set) Select(f Filter) []Binding {
 	for t := Topic; t <= User; t++ {
 		for n := range s.candidates(t, f) {
 			for _, byPrincipal := range []*principals{n.literal, n.prefixed} {
-				for byHost := range byPrincipal.matching(f.Principal) {
-					for e := range byHost.matching(f.Host) {
+				for byHost := range matching(byPrincipal, f.Principal) {
+					for e := range matching(byHost, f.Host) {
 						selected = e.appendSelected(selected, f)
 					}
 				}
@@ -117,7 +117,7 @@ func (s *Set) candidates(t ResourceType, f Filter) iter.Seq[named] {
 		case f.Name != nil && f.Pattern != Match:
 			yield(lookup(s.byType[t], *f.Name))
 		default:
-			s.byType[t].walk("", func(_ string, n named) bool { return yield(n) })
+			walk(s.byType[t], "", func(_ string, n named) bool { return yield(n) })
 		}
 	}
 }

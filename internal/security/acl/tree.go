@@ -9,6 +9,8 @@ import (
 // tree is an immutable radix tree that maps strings to values; nil is the empty tree, and the zero V means "no value".
 // A change copies only the path to its key. Unlike a B-tree, it finds all keys that are prefixes of a name in one
 // descent, whose cost depends on the length of the name and not on the number of keys.
+//
+// It has functions and no methods, since Go would compile those again in every package that can reach a Set.
 type tree[V comparable] struct {
 	label    string // the part of the key that follows the parent's
 	value    V
@@ -16,8 +18,8 @@ type tree[V comparable] struct {
 	children []*tree[V]
 }
 
-// child returns the subtree whose label starts with a byte, or nil.
-func (t *tree[V]) child(initial byte) *tree[V] {
+// subtree returns the subtree whose label starts with a byte, or nil.
+func subtree[V comparable](t *tree[V], initial byte) *tree[V] {
 	if at := strings.IndexByte(t.initials, initial); at >= 0 {
 		return t.children[at]
 	}
@@ -30,15 +32,15 @@ func lookup[V comparable, K string | []byte](t *tree[V], key K) (value V) {
 		if key = key[len(t.label):]; len(key) == 0 {
 			return t.value
 		}
-		t = t.child(key[0])
+		t = subtree(t, key[0])
 	}
 	return value
 }
 
-// with returns a tree in which a key has a value. The zero value removes the key.
-func (t *tree[V]) with(key string, value V) *tree[V] {
+// withValue returns a tree in which a key has a value. The zero value removes the key.
+func withValue[V comparable](t *tree[V], key string, value V) *tree[V] {
 	if t == nil {
-		return (&tree[V]{label: key, value: value}).compact()
+		return compact(&tree[V]{label: key, value: value})
 	}
 	shared := 0
 	for shared < min(len(key), len(t.label)) && key[shared] == t.label[shared] {
@@ -53,13 +55,13 @@ func (t *tree[V]) with(key string, value V) *tree[V] {
 	if rest := key[shared:]; rest == "" {
 		next.value = value
 	} else {
-		next.setChild(rest[:1], next.child(rest[0]).with(rest, value))
+		setSubtree(&next, rest[:1], withValue(subtree(&next, rest[0]), rest, value))
 	}
-	return next.compact()
+	return compact(&next)
 }
 
-// setChild replaces, adds or, if child is nil, removes a child of a node that is not shared yet.
-func (t *tree[V]) setChild(initial string, child *tree[V]) {
+// setSubtree replaces, adds or, if child is nil, removes a child of a node that is not shared yet.
+func setSubtree[V comparable](t *tree[V], initial string, child *tree[V]) {
 	from, found := slices.BinarySearch([]byte(t.initials), initial[0])
 	to := from
 	if found {
@@ -74,7 +76,7 @@ func (t *tree[V]) setChild(initial string, child *tree[V]) {
 }
 
 // compact removes a node that has neither a value nor a branch.
-func (t *tree[V]) compact() *tree[V] {
+func compact[V comparable](t *tree[V]) *tree[V] {
 	var none V
 	switch {
 	case t.value != none || len(t.children) > 1:
@@ -87,24 +89,24 @@ func (t *tree[V]) compact() *tree[V] {
 	return &only
 }
 
-// all iterates over the keys and values in key order.
-func (t *tree[V]) all() iter.Seq2[string, V] {
-	return func(yield func(string, V) bool) { t.walk("", yield) }
+// entries iterates over the keys and values in key order.
+func entries[V comparable](t *tree[V]) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) { walk(t, "", yield) }
 }
 
 // matching iterates over the value of a key or, if key is nil, over all values in key order.
-func (t *tree[V]) matching(key *string) iter.Seq[V] {
+func matching[V comparable](t *tree[V], key *string) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		var none V
 		if key == nil {
-			t.walk("", func(_ string, value V) bool { return yield(value) })
+			walk(t, "", func(_ string, value V) bool { return yield(value) })
 		} else if value := lookup(t, *key); value != none {
 			yield(value)
 		}
 	}
 }
 
-func (t *tree[V]) walk(prefix string, yield func(string, V) bool) bool {
+func walk[V comparable](t *tree[V], prefix string, yield func(string, V) bool) bool {
 	if t == nil {
 		return true
 	}
@@ -113,5 +115,5 @@ func (t *tree[V]) walk(prefix string, yield func(string, V) bool) bool {
 	if t.value != none && !yield(key, t.value) {
 		return false
 	}
-	return !slices.ContainsFunc(t.children, func(c *tree[V]) bool { return !c.walk(key, yield) })
+	return !slices.ContainsFunc(t.children, func(c *tree[V]) bool { return !walk(c, key, yield) })
 }
