@@ -1,7 +1,8 @@
-# Shortcuts for daily work. The stages of CI are in .ci/run.
+# Shortcuts for daily work. The units of CI are in internal/ci.
 .DEFAULT_GOAL := help
 GO ?= go
 export CGO_ENABLED ?= 0
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help build release test full race lint arch docs site plant fuzz bench examples conformance ci ci-all
 
@@ -9,7 +10,7 @@ help: ## list the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
 
 build: ## build bin/weir
-	$(GO) build -trimpath -o bin/weir ./cmd/weir
+	$(GO) build -o bin/weir ./cmd/weir
 
 release: ## build archives for Linux and macOS into dist: make release VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release '$(VERSION)' $(PLATFORMS)
@@ -59,5 +60,5 @@ conformance: ## run third-party clients and suites against the binary; KAFKA_LIB
 ci: ## run the gate that every change must pass
 	./.ci/run
 
-ci-all: ## run every stage at full size
+ci-all: ## run the stale units of the full suite
 	./.ci/run --all

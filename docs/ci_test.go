@@ -2,7 +2,6 @@ package docs
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,26 +25,31 @@ func TestTheREADMEBeginsWithItsCommands(t *testing.T) {
 			t.Errorf("the first screen lacks %q", command)
 		}
 	}
-	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[3]+" | ") {
-		t.Errorf("the test stage of .ci/run is not %s", want[3])
+	if test := runnerConstant(t, "readmeTests"); !strings.HasSuffix(test, want[3]) || !strings.Contains(commands, test) {
+		t.Errorf("the gate runs %q, which is not the README's test command", test)
+	}
+	if first, _, _ := strings.Cut(commands, "\n"); !strings.Contains(first, want[2]) {
+		t.Errorf("the first command is %q, want the example, which shows the main job and has the smallest build", first)
 	}
 }
 
-func TestStagesMatchTheTestingPage(t *testing.T) {
-	cmd := exec.Command("bash", filepath.Join(root, ".ci", "run"), "nonsense")
-	out, err := cmd.CombinedOutput()
-	_, listed, _ := strings.Cut(string(out), "stages: ")
-	if cmd.ProcessState.ExitCode() != 2 {
-		t.Errorf("%v, want exit status 2\n%s", err, out)
+// runnerConstant returns a string constant of the list of units.
+func runnerConstant(t *testing.T, name string) string {
+	t.Helper()
+	match := regexp.MustCompile(name + ` += "(.*)"`).FindStringSubmatch(contents(t, "internal/ci/units.go"))
+	if match == nil {
+		t.Fatalf("internal/ci/units.go has no constant %s", name)
 	}
-	for file, pattern := range map[string]string{"docs/internals/testing.md": "(?m)^\\| `([a-z-]+)` \\|", ".ci/run": `(?m)^stage_([a-z-]+)\(\)`} {
-		var names []string
-		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(contents(t, file), -1) {
-			names = append(names, m[1])
-		}
-		if !slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(strings.FieldsSeq(listed))) {
-			t.Errorf("%s has the stages %v, and .ci/run lists %s", file, names, listed)
-		}
+	return match[1]
+}
+
+func TestStagesMatchTheTestingPage(t *testing.T) {
+	var names []string
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z][a-z-]*)` \\|").FindAllStringSubmatch(contents(t, "docs/internals/testing.md"), -1) {
+		names = append(names, m[1])
+	}
+	if stages := strings.Fields(runnerConstant(t, "stages")); !slices.Equal(names, stages) {
+		t.Errorf("the page has the stages %v, and the runner %v", names, stages)
 	}
 }
 

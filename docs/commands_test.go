@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var runCommands = flag.Bool("commands", false, "run the commands of the pages")
@@ -46,18 +48,30 @@ func TestCommands(t *testing.T) {
 		runPage(t, page, repository, os.Getenv(scratchEnv))
 		return
 	}
-	weir := filepath.Join(t.TempDir(), "weir")
 	run(t, exec.Command("go", "-C", root, "mod", "download")) // a namespace has no network access
-	run(t, exec.Command("go", "-C", root, "build", "-buildvcs=false", "-o", weir, "./cmd/weir"))
+	weir := os.Getenv("CONFORMANCE_BIN")
+	if weir == "" {
+		weir = filepath.Join(t.TempDir(), "weir")
+		run(t, exec.Command("go", "-C", root, "build", "-buildvcs=false", "-o", weir, "./cmd/weir"))
+	}
 	isolated := exec.Command("unshare", append(slices.Clip(isolate), repository, repository, "true")...).Run() == nil
 	for _, page := range pages(t) {
-		blocks := runnable(read(t, page))
-		if !slices.ContainsFunc(blocks, func(b block) bool { return b.language == "sh" }) {
+		all := read(t, page)
+		if !slices.ContainsFunc(all, isCommand) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
+			blocks := runnable(all)
+			if len(blocks) < len(all) {
+				defer testkit.SkipMissing(t, "%s and the rest of the page need %s", all[len(blocks)], all[len(blocks)].needs)
+			}
+			if !slices.ContainsFunc(blocks, isCommand) {
+				return
+			}
 			if isolated {
 				t.Parallel()
+			} else {
+				lockPorts(t)
 			}
 			scratch := t.TempDir()
 			clone := filepath.Join(scratch, "weir")
@@ -72,9 +86,23 @@ func TestCommands(t *testing.T) {
 			}
 			child := exec.Command("unshare", append(slices.Clip(isolate), clone, repository, os.Args[0], "-commands", "-test.v", "-test.run=^TestCommands$")...)
 			child.Env = append(os.Environ(), pageEnv+"="+page, scratchEnv+"="+scratch)
-			child.Env = append(child.Env, copyJars(t, blocks, scratch)...)
 			run(t, child)
 		})
+	}
+}
+
+func isCommand(b block) bool { return b.language == "sh" }
+
+// lockPorts waits until no other process runs a page, since the pages use fixed ports.
+func lockPorts(t *testing.T) {
+	t.Helper()
+	lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprint("weir-docs-", os.Getuid(), ".lock")), os.O_CREATE, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { lock.Close() })
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -84,23 +112,6 @@ func runnable(blocks []block) []block {
 		return blocks[:i]
 	}
 	return blocks
-}
-
-// copyJars copies the directories that the blocks need, and returns the variables that name the copies. The originals
-// may be inside the repository, which is hidden in a page's namespace.
-func copyJars(t *testing.T, blocks []block, scratch string) (env []string) {
-	t.Helper()
-	for _, b := range blocks {
-		if b.needs == "" {
-			continue
-		}
-		dir := filepath.Join(scratch, b.needs)
-		if err := os.CopyFS(dir, os.DirFS(os.Getenv(b.needs))); err != nil {
-			t.Fatal(err)
-		}
-		env = append(env, b.needs+"="+dir)
-	}
-	return env
 }
 
 func run(t *testing.T, cmd *exec.Cmd) {

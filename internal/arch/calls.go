@@ -58,7 +58,7 @@ func httpViolation(path, name string) string {
 }
 
 func mayUseOS(path string) bool {
-	return path == "internal/env" || path == "internal/arch" ||
+	return path == "internal/env" || path == "internal/arch" || path == "internal/ci" ||
 		slices.ContainsFunc([]string{"bench", "cmd/", "examples/", "conformance"}, func(prefix string) bool {
 			return strings.HasPrefix(path, prefix)
 		})

@@ -46,6 +46,7 @@ func repositoryRules() Rules {
 			"internal/streamsmeta": list("internal/httpapi/rest internal/kafka"),
 			"internal/testing":     list("broker internal/kafka"),
 			"internal/arch":        nil,
+			"internal/ci":          nil,
 			"internal/config":      nil,
 			"internal/env":         nil,
 			"internal/jsontext":    nil,

@@ -1,0 +1,36 @@
+package main
+
+const (
+	binary        = "cmd/weir"
+	allComponents = "all"
+
+	// registries are the packages that import components only to offer them.
+	registries = "cmd/weir cmd/weir/internal/connect connect/connectors"
+)
+
+// components returns the packages through which the registries import each component. The rest of the binary is an input of
+// every suite that starts it. That includes the broker, and any new package until it is listed here.
+func components() map[string]string {
+	const commands, connectors = " cmd/weir/internal/", " connect/connectors/"
+	return map[string]string{
+		"broker":     "broker",
+		"backup":     commands + "backup",
+		"bench":      commands + "bench",
+		"connect":    commands + "connect",
+		"console":    commands + "console",
+		"deadletter": commands + "dlq",
+		"delay":      commands + "delay",
+		"demo":       commands + "demo",
+		"mirror":     commands + "mirror",
+		"registry":   commands + "registry",
+		"streams":    commands + "streams",
+		"http":       connectors + "internal/httpsink",
+		"mongodb":    connectors + "mongodb",
+		"mysql":      connectors + "mysql",
+		"postgres":   connectors + "postgres",
+		"redis":      connectors + "redis",
+		"s3":         connectors + "s3",
+		"search":     connectors + "internal/search",
+		"sql":        connectors + "sql",
+	}
+}

@@ -1,0 +1,91 @@
+package main
+
+import "slices"
+
+// suites lists the packages of the conformance module. One that starts the binary names the components that it tests, if only
+// the broker.
+func suites() []suite { return slices.Concat(brokerSuites(), connectSuites(), otherSuites()) }
+
+func brokerSuites() []suite {
+	const streamsTests = "streams streams/internal/client streams/internal/deploytest streams/streamstest"
+	return []suite{
+		{dir: "", part: part{components: "broker", needs: "clients node kafka pip"}, parts: []part{
+			{name: "franz-go-1", run: "^TestFranzSuite$/one_broker", reads: "conformance/go.mod"},
+			{name: "franz-go-3", run: "^TestFranzSuite$/three_replicas", reads: "conformance/go.mod", fullOnly: true},
+			{name: "sarama", run: "^TestSaramaSuite$", reads: "conformance/go.mod"},
+			{name: "responses", run: "ResponsesMatchKafka$", fullOnly: true},
+			{name: "java", run: "^Test(Java|OldJava|Topologies|ConsumerAndShare)", fullOnly: true},
+			{name: "kafka-tools", run: "^TestKafka(Tools|Reads|LogDir)", fullOnly: true},
+			{name: "kafka-connect", run: "^TestConnect", components: "connect", fullOnly: true},
+			{name: "page-views", run: "^TestPageViews", builds: "examples/pv-uv", needs: "access_log"},
+			{name: "streams-on-weir", run: "^TestStreamsOnBrokers$/weir|^TestADiskThatFills", tests: streamsTests},
+			{name: "streams-on-kafka", run: "^TestStreamsOnBrokers$/kafka", tests: streamsTests, fullOnly: true},
+		}},
+		{dir: "cluster", part: part{components: "broker", needs: "kafka"}, parts: []part{
+			{name: "faults", run: "^TestFaults$"},
+			{name: "secured-faults", run: "^TestFaultsWithSecurity$", fullOnly: true},
+			{name: "upgrades", run: "Upgrade", components: "mirror"},
+			{name: "resize", run: "^Test(GrowAndShrink|Throttled|Retire)", builds: "examples/pv-uv"},
+		}},
+		{dir: "backup", part: part{components: "backup", needs: "kafka"}, parts: []part{
+			{name: "directory", run: "^TestOracleOnDirectory$", seeds: 50, perUnit: 25},
+			{name: "minio", run: "^TestOracleOnMinIO$", needs: "minio", fullOnly: true},
+		}},
+		{dir: "backupspeed", part: part{components: "backup", needs: "minio", fullOnly: true}},
+		{dir: "mirror", part: part{components: "mirror", needs: "kafka"}, parts: []part{
+			{name: "from-weir", run: "^TestOracleFromWeir$", seeds: 50, perUnit: 25},
+			{name: "from-kafka", run: "^TestOracleFromKafka$", fullOnly: true},
+		}},
+		{dir: "movein", part: part{components: "mirror connect sql", builds: "examples/pv-uv", needs: "kafka databases", fullOnly: true}},
+	}
+}
+
+func connectSuites() []suite {
+	const debezium = "kafka debezium"
+	return []suite{
+		{dir: "databases", newer: true, part: part{components: "connect sql", needs: "databases"}, parts: []part{
+			{name: "on-kafka", run: "^TestSecureKafka$", needs: "kafka", fullOnly: true, notNewer: true},
+		}},
+		{dir: "postgres", newer: true, part: part{
+			components: "connect postgres sql", needs: "databases", builds: "examples/outbox examples/shop-stats", tests: "examples/orders",
+		}, parts: []part{
+			{name: "debezium", run: "^TestDebezium$", needs: debezium, fullOnly: true, notNewer: true},
+		}},
+		{dir: "mysql", newer: true, part: part{components: "connect mysql sql", needs: "databases"}, parts: []part{
+			{name: "debezium", run: "^TestDebezium$", needs: debezium, fullOnly: true},
+		}},
+		{dir: "copies", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
+			{name: "sql", run: "^TestCopyEqualsSource$", seeds: 12, perUnit: 12},
+			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
+		}},
+		{dir: "mongodb/oracle", part: part{components: "connect mongodb", needs: "mongodb"}, parts: []part{
+			{name: "copy", run: "^TestCopyEqualsSource$", seeds: 50, perUnit: 10},
+		}},
+		{dir: "mongodb/judge", part: part{components: "connect mongodb", needs: "mongodb kafka mongodb_connector"}},
+		{dir: "mongodb/sink", part: part{components: "connect mongodb", needs: "mongodb"}},
+		{dir: "mongodb/source", part: part{components: "connect mongodb sql", needs: "mongodb kafka"}},
+		{dir: "sinks/http", part: part{components: "connect http deadletter"}},
+		{dir: "sinks/redis", part: part{components: "connect redis", needs: "databases kafka"}},
+		{dir: "sinks/s3", part: part{components: "connect s3 deadletter", needs: "minio kafka pip", fullOnly: true}},
+		{dir: "sinks/search", part: part{components: "connect search deadletter", needs: "opensearch", fullOnly: true}},
+	}
+}
+
+func otherSuites() []suite {
+	return []suite{
+		{dir: "avro", part: part{needs: "avro", fullOnly: true}},
+		{dir: "console", part: part{
+			components: "console demo streams connect sql registry delay deadletter mirror backup",
+			builds:     "cmd/weir/internal/demo/standalone", needs: "browser kafka",
+		}},
+		{dir: "consumer", part: part{needs: "kafka"}},
+		{dir: "deadletters", part: part{components: "deadletter connect mirror backup", needs: "browser prometheus"}},
+		{dir: "delay", part: part{components: "delay", needs: "kafka"}},
+		{dir: "deploy", part: part{components: "streams", needs: "kafka"}},
+		{dir: "gomodule", part: part{builds: binary, reads: "*go.mod *go.sum"}},
+		{dir: "mongodb/streams", part: part{needs: "mongodb"}},
+		{dir: "pvuv", part: part{builds: "examples/pv-uv", needs: "browser"}},
+		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
+		{dir: "scenarios", part: part{needs: "kafka", fullOnly: true}},
+	}
+}
