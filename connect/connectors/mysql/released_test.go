@@ -102,20 +102,7 @@ func recordOffsets(t *testing.T, dir string) {
 	execute("CREATE DATABASE shop", "CREATE TABLE shop.customers (id INT PRIMARY KEY)", "INSERT INTO shop.customers VALUES (1)",
 		"CREATE TABLE shop.orders (id INT PRIMARY KEY)", "INSERT INTO shop.orders VALUES (1), (2), (3), (4), (5)",
 		"CREATE TABLE shop.signals (id VARCHAR(40) PRIMARY KEY, type VARCHAR(40), data VARCHAR(200))")
-	source, err := open(t.Context(), plugin.Task{
-		Connector: "shop", Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
-		Config: plugin.NewConfig(Source().Keys, map[string]string{
-			"topic.prefix": "shop", "database.hostname": "127.0.0.1", "database.port": port, "database.user": "root", "database.server.id": "7",
-			"database.include.list": "shop", "signal.data.collection": "shop.signals", "provide.transaction.metadata": "true",
-			"max.batch.size": "2", "incremental.snapshot.chunk.size": "2",
-		}),
-		Position: func(map[string]any) map[string]any { return nil },
-		Progress: func(string, int64, int64) {}, Backlog: func(int64, string) {},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer source.Close()
+	source := openRecordedTask(t, port)
 	run := recordedRun{Positions: map[string]plugin.Position{}}
 	readUntil := func(name string, reached func(offset string) bool) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -149,6 +136,26 @@ func recordOffsets(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// openRecordedTask starts a task without an offset. It is closed when the test ends.
+func openRecordedTask(t *testing.T, port string) plugin.Source {
+	t.Helper()
+	source, err := open(t.Context(), plugin.Task{
+		Connector: "shop", Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Config: plugin.NewConfig(Source().Keys, map[string]string{
+			"topic.prefix": "shop", "database.hostname": "127.0.0.1", "database.port": port, "database.user": "root", "database.server.id": "7",
+			"database.include.list": "shop", "signal.data.collection": "shop.signals", "provide.transaction.metadata": "true",
+			"max.batch.size": "2", "incremental.snapshot.chunk.size": "2",
+		}),
+		Position: func(map[string]any) map[string]any { return nil },
+		Progress: func(string, int64, int64) {}, Backlog: func(int64, string) {},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = source.Close() })
+	return source
 }
 
 // startMariaDB runs a server until the test ends.
