@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -21,8 +20,9 @@ import (
 // hasArchive reports whether a version has an archive. The early ones predate some kinds, and later ones must have all.
 func hasArchive(version, name string) bool {
 	names, early := map[string][]string{
-		"0662153": {"data"},
-		"21819a6": {"data", "cluster", "connect", "deadletter", "delay"},
+		"0662153":  {"data"},
+		"21819a6":  {"data", "cluster", "connect", "deadletter", "delay"},
+		"d5443dbe": {"data", "cluster", "connect", "deadletter", "delay", "groups", "schemas", "secured", "sinks", "streams"},
 	}[filepath.Base(version)]
 	return !early || slices.Contains(names, name)
 }
@@ -33,6 +33,10 @@ func recordArchive(t *testing.T, name string, write func(t *testing.T, version, 
 	t.Helper()
 	if *record == "" {
 		return
+	}
+	// Mirrors, backups and streams apps store the host name, and expectPortable cannot search for a short one.
+	if host, err := os.Hostname(); host != "localhost" {
+		t.Fatalf("the host name is %q (%v); record under the name localhost, as CONTRIBUTING.md shows", host, err)
 	}
 	version, dir := filepath.Join("testdata", *record), t.TempDir()
 	if err := os.MkdirAll(version, 0o750); err != nil {
@@ -62,11 +66,16 @@ func eachArchive(t *testing.T, name string, test func(t *testing.T, version, dir
 	}
 }
 
+// packageDir is read before any test changes the working directory. runtime.Caller has no such path under -trimpath.
+var packageDir, errPackageDir = os.Getwd()
+
 // expectPortable fails if data names this machine, the checkout, or a temporary directory.
 func expectPortable(t *testing.T, where string, data []byte) {
 	t.Helper()
-	_, source, _, _ := runtime.Caller(0)
-	local := []string{filepath.Join(os.TempDir(), "Test"), filepath.Dir(source)}
+	if errPackageDir != nil {
+		t.Fatal(errPackageDir)
+	}
+	local := []string{filepath.Join(os.TempDir(), "Test"), packageDir}
 	if host, _ := os.Hostname(); len(host) > 5 && host != "localhost" { // a shorter name occurs by chance
 		local = append(local, host)
 	}

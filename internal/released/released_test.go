@@ -22,7 +22,7 @@ var record = flag.String("record", "", "write the API, the keys and the data of 
 var build = flag.Bool("build", false, "also run the tests that compile the module or link programs, and open the data of all releases")
 
 // latest is the most recent release.
-const latest = "d5443dbe"
+const latest = "a50876c4"
 
 func TestMain(m *testing.M) {
 	testkit.Overlap()
