@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	goredis "github.com/redis/go-redis/v9"
+	redigo "github.com/gomodule/redigo/redis"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/connect/connectors/redis"
@@ -69,7 +69,8 @@ func recordSinks(t *testing.T, _, dir string) {
 	}
 	p.await("the sinks", func() bool {
 		created := p.query(p.copies, "SELECT name FROM sqlite_master WHERE name = 'events'") != nil
-		return created && len(p.query(p.copies, "SELECT item FROM events")) == 2 && server.Exists(t.Context(), "users:2", "events:2", "lost:2").Val() == 3
+		written, _ := redigo.Int(server.Do("EXISTS", "users:2", "events:2", "lost:2"))
+		return created && len(p.query(p.copies, "SELECT item FROM events")) == 2 && written == 3
 	})
 	p.stop()
 
@@ -85,7 +86,7 @@ func recordSinks(t *testing.T, _, dir string) {
 	p.sendItems("events", 5, 6, 7, 8)
 
 	const kept = "weir:offsets:cache"
-	offsets, err := server.HGetAll(t.Context(), kept).Result()
+	offsets, err := redigo.StringMap(server.Do("HGETALL", kept))
 	p.check(err)
 	hashes, err := json.Marshal(object{kept: offsets})
 	p.check(err)
@@ -111,17 +112,21 @@ func announceRedis(t *testing.T, addr string) {
 }
 
 // startRedis runs a real server until the test ends.
-func (p *pipeline) startRedis() *goredis.Client {
+func (p *pipeline) startRedis() redigo.Conn {
 	p.t.Helper()
 	port, err := env.FreePort()
 	p.check(err)
 	server := exec.CommandContext(p.t.Context(), "redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "")
 	p.check(server.Start())
 	p.t.Cleanup(func() { _ = server.Wait() })
-	client := goredis.NewClient(&goredis.Options{Addr: "127.0.0.1:" + port})
+	addr := "127.0.0.1:" + port
+	var client redigo.Conn
+	p.await("Redis to start", func() bool {
+		client, err = redigo.DialContext(p.t.Context(), "tcp", addr)
+		return err == nil
+	})
 	p.t.Cleanup(func() { _ = client.Close() })
-	p.await("Redis to start", func() bool { return client.Ping(p.t.Context()).Err() == nil })
-	announceRedis(p.t, client.Options().Addr)
+	announceRedis(p.t, addr)
 	return client
 }
 
