@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -133,7 +134,10 @@ func runPage(t *testing.T, page, clone, scratch string) {
 		l.Close()
 	}
 	s := session{dir: clone, env: environment(t, scratch), log: t.Logf}
-	if err := errors.Join(s.run(t.Context(), runnable(read(t, page))), s.stopAll()); err != nil {
+	// The blocks have process groups of their own, which Ctrl-C does not reach.
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := errors.Join(s.run(ctx, runnable(read(t, page))), s.stopAll()); err != nil {
 		t.Error(err)
 	}
 }

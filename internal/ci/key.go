@@ -17,7 +17,7 @@ func (t *tree) key(u unit) (string, error) {
 		return "", err
 	}
 	hash := sha256.New()
-	printf(hash, "%q\n", u.full)
+	printf(hash, "%q %q\n", exportLine.FindAllString(t.files[".ci/run"].text, -1), u.full)
 	for _, name := range slices.Sorted(maps.Keys(inputs)) {
 		printf(hash, "%q %x\n", name, t.files[name].sum) // other inputs, such as versions, have no more than their name
 	}
@@ -51,7 +51,7 @@ func (t *tree) inputs(u unit) (map[string]bool, error) {
 		}
 	}
 	for need := range strings.FieldsSeq(u.needs) {
-		if !w.addNeed(need) {
+		if !w.addFunction("need_" + need) {
 			return nil, fmt.Errorf("%s has no function need_%s", installScript, need)
 		}
 	}
@@ -142,14 +142,28 @@ func (t *tree) below(prefix string) []string {
 	return t.paths[first:end]
 }
 
-var scriptPath = regexp.MustCompile(`scripts/[\w-]+`)
+var (
+	scriptPath = regexp.MustCompile(`scripts/[\w-]+`)
+	shellWord  = regexp.MustCompile(`\w+`)
+	exportLine = regexp.MustCompile(`(?m)^export .*`)
+)
 
-// addNeed adds the function that installs a server or tool, and the scripts that it calls, because they have its version.
-func (w *walk) addNeed(need string) bool {
-	function := regexp.MustCompile(`(?m)^need_` + need + `\(\) \{( .*\}$|\n(?s:.*?)^\})`).FindString(w.files[installScript].text)
-	w.inputs[function] = true
-	for _, script := range scriptPath.FindAllString(function, -1) {
-		w.inputs[script] = true
+// addFunction adds a function of the install script with the functions and scripts that it calls, because they have the version
+// of a server or tool. It reports whether the function exists.
+func (w *walk) addFunction(name string) bool {
+	_, rest, found := strings.Cut("\n"+w.files[installScript].text, "\n"+name+"() {")
+	body, _, _ := strings.Cut(rest, "\n")
+	if body == "" { // it has several lines
+		body, _, _ = strings.Cut(rest, "\n}")
 	}
-	return function != ""
+	if found && !w.inputs[body] {
+		w.inputs[body] = true
+		for _, script := range scriptPath.FindAllString(body, -1) {
+			w.inputs[script] = true
+		}
+		for _, word := range shellWord.FindAllString(body, -1) {
+			w.addFunction(word)
+		}
+	}
+	return found
 }

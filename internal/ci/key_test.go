@@ -65,7 +65,8 @@ func TestKeyCoversWhatAUnitDependsOn(t *testing.T) {
 		"kit/a.go":                      source("kit"),
 		"manual/page.md":                "",
 		"scripts/server":                "",
-		installScript:                   "need_a() { scripts/server; }\nneed_b() {\n\tversion=1\n}\n",
+		installScript:                   "need_a() { scripts/server; }\nneed_b() {\n\tfetch\n}\nfetch() { version=1; }\n",
+		".ci/run":                       "export version=1\n",
 	})
 	tr, err := loadTree(t.Context(), r.dir)
 	if err != nil {
@@ -80,7 +81,7 @@ func TestKeyCoversWhatAUnitDependsOn(t *testing.T) {
 	for name, want := range map[string]string{
 		"broker/log/a.go": "broker mysql redis page", "broker/log/a.txt": "broker mysql redis page", "broker/a_darwin.go": "broker mysql redis page",
 		"broker/a_test.go": "broker", "broker/testdata/program/a.go": "broker", "kit/a.go": "broker", "manual/page.md": "broker page",
-		"broker/log/a_test.go": "", "broker/log/testdata/case.txt": "", installScript: "", "scripts/server": "mysql",
+		"broker/log/a_test.go": "", "broker/log/testdata/case.txt": "", installScript: "", ".ci/run": "", "scripts/server": "mysql",
 		"connect/connectors/redis/a.go": "redis page", "connect/connectors/sql/a.go": "mysql page", "cmd/weir/main.go": "mysql redis page",
 	} {
 		if got := strings.Join(staleAfter(t, tr, units, name, addLine), " "); got != want {
@@ -88,7 +89,9 @@ func TestKeyCoversWhatAUnitDependsOn(t *testing.T) {
 		}
 	}
 	upgrade := strings.NewReplacer("version=1", "version=2").Replace
-	if got := strings.Join(staleAfter(t, tr, units, installScript, upgrade), " "); got != "redis" {
-		t.Errorf("a new version of a server makes %q stale", got)
+	for name, want := range map[string]string{installScript: "redis", ".ci/run": "broker mysql redis page"} {
+		if got := strings.Join(staleAfter(t, tr, units, name, upgrade), " "); got != want {
+			t.Errorf("a new version in %s makes %q stale, want %q", name, got, want)
+		}
 	}
 }

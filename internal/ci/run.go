@@ -160,7 +160,7 @@ func runScript(ctx context.Context, dir, script, logPath string) error {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // usually nothing is left
 	}
 	text, readErr := os.ReadFile(logPath) //nolint:gosec // the same file
-	if err == nil && testedNothing.Match(text) {
+	if err == nil && strings.Contains(script, " -run ") && testedNothing.Match(text) {
 		err = errors.New("no test ran")
 	}
 	if err = errors.Join(err, readErr, log.Close()); err != nil {

@@ -117,9 +117,11 @@ func exampleUnits() []unit {
 	}}
 }
 
-// smokePages are the gate's smoke test: between them, they start every component of the binary and pass records through it.
+// smokePages are the gate's smoke test: between them, they pass records through the broker, streams, each service, and
+// the connectors of each database.
 const smokePages = `README.md docs/broker/backup.md docs/broker/mirror.md docs/messaging/consumer.md docs/messaging/dead-letters.md
-	docs/messaging/delay.md docs/schemas/registry.md docs/start/pipeline.md`
+	docs/messaging/delay.md docs/schemas/registry.md docs/start/pipeline.md docs/start/mongodb.md docs/connect/postgres.md
+	docs/connect/mysql.md docs/connect/redis.md`
 
 var (
 	manualPage  = regexp.MustCompile(`^(README\.md|docs/.*\.md|examples/[^/]+/README\.md)$`)
