@@ -1,10 +1,12 @@
 package streams_test
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams"
 )
@@ -244,12 +247,32 @@ func testRejectedRetry(w *rejectingApp) {
 		if err == nil {
 			_, err = responses.On(w.prefix+"-"+kind, nil)
 		}
+		if err == nil {
+			err = awaitTopicConfig(w.t.Context(), adm, w.prefix+"-"+kind, config)
+		}
 		if err != nil {
 			w.t.Error(err)
 		}
 		return streams.Retry
 	}))
 	w.wantAccepted("large", "future")
+}
+
+// awaitTopicConfig waits until the broker has a changed config. Apache Kafka responds before that, and if it is busy, the app's
+// retries would run out first.
+func awaitTopicConfig(ctx context.Context, adm *kadm.Client, topic string, want kadm.AlterConfig) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for env.Sleep(ctx, env.RealClock(), 10*time.Millisecond) {
+		described, err := adm.DescribeTopicConfigs(ctx, topic)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(described[0].Configs, func(c kadm.Config) bool { return c.Key == want.Name && c.MaybeValue() == *want.Value }) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s of topic %s has not changed: %w", want.Name, topic, ctx.Err())
 }
 
 // wantRejected checks that err names the first bad record of one of the kinds, and the reason for its rejection.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -96,7 +97,11 @@ func TestStandbyFollowsAMigrationOnBroker(t *testing.T) {
 	}
 	c.refusal(c.run(version()), "the program reads version 0")
 	c.refusal(c.run(version(doubling(3, nil))), "put back streams.Migrate to version 2")
-	mustValue(c.adm.DeleteTopics(t.Context(), c.id+"-weir-topology"))
+	saved := c.id + "-weir-topology"
+	mustValue(c.adm.DeleteTopics(t.Context(), saved))
+	for mustValue(c.adm.ListTopics(t.Context())).Has(saved) { // Apache Kafka responds before its brokers know
+		env.Sleep(t.Context(), env.RealClock(), 10*time.Millisecond)
+	}
 	c.start(version(), nil)
 	if err := c.await("fail", func() bool { return false }); err == nil || !strings.Contains(err.Error(), "has rows of version 1") {
 		t.Fatalf("without a saved topology, an older program got %v", err)
