@@ -7,7 +7,7 @@ import "slices"
 func suites() []suite { return slices.Concat(brokerSuites(), connectSuites(), otherSuites()) }
 
 func brokerSuites() []suite {
-	const streamsTests = "streams streams/internal/client streams/internal/deploytest streams/streamstest"
+	const cases = "streams/internal/client streams/streamstest"
 	return []suite{
 		{dir: "", part: part{components: "broker", needs: "clients node kafka pip"}, parts: []part{
 			{name: "franz-go-1", run: "^TestFranzSuite$/one_broker", reads: "conformance/go.mod"},
@@ -17,9 +17,14 @@ func brokerSuites() []suite {
 			{name: "java", run: "^Test(Java|OldJava|Topologies|ConsumerAndShare)", fullOnly: true},
 			{name: "kafka-tools", run: "^TestKafka(Tools|Reads|LogDir)", fullOnly: true},
 			{name: "kafka-connect", run: "^TestConnect", components: "connect", fullOnly: true},
-			{name: "page-views", run: "^TestPageViews", builds: "examples/pv-uv", needs: "access_log"},
-			{name: "streams-on-weir", run: "^TestStreamsOnBrokers$/weir|^TestADiskThatFills", tests: streamsTests},
-			{name: "streams-on-kafka", run: "^TestStreamsOnBrokers$/kafka", tests: streamsTests, fullOnly: true},
+			{name: "page-views-1", run: "^TestPageViewsOverKills$", builds: "examples/pv-uv", needs: "access_log"},
+			{name: "page-views-2", run: "^TestPageViewsOverBrokerFailures$", builds: "examples/pv-uv", needs: "access_log"},
+			{name: "streams/weir/apps", run: "^TestStreamsOnBrokers$/weir/apps|^TestADiskThatFills", tests: "streams"},
+			{name: "streams/weir/deploys", run: "^TestStreamsOnBrokers$/weir/deploys", tests: "streams/internal/deploytest"},
+			{name: "streams/weir/cases", run: "^TestStreamsOnBrokers$/weir/cases", tests: cases},
+			{name: "streams/kafka/apps", run: "^TestStreamsOnBrokers$/kafka/apps", tests: "streams", fullOnly: true},
+			{name: "streams/kafka/deploys", run: "^TestStreamsOnBrokers$/kafka/deploys", tests: "streams/internal/deploytest", fullOnly: true},
+			{name: "streams/kafka/cases", run: "^TestStreamsOnBrokers$/kafka/cases", tests: cases, fullOnly: true},
 		}},
 		{dir: "cluster", part: part{components: "broker", needs: "kafka"}, parts: []part{
 			{name: "faults", run: "^TestFaults$"},

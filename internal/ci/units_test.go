@@ -95,7 +95,7 @@ func TestChangeMakesTheRightUnitsStale(t *testing.T) {
 			"test/statestore test/connect/connectors/redis conformance/avro",
 		},
 		"streams/internal/op/buffer.go": {
-			"test/streams race/streams conformance/scenarios conformance/streams-on-kafka conformance/console conformance/mongodb/streams next-go",
+			"test/streams race/streams conformance/scenarios conformance/streams/kafka/apps conformance/console conformance/mongodb/streams next-go",
 			"test/broker/internal/commitlog conformance/mongodb/sink conformance/mongodb/source conformance/mongodb/oracle/copy/1-10 conformance/cluster/faults",
 		},
 		"connect/connectors/redis/write.lua": {
