@@ -45,15 +45,32 @@ func TestFranzSuite(t *testing.T) {
 			}
 			scram := newBroker(t, "--set", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "--set", "sasl.enabled.mechanisms=SCRAM-SHA-256",
 				"--set", "weir.sasl.initial.users=SCRAM-SHA-256=[name=ann,password=secret]")
-			out := goTest(t, append(c.env, "KGO_SEEDS="+strings.Join(c.brokers(t), ","), "KGO_LOG_LEVEL=none",
-				"KGO_TEST_SCRAM_SEEDS="+scram.addr, "KGO_TEST_SCRAM=ann:secret"),
-				append(choice, "github.com/twmb/franz-go/pkg/kgo")...)
+			env := append(slices.Clip(c.env), "KGO_SEEDS="+strings.Join(c.brokers(t), ","), "KGO_LOG_LEVEL=none",
+				"KGO_TEST_SCRAM_SEEDS="+scram.addr, "KGO_TEST_SCRAM=ann:secret")
+			out := repeatRegexTest(t, env, goTest(t, env, append(choice, kgoPackage)...))
 			passed := compareRatchet(t, "kgo.txt", listed, out)
 			if passed < 30 {
 				t.Errorf("%d tests passed, want at least 30", passed)
 			}
 		})
 	}
+}
+
+const kgoPackage = "github.com/twmb/franz-go/pkg/kgo"
+
+// repeatRegexTest works around a race in one of franz-go's tests. It subscribes to two topics and __consumer_offsets, stops
+// reading once any two of them have had records, and then expects the first two. On several brokers, the third can come earlier.
+// That shows as a failure before the test's timeout of 30 s. A later result in the output replaces an earlier one.
+func repeatRegexTest(t *testing.T, env []string, out []byte) []byte {
+	t.Helper()
+	const name = "Test848RegexBrokerResolves"
+	failedEarly := regexp.MustCompile(`(?m)^--- FAIL: ` + name + ` \([12]?\d\.`)
+	last := out
+	for attempt := 0; attempt < 10 && failedEarly.Match(last) && strings.Contains(excerpt(last, name), "did not consume from"); attempt++ {
+		last = goTest(t, env, "-run", anyOf([]string{name}), kgoPackage)
+		out = append(out, last...)
+	}
+	return out
 }
 
 // goTest runs another module's tests and returns their output.
