@@ -91,9 +91,12 @@ func (p *Pool) run(c *call) {
 		}
 	}()
 	value, err := c.f(ctx)
-	if stop() { // otherwise the error is the timeout, whatever the function has made of it
-		finish(value, err, nil)
+	// After the timeout, that is the error, whatever the function has made of it. The result of stop does not show this, because a
+	// context closes Done before it starts its AfterFunc.
+	if stop(); ctx.Err() != nil {
+		value, err = nil, context.Cause(ctx)
 	}
+	finish(value, err, nil)
 }
 
 // release passes the place of a call that has ended to the next.
