@@ -241,11 +241,11 @@ func (l *fakeLog) Commit(_ context.Context, offsets []Offset) error {
 	return nil
 }
 
-func (l *fakeLog) Abort(context.Context) error {
+func (l *fakeLog) Abort(ctx context.Context) error {
 	l.sent, l.sendErr = nil, nil
 	clear(l.acks)
 	l.aborts++
-	return nil
+	return ctx.Err() // the client waits for the records in flight
 }
 
 func (l *fakeLog) Acked(tp TopicPartition) (int64, bool) {

@@ -15,7 +15,7 @@ type blocker struct {
 
 // skipsCommit reports whether err ended a commit or a step in a way that the next start makes up for.
 func skipsCommit(err error) bool {
-	return errors.Is(err, errSlowFlush) || errors.Is(err, unavailable.Err)
+	return errors.Is(err, ErrRetry) || errors.Is(err, unavailable.Err)
 }
 
 // blockFunc returns the value for task.Options.Block. Under exactly-once tasks do not block, because the transaction would expire.

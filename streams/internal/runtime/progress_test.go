@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -26,6 +27,36 @@ func TestStopInACommit(t *testing.T) {
 			t.Errorf("committed %d, left %v", n, b.log.left)
 		}
 	})
+}
+
+// A commit that the group refuses does not fail a running worker, so it does not fail one that is stopping.
+func TestStopWhileACommitIsRefused(t *testing.T) {
+	for _, due := range []bool{true, false} { // a regular commit, and the last one
+		inBubble(t, func(b *fixture) {
+			b.prog.Hook = func(_ processor.Host, m *Message) error {
+				if m.Offset == 29 {
+					b.log.commitErr = fmt.Errorf("%w: generation is over", ErrRetry)
+					if b.stop(); due {
+						time.Sleep(b.o.CommitInterval)
+					}
+				}
+				return nil
+			}
+			b.start()
+			b.feed(30)
+			must(t, <-b.done)
+			if n := b.committed(); n == 30 || b.log.left {
+				t.Errorf("committed %d, left %v", n, b.log.left)
+			}
+			b.prog.Hook = nil
+			b.start()
+			b.settle()
+			b.end()
+			if n := b.committed(); n != 30 {
+				t.Errorf("committed %d after the restart", n)
+			}
+		})
+	}
 }
 
 // A partition whose committed offset is out of range is read as if it had no committed offset.

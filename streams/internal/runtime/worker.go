@@ -134,7 +134,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		err = nil // canceled while waiting for the broker, perhaps in a commit; the final commit covers that
 	}
 	if ctx.Err() != nil && skipsCommit(err) { // nothing is lost: the next start repeats it
-		err = w.rewind(ctx, err)
+		err = w.rewind(context.WithoutCancel(ctx), err) // killAfter limits the wait
 	}
 	return w.stop(ctx, err)
 }
