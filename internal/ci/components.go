@@ -8,10 +8,10 @@ const (
 	registries = "cmd/weir cmd/weir/internal/connect connect/connectors"
 )
 
-// components returns the packages through which the registries import each component. The rest of the binary is an input of
+// components returns the package through which the registries import each component. The rest of the binary is an input of
 // every suite that starts it. That includes the broker, and any new package until it is listed here.
 func components() map[string]string {
-	const commands, connectors = " cmd/weir/internal/", " connect/connectors/"
+	const commands, connectors = "cmd/weir/internal/", "connect/connectors/"
 	return map[string]string{
 		"broker":     "broker",
 		"backup":     commands + "backup",

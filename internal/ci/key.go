@@ -27,13 +27,19 @@ func (t *tree) key(u unit) (string, error) {
 // inputs returns the files, module versions and installation steps that a unit depends on. A name that matches nothing is an
 // error, since a rename would otherwise leave the unit fresh for good.
 func (t *tree) inputs(u unit) (map[string]bool, error) {
-	w := walk{tree: t, inputs: map[string]bool{}, visited: map[string]bool{}, components: strings.Fields(u.components)}
+	w := walk{tree: t, inputs: map[string]bool{}, visited: map[string]bool{}, untested: map[string]bool{}}
+	known, tested := components(), strings.Fields(u.components)
 	if u.components != "" {
 		u.builds += " " + binary
 	}
-	for _, name := range w.components {
-		if components()[name] == "" && name != allComponents {
+	for _, name := range tested {
+		if known[name] == "" && name != allComponents {
 			return nil, fmt.Errorf("there is no component %s", name)
+		}
+	}
+	if u.components != "" && !slices.Contains(tested, allComponents) {
+		for name, dir := range known {
+			w.untested[dir] = !slices.Contains(tested, name)
 		}
 	}
 	for dir := range strings.FieldsSeq(u.tests + " " + u.builds) {
@@ -62,7 +68,7 @@ func (t *tree) inputs(u unit) (map[string]bool, error) {
 type walk struct {
 	*tree
 	inputs, visited map[string]bool
-	components      []string
+	untested        map[string]bool // the packages of the components that the unit does not test
 }
 
 // addPackage adds a package and all that it imports.
@@ -88,15 +94,7 @@ func (w *walk) addPackage(name string) {
 // leavesOut reports whether an import only registers a component that the unit does not test. Any other import counts, so a
 // suite that tests one connector still depends on the parts of another that this one uses.
 func (w *walk) leavesOut(importer, imported string) bool {
-	if len(w.components) == 0 || slices.Contains(w.components, allComponents) || !slices.Contains(strings.Fields(registries), importer) {
-		return false
-	}
-	for name, packages := range components() {
-		if slices.Contains(strings.Fields(packages), imported) {
-			return !slices.Contains(w.components, name)
-		}
-	}
-	return false
+	return w.untested[imported] && slices.Contains(strings.Fields(registries), importer)
 }
 
 // outsidePath matches a string with the path of a file outside the package's directory.

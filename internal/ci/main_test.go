@@ -153,8 +153,8 @@ func TestUnitWithoutItsServerOrItsTestsDoesNotPass(t *testing.T) {
 		unit{name: "test/served", full: `[ "$SERVER" = installed ]`, needs: "server"},
 		unit{name: "test/unserved", full: "true", needs: "broken"},
 		unit{name: "test/renamed", full: `printf 'ok  \tpackage\t0.1s [no tests to run]\n' # go test -run Old`},
-		unit{name: "test/long", full: "echo '--- FAIL: TestEarly'; seq 100; false"})
-	r.run(t.Context(), "--all", 1, "1 passed, 3 failed", "no such package", "no test ran", "--- FAIL: TestEarly\n61\n")
+		unit{name: "test/long", full: "echo '--- FAIL: TestEarly'; echo '  a_test.go:1: why'; seq 100; false"})
+	r.run(t.Context(), "--all", 1, "1 passed, 3 failed", "no such package", "no test ran", "--- FAIL: TestEarly\n  a_test.go:1: why\n61\n")
 	r.expectStale("--all", "test/unserved test/renamed test/long")
 }
 

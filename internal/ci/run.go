@@ -169,12 +169,19 @@ func runScript(ctx context.Context, dir, script, logPath string) error {
 	return nil
 }
 
-// excerpt returns the names of the failed tests and the last lines of a log.
+var (
+	failedTest  = regexp.MustCompile(`(?m)^ *--- FAIL.*`)
+	testMessage = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*`)
+)
+
+// excerpt returns the names of the failed tests, the first lines of the last messages, and the last lines of a log. A test
+// that prints a server's log when it fails would otherwise hide its own message.
 func excerpt(log string) string {
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	cut := max(0, len(lines)-excerptLines)
-	failures := slices.DeleteFunc(slices.Clone(lines[:cut]), func(line string) bool { return !strings.Contains(line, "--- FAIL") })
-	return strings.Join(slices.Concat(failures[:min(len(failures), excerptLines)], lines[cut:]), "\n")
+	head := strings.Join(lines[:cut], "\n")
+	failures, messages := failedTest.FindAllString(head, excerptLines), testMessage.FindAllString(head, -1)
+	return strings.Join(slices.Concat(failures, messages[max(0, len(messages)-excerptLines):], lines[cut:]), "\n")
 }
 
 // cleanUp keeps the clean copy after a failure, because a fuzzer writes the failing input there.
