@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/kafka"
@@ -223,6 +225,38 @@ func TestMirrorOffsetsFollowUnlessTheGroupConsumesOnTheTarget(t *testing.T) {
 	}
 	if got, err := logcopy.ShareConfigs(t.Context(), target.cl, "share"); !maps.Equal(got, earliest) {
 		t.Errorf("the share group has %v, %v", got, err)
+	}
+}
+
+// afterCommit is a hook that is called when an OffsetCommit request has been sent.
+type afterCommit func()
+
+func (f afterCommit) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.OffsetCommit.Int16() {
+		f()
+	}
+}
+
+func TestMirrorFollowsAResetOfAnOffsetThatItCommittedAsItCrashed(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+	source.create("t", 1)
+	source.produce("t", "a", "b", "c", "d")
+	source.commit("g", "t", 3)
+	target.mirrorFrom(source)
+	ctx, crash := context.WithCancel(t.Context())
+	defer crash()
+	crashing := target.Cluster
+	crashing.Options = []kgo.Opt{kgo.WithHooks(afterCommit(func() {
+		awaitMirror(t, "the commit", func() bool { return target.committed("g") == 3 })
+		crash()
+	}))}
+	target.must(mirror.NewRunner(crashing).Run(ctx))
+
+	source.commit("g", "t", 1)
+	result, err := target.promote(mirror.PromoteOptions{})
+	if target.must(err); target.committed("g") != 1 || len(result.LocalGroups) > 0 {
+		t.Errorf("the group is at %d, and these count as local: %v", target.committed("g"), result.LocalGroups)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -175,15 +174,23 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 	if err != nil {
 		return err
 	}
+	plans, claimed := map[string]offsetPlan{}, map[string]mirrorstate.Offsets{}
+	for name, target := range targets {
+		plans[name] = planOffsets(s.groups[name].Offsets, target.Offsets, own[name], copied, !fenced)
+		if !target.Active && target.Err == nil {
+			claimed[name] = plans[name].claimed
+		}
+	}
+	if err := j.saveOwn(ctx, own, claimed); err != nil {
+		return err
+	}
 	var mu sync.Mutex // guards the results
 	var calls errgroup.Group
-	var changes []mirrorstate.Change
 	calls.SetLimit(16)
-	status, before := groupStatus{synced: s.at}, maps.Clone(own)
-	for name, target := range targets {
+	status, committed := groupStatus{synced: s.at}, map[string]mirrorstate.Offsets{}
+	for name, plan := range plans {
 		calls.Go(func() error {
-			plan := planOffsets(s.groups[name].Offsets, target.Offsets, before[name], copied, !fenced)
-			err := j.carryOut(ctx, name, plan, target, fenced)
+			err := j.carryOut(ctx, name, plan, targets[name], fenced)
 			mu.Lock()
 			defer mu.Unlock()
 			if errors.Is(err, kafka.ErrHasMembers) || err == nil && plan.ahead {
@@ -191,16 +198,32 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 			} else if err != nil {
 				failed = append(failed, fmt.Errorf("group %s: %w", name, inTarget(err)))
 			}
-			if err == nil && len(plan.own)+len(own[name]) > 0 && !reflect.DeepEqual(plan.own, own[name]) {
-				own[name], changes = plan.own, append(changes, j.def.PutGroup(name, plan.own))
+			if err == nil {
+				committed[name] = plan.own
 			}
 			return nil
 		})
 	}
 	_ = calls.Wait() // the errors are in failed
-	maps.DeleteFunc(own, func(_ string, o mirrorstate.Offsets) bool { return len(o) == 0 })
+	err = j.saveOwn(ctx, own, committed)
 	j.setGroupStatus(status, len(own), len(failed) == 0 && !s.partial)
-	return errors.Join(firstOf(failed), j.store.Write(ctx, changes...))
+	return errors.Join(firstOf(failed), err)
+}
+
+// saveOwn stores the groups of next that differ from own, and then updates own.
+func (j *job) saveOwn(ctx context.Context, own, next map[string]mirrorstate.Offsets) error {
+	var changes []mirrorstate.Change
+	for name, offsets := range next {
+		if !maps.EqualFunc(offsets, own[name], maps.Equal) {
+			changes = append(changes, j.def.PutGroup(name, offsets))
+		}
+	}
+	if err := j.store.Write(ctx, changes...); err != nil {
+		return err
+	}
+	maps.Copy(own, next)
+	maps.DeleteFunc(own, func(_ string, o mirrorstate.Offsets) bool { return len(o) == 0 })
+	return nil
 }
 
 // readTargetGroups reads the target's side of the groups that have offsets to follow. failed is for those that the source has not returned.

@@ -9,27 +9,29 @@ import (
 
 // offsetPlan makes the offsets of a group on the target follow the source's.
 type offsetPlan struct {
-	commit logcopy.Offsets
-	remove []logcopy.TopicPartition
-	own    mirrorstate.Offsets // the offsets that are the mirror's once the plan has been carried out
-	ahead  bool                // a consumer on the target has gone further than the source's
+	commit  logcopy.Offsets
+	remove  []logcopy.TopicPartition
+	claimed mirrorstate.Offsets // what is stored before the plan is carried out: the higher of each old and new offset
+	own     mirrorstate.Offsets // the offsets that are the mirror's once the plan has been carried out
+	ahead   bool                // a consumer on the target has gone further than the source's
 }
 
 // planOffsets compares the offsets of a group that has no members on the target. copied has the end of each partition whose offsets
-// may follow, and own what the mirror has committed last.
+// may follow, and own the highest offsets that the mirror may have committed there. They are stored before a commit, since
+// the mirror would take its own commit for a consumer's if it crashed or lost the response.
 //
 // An offset is lowered only if it is the mirror's own, as after a reset on the source, or lies beyond the final end of the copy.
 // Any other was committed by a consumer on the target, which would otherwise get its records again.
 func planOffsets(source, target logcopy.Offsets, own mirrorstate.Offsets, copied map[logcopy.TopicPartition]int64, final bool) offsetPlan {
-	plan := offsetPlan{commit: logcopy.Offsets{}, own: mirrorstate.Offsets{}}
+	plan := offsetPlan{commit: logcopy.Offsets{}, claimed: mirrorstate.Offsets{}, own: mirrorstate.Offsets{}}
 	for topic, partitions := range own {
-		plan.own[topic] = maps.Clone(partitions)
+		plan.claimed[topic], plan.own[topic] = maps.Clone(partitions), maps.Clone(partitions)
 	}
 	for tp, end := range relevantEnds(source, own, copied) {
 		want, wanted := source[tp]
 		have, has := target[tp]
-		last, known := own[tp.Topic][tp.Index]
-		isOwn := known && has && last == have.Offset
+		highest, known := own[tp.Topic][tp.Index]
+		isOwn := known && has && have.Offset <= highest
 		want = want.Clamped(end)
 		switch {
 		case !wanted:
@@ -66,12 +68,17 @@ func relevantEnds(source logcopy.Offsets, own mirrorstate.Offsets, copied map[lo
 }
 
 func (p *offsetPlan) follow(tp logcopy.TopicPartition, want logcopy.Committed, differs bool) {
-	if p.own[tp.Topic] == nil {
-		p.own[tp.Topic] = map[int32]int64{}
-	}
-	if p.own[tp.Topic][tp.Index] = want.Offset; differs {
+	setOffset(p.claimed, tp, max(want.Offset, p.claimed[tp.Topic][tp.Index]))
+	if setOffset(p.own, tp, want.Offset); differs {
 		p.commit[tp] = want
 	}
+}
+
+func setOffset(offsets mirrorstate.Offsets, tp logcopy.TopicPartition, offset int64) {
+	if offsets[tp.Topic] == nil {
+		offsets[tp.Topic] = map[int32]int64{}
+	}
+	offsets[tp.Topic][tp.Index] = offset
 }
 
 func (p *offsetPlan) disown(tp logcopy.TopicPartition) {

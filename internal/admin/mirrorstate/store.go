@@ -43,7 +43,7 @@ type Entry struct {
 	Mirror Mirror
 	Status Status
 	Topics map[string]TopicStatus
-	Groups map[string]Offsets // the offsets that the mirror has committed last, to tell them from a consumer's
+	Groups map[string]Offsets // the highest offsets that the mirror may have committed, to tell them from a consumer's
 	ACLs   map[kafka.ACL]bool // those that the mirror has created, and deletes when the source does
 }
 
