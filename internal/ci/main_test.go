@@ -227,3 +227,11 @@ func TestNextJob(t *testing.T) {
 		}
 	}
 }
+
+func TestUnitRunsAloneOnlyAtTheSizeThatNeedsIt(t *testing.T) {
+	t.Parallel()
+	u := suite{dir: "oracle", parts: []part{{name: "seeds", run: "Oracle", alone: true}}}.units("conformance")[0]
+	if full, gate := u.job(true), u.job(false); !full.alone || gate.alone {
+		t.Errorf("alone in the full suite: %t, in the gate: %t", full.alone, gate.alone)
+	}
+}

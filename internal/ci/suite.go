@@ -22,6 +22,7 @@ type part struct {
 	seeds, perUnit                          int  // if set, the tests take -seed and -seeds, and each range of seeds is a unit
 	fullOnly                                bool // in the gate, the tests would only skip themselves
 	notNewer                                bool // the version of the database does not matter
+	alone                                   bool // at full size it runs several seeds at a time, which time out on a machine with other work
 }
 
 func conformanceUnits() (units []unit) {
@@ -54,7 +55,7 @@ func (s suite) units(stage string) (units []unit) {
 func (s suite) partUnits(stage string, p part, selection string) (units []unit) {
 	command := goTest + " -parallel 3 -v ./" + s.dir + selection
 	u := unit{
-		name: path.Join(stage, s.dir, p.name), full: "cd conformance && " + fullSize + command,
+		name: path.Join(stage, s.dir, p.name), full: "cd conformance && " + fullSize + command, fullAlone: p.alone,
 		components: strings.TrimSpace(s.components + " " + p.components), needs: s.needs + " " + p.needs,
 		tests: path.Join("conformance", s.dir) + " " + s.tests + " " + p.tests, builds: s.builds + " " + p.builds, reads: s.reads + " " + p.reads,
 	}

@@ -33,13 +33,13 @@ func brokerSuites() []suite {
 			{name: "resize", run: "^Test(GrowAndShrink|Throttled|Retire)", builds: "examples/pv-uv"},
 		}},
 		{dir: "backup", part: part{components: "backup", needs: "kafka"}, parts: []part{
-			{name: "directory", run: "^TestOracleOnDirectory$", seeds: 50, perUnit: 25},
-			{name: "minio", run: "^TestOracleOnMinIO$", needs: "minio", fullOnly: true},
+			{name: "directory", run: "^TestOracleOnDirectory$", seeds: 50, perUnit: 25, alone: true},
+			{name: "minio", run: "^TestOracleOnMinIO$", needs: "minio", fullOnly: true, alone: true},
 		}},
 		{dir: "backupspeed", part: part{components: "backup", needs: "minio", fullOnly: true}},
 		{dir: "mirror", part: part{components: "mirror", needs: "kafka"}, parts: []part{
-			{name: "from-weir", run: "^TestOracleFromWeir$", seeds: 50, perUnit: 25},
-			{name: "from-kafka", run: "^TestOracleFromKafka$", fullOnly: true},
+			{name: "from-weir", run: "^TestOracleFromWeir$", seeds: 50, perUnit: 25, alone: true},
+			{name: "from-kafka", run: "^TestOracleFromKafka$", fullOnly: true, alone: true},
 		}},
 		{dir: "movein", part: part{components: "mirror connect sql", builds: "examples/pv-uv", needs: "kafka databases", fullOnly: true}},
 	}

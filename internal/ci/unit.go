@@ -11,8 +11,9 @@ type unit struct {
 	full   string // the shell command of --all; empty if only the gate has the unit
 	gate   string // the shell command of the gate; empty if only --all has the unit
 	always bool   // the gate runs it even if it has passed
-	alone  bool   // nothing runs beside it
 	needs  string // the servers and tools that it needs, as .ci/install names them
+
+	fullAlone, gateAlone bool // nothing runs beside that command
 
 	// The key covers the full command, the installation of the needs, and these inputs.
 	tests      string // packages with their tests and testdata
@@ -32,9 +33,9 @@ type job struct {
 const fullNeeds = "kafka debezium avro flink mongodb_connector minio opensearch pip"
 
 func (u unit) job(all bool) job {
-	j := job{name: u.name, command: u.full, needs: strings.Fields(u.needs), alone: u.alone}
+	j := job{name: u.name, command: u.full, needs: strings.Fields(u.needs), alone: u.fullAlone}
 	if !all {
-		j.command = u.gate
+		j.command, j.alone = u.gate, u.gateAlone
 		j.needs = slices.DeleteFunc(j.needs, func(need string) bool { return slices.Contains(strings.Fields(fullNeeds), need) })
 	}
 	return j

@@ -25,7 +25,7 @@ const (
 // allUnits returns the units in the order in which they start. The longest chain, race, comes first, and the suites that wait
 // for servers run beside it.
 func allUnits(t *tree) []unit {
-	first := []unit{{name: "test/...", gate: readmeTests, always: true, alone: true, reads: "*"}}
+	first := []unit{{name: "test/...", gate: readmeTests, always: true, gateAlone: true, reads: "*"}}
 	return slices.Concat(first, raceUnits(t), staticUnits(), conformanceUnits(), exampleUnits(), pageUnits(t), testUnits(t),
 		simulationUnits(), plantUnits(t), fuzzUnits(t), releaseUnits())
 }
