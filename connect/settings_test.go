@@ -90,6 +90,28 @@ func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
 	}
 }
 
+// A task that restarted before the commit would start at a later end, and skip what was produced while it was RUNNING.
+func TestASinkThatStartsAtTheEndIsRunningOnceItHasCommittedItsStart(t *testing.T) {
+	t.Parallel()
+	at, b := testcluster.StartWith(t, map[string]string{"group.initial.rebalance.delay.ms": "500"})[0], &memorySink{}
+	produce(t, at, "t", "old")
+	config := map[string]string{"connector.class": "Memory", "topics": "t", "tasks.max": "2", "consumer.override.auto.offset.reset": "latest"}
+	connector := b.connector()
+	connector.Tasks = func(_ context.Context, c plugin.Config, n int) ([]map[string]string, error) {
+		return slices.Repeat([]map[string]string{c.All()}, n), nil
+	}
+	u := startWorker(t, at, nil, connector)
+	u.want(201, "PUT", "/connectors/s/config", config)
+	u.waitForStatus("s/tasks/0", "RUNNING")
+	u.waitForStatus("s/tasks/1", "RUNNING") // one of them has no partition
+	if offsets := u.want(200, "GET", "/connectors/s/offsets", nil); !strings.Contains(offsets, `"kafka_offset":1`) {
+		t.Errorf("the offsets are %s", offsets)
+	}
+	config["topics"] = "missing"
+	u.want(201, "PUT", "/connectors/other/config", config)
+	u.waitForStatus("other/tasks/0", "RUNNING") // it does not join its group
+}
+
 func TestARegexDoesNotMatchTheReportsOfApps(t *testing.T) {
 	at, b := startBroker(t), &memorySink{}
 	produce(t, at, appreport.Topic, "report")

@@ -49,11 +49,15 @@ type Sink struct {
 	// Start chooses offsets for assigned partitions that have none. It may be nil. Partitions that it omits are read from
 	// the beginning.
 	Start func(context.Context, *kgo.Client, []plugin.Place) (map[plugin.Place]int64, error)
+	// AwaitStart makes the task count as started only once Start has been applied to its first assignment. The task must have
+	// a topic, or it would not join its group.
+	AwaitStart bool
 	// Logs is used for a [plugin.Keeper] that does not implement [LogStore] itself.
 	Logs LogStore
 
 	cl       *kgo.Client
 	joined   chan struct{}      // closed once cl is set; its callbacks may run earlier
+	settled  chan struct{}      // gets a value when an assignment has its offsets, or joining has failed
 	guard    *kafka.MemberGuard // guards the group membership of cl
 	producer *kafka.TxnProducer // for dead letters; nil without a dead letter queue, and if keeper or dlq is set
 	dlq      *kgo.Client        // the client of DLQCluster, or nil
@@ -186,6 +190,12 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 		s.leave(context.WithoutCancel(ctx))
 		watcher.Wait()
 	}()
+	if s.AwaitStart {
+		select {
+		case <-s.settled:
+		case <-reading.Done():
+		}
+	}
 	started()
 	s.targetChecked = time.Now()
 	for p := (pace{limit: cmp.Or(s.blockLimit, maxBlock)}); ; {

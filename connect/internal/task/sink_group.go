@@ -33,7 +33,7 @@ func (s *Sink) join(ctx context.Context) (err error) {
 	if s.Regex { // the client skips only the topics that the brokers mark as internal
 		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeExcludeTopics("^"+regexp.QuoteMeta(appreport.Topic)+"$"))
 	}
-	s.joined, s.owned = make(chan struct{}), map[plugin.Place]bool{}
+	s.joined, s.settled, s.owned = make(chan struct{}), make(chan struct{}, 1), map[plugin.Place]bool{}
 	defer close(s.joined)
 	if s.cl, err = s.Cluster.Client(context.WithoutCancel(ctx), append(opts, s.Options...)...); err != nil && s.producer != nil {
 		s.producer.Close()
@@ -57,8 +57,19 @@ func (s *Sink) client() *kgo.Client {
 	return s.cl
 }
 
+// settle ends the wait of AwaitStart.
+func (s *Sink) settle() {
+	select {
+	case s.settled <- struct{}{}:
+	default:
+	}
+}
+
 // assigned stops the task if it was expelled while it rejoined. Its supervisor restarts it.
 func (s *Sink) assigned(_ context.Context, cl *kgo.Client, partitions map[string][]int32) {
+	if len(partitions) == 0 { // adjustOffsets will not be called
+		s.settle()
+	}
 	if s.guard.Observe(cl, nil) {
 		s.buffer.abandon()
 		s.stopPolling(kafka.ErrExpelled)
@@ -81,6 +92,7 @@ func (s *Sink) revoked(ctx context.Context, partitions map[string][]int32) {
 
 // lost discards the buffer, because its partitions have already moved.
 func (s *Sink) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	s.settle() // the client also calls this when it cannot join, and the next poll returns the error
 	s.setOwned(partitions, false)
 	if len(partitions) > 0 && s.buffer != nil {
 		s.buffer.abandon()

@@ -24,7 +24,8 @@ import (
 
 // startOffsets implements auto.offset.reset. The client's own option would look up the end offset again on every task
 // start, so a task that fails on its first record would skip that record when it is retried. Instead, the offsets are
-// listed before the task reports RUNNING, and committed when it is assigned a partition without a committed offset.
+// listed when the task starts, and committed when it is assigned a partition without a committed offset. Only then does it
+// report RUNNING, since a restart would list them again.
 type startOffsets struct {
 	group  string
 	fail   bool                // auto.offset.reset=none
@@ -59,7 +60,7 @@ func (w *Worker) setStart(ctx context.Context, s *task.Sink, values map[string]s
 	if err = errors.Join(err, start.listed.Error()); err != nil {
 		return fmt.Errorf("list offsets for auto.offset.reset=%s: %w", strategy, err)
 	}
-	s.Start = start.choose
+	s.Start, s.AwaitStart = start.choose, len(topics) > 0
 	if start.fail {
 		s.Options = append(s.Options, kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	}
