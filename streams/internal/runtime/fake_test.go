@@ -108,6 +108,7 @@ type fakeLog struct {
 	sent       []Message
 	acks       map[TopicPartition]int64
 	sendErr    error
+	leaderless bool // buffered records wait for metadata, which not even Kill ends
 	commitErr  error
 	aborts     int
 	left       bool
@@ -244,7 +245,9 @@ func (l *fakeLog) Commit(_ context.Context, offsets []Offset) error {
 func (l *fakeLog) Abort(ctx context.Context) error {
 	l.sent, l.sendErr = nil, nil
 	clear(l.acks)
-	l.aborts++
+	if l.aborts++; l.leaderless {
+		<-ctx.Done()
+	}
 	return ctx.Err() // the client waits for the records in flight
 }
 

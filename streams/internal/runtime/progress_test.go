@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -57,6 +58,24 @@ func TestStopWhileACommitIsRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStopWhileAnAbortCannotFinish(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		b.prog.Hook = func(_ processor.Host, m *Message) error {
+			if m.Offset == 29 {
+				b.log.commitErr, b.log.leaderless = fmt.Errorf("%w: no leader", ErrRetry), true
+				b.stop()
+				time.Sleep(b.o.CommitInterval)
+			}
+			return nil
+		}
+		b.start()
+		b.feed(30)
+		if err := <-b.done; !errors.Is(err, context.DeadlineExceeded) || b.committed() == 30 {
+			t.Errorf("got %v, committed %d", err, b.committed())
+		}
+	})
 }
 
 // A partition whose committed offset is out of range is read as if it had no committed offset.

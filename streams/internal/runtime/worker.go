@@ -134,7 +134,10 @@ func (w *Worker) Run(ctx context.Context) error {
 		err = nil // canceled while waiting for the broker, perhaps in a commit; the final commit covers that
 	}
 	if ctx.Err() != nil && skipsCommit(err) { // nothing is lost: the next start repeats it
-		err = w.rewind(context.WithoutCancel(ctx), err) // killAfter limits the wait
+		// Killing the client does not fail the records that wait for a leader, so the abort needs a timeout of its own.
+		aborting, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.o.StopTimeout)
+		defer cancel()
+		err = w.rewind(aborting, err)
 	}
 	return w.stop(ctx, err)
 }
