@@ -207,6 +207,26 @@ func (v *version) current() []*operator {
 	return slices.DeleteFunc(slices.Clone(v.operators), func(o *operator) bool { return o.removed })
 }
 
+// clone returns a copy that later changes of the operators leave alone.
+func (v *version) clone() *version {
+	c, copies := *v, map[*operator]*operator{}
+	c.operators, c.topics = nil, map[*operator]string{}
+	copyOf := func(o operator) *operator {
+		o.left, o.right, o.dropped = copies[o.left], copies[o.right], slices.Clone(o.dropped)
+		return &o
+	}
+	for _, o := range v.operators {
+		copies[o] = copyOf(*o)
+		c.operators, c.topics[copies[o]] = append(c.operators, copies[o]), v.topics[o]
+	}
+	for _, o := range c.operators {
+		if o.last != nil { // it may join a table that was added later
+			o.last = copyOf(*o.last)
+		}
+	}
+	return &c
+}
+
 func (v *version) build(b *streams.Builder, tick func()) {
 	tables := map[*operator]*streams.Table[string, row]{}
 	for _, o := range v.current() {

@@ -69,6 +69,8 @@ type life struct {
 	sourcePartitions int32
 	now              time.Time
 	accept           []string
+	deployed         *version // the last one that ran
+	handingOver      bool     // the store of a removed suppression may still have rows
 	features         map[string]bool
 	story            []string
 }
@@ -147,18 +149,21 @@ func (l *life) live(large bool) {
 		l.addSuppression, l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed, l.addPartitions, l.changeKeys,
 	}
 	for range 4 {
+		removed := false
 		switch l.IntN(5) {
 		case 0: // these two may be refused if the same deploy has other changes
 			l.changeOutput()
 		case 1:
-			l.toggleSuppression()
+			removed = l.toggleSuppression()
 		default:
 			for range 1 + l.IntN(3) {
 				steps[l.IntN(len(steps))]()
 			}
 		}
 		l.change(l.IntN(2) * l.keys)
-		l.deploy(l.IntN(2) == 0)
+		drain := l.IntN(2) == 0
+		l.deploy(drain)
+		l.handingOver = l.handingOver || removed && !drain
 	}
 	l.check()
 }
@@ -249,23 +254,42 @@ func (l *life) tryDeploy(drain bool) error {
 		l.untilKill.Store(n)
 	}
 	l.story = append(l.story, fmt.Sprint("deploy, drain ", drain))
-	l.start(l.build, nil)
-	err := l.await("drain", func() bool {
-		return !slices.ContainsFunc(l.instances, func(i *instance) bool { return i.app.State() != streams.Running }) && (!drain || l.isDrained())
+	return l.upgrade(drain, func() error {
+		l.start(l.build, nil)
+		err := l.await("drain", func() bool {
+			return !slices.ContainsFunc(l.instances, func(i *instance) bool { return i.app.State() != streams.Running }) && (!drain || l.isDrained())
+		})
+		return cmp.Or(err, l.stop())
 	})
-	if stopped := l.stop(); err == nil {
-		err = stopped
-	}
-	return err
 }
 
 // finish processes all input, and empties the buffers.
 func (l *life) finish() {
 	l.t.Helper()
+	must(l.t, l.upgrade(true, func() error { return l.runToEnd(&l.version) }))
+}
+
+func (l *life) runToEnd(v *version) error {
 	l.story = append(l.story, "bounded run")
-	l.start(l.build, func(c *streams.Config) { c.StopAtEnd = true })
-	must(l.t, l.await("end", l.haveEnded))
-	must(l.t, l.stop())
+	l.start(v.build, func(c *streams.Config) { c.StopAtEnd = true })
+	return cmp.Or(l.await("end", l.haveEnded), l.stop())
+}
+
+// upgrade runs the current version. If the app was stopped before a removed suppression had handed its rows over, a version with
+// further changes may be refused. Then upgrade does what the refusal says, after which the version must run.
+func (l *life) upgrade(drains bool, run func() error) error {
+	l.t.Helper()
+	err := run()
+	if l.handingOver && err != nil && strings.Contains(err.Error(), "no operator can take them") {
+		l.refusal(err, "StopAtEnd")
+		l.note("refusal during a handover", "")
+		must(l.t, l.runToEnd(l.deployed))
+		l.handingOver, err = false, run()
+	}
+	if err == nil {
+		l.deployed, l.handingOver = l.version.clone(), l.handingOver && !drains
+	}
+	return err
 }
 
 // pick returns a current operator that passes a test, or nil.
@@ -399,13 +423,15 @@ func (l *life) suppress(o *operator) {
 	l.note("suppression", o.name)
 }
 
-func (l *life) toggleSuppression() {
-	if o := l.pick(func(o *operator) bool { return o.suppressed }); o != nil {
-		o.suppressed = false
-		l.note("removal of a suppression", o.name)
-	} else {
+func (l *life) toggleSuppression() (removed bool) {
+	o := l.pick(func(o *operator) bool { return o.suppressed })
+	if o == nil {
 		l.addSuppression()
+		return false
 	}
+	o.suppressed = false
+	l.note("removal of a suppression", o.name)
+	return true
 }
 
 func (l *life) addSuppression() {
