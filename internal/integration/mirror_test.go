@@ -237,26 +237,43 @@ func (f afterCommit) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ 
 	}
 }
 
-func TestMirrorFollowsAResetOfAnOffsetThatItCommittedAsItCrashed(t *testing.T) {
+func TestMirrorTellsAnOffsetThatItCommittedAsItCrashedFromAConsumers(t *testing.T) {
 	t.Parallel()
-	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
-	source.create("t", 1)
-	source.produce("t", "a", "b", "c", "d")
-	source.commit("g", "t", 3)
-	target.mirrorFrom(source)
-	ctx, crash := context.WithCancel(t.Context())
-	defer crash()
-	crashing := target.Cluster
-	crashing.Options = []kgo.Opt{kgo.WithHooks(afterCommit(func() {
-		awaitMirror(t, "the commit", func() bool { return target.committed("g") == 3 })
-		crash()
-	}))}
-	target.must(mirror.NewRunner(crashing).Run(ctx))
-
-	source.commit("g", "t", 1)
-	result, err := target.promote(mirror.PromoteOptions{})
-	if target.must(err); target.committed("g") != 1 || len(result.LocalGroups) > 0 {
-		t.Errorf("the group is at %d, and these count as local: %v", target.committed("g"), result.LocalGroups)
+	for name, c := range map[string]struct {
+		crashes []int64 // the source's offsets; the mirror crashes when it has committed each
+		local   int64   // what a consumer on the target commits after that, or 0
+		want    int64   // after the source's group has been reset to 1
+	}{
+		"its own":                     {crashes: []int64{3}, want: 1},
+		"its own, after a reset":      {crashes: []int64{4, 2}, want: 1},
+		"a consumer's, after a reset": {crashes: []int64{4, 2}, local: 3, want: 3},
+		"a consumer's lower one":      {crashes: []int64{4}, local: 2, want: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+			source.create("t", 1)
+			source.produce("t", "a", "b", "c", "d")
+			target.mirrorFrom(source)
+			for _, offset := range c.crashes {
+				source.commit("g", "t", offset)
+				ctx, crash := context.WithCancel(t.Context())
+				crashing := target.Cluster
+				crashing.Options = []kgo.Opt{kgo.WithHooks(afterCommit(func() {
+					defer crash()
+					awaitMirror(t, "the commit", func() bool { return target.committed("g") == offset })
+				}))}
+				target.must(mirror.NewRunner(crashing).Run(ctx))
+			}
+			if c.local > 0 {
+				target.commit("g", "t", c.local)
+			}
+			source.commit("g", "t", 1)
+			result, err := target.promote(mirror.PromoteOptions{})
+			if target.must(err); target.committed("g") != c.want || (len(result.LocalGroups) > 0) != (c.local > 0) {
+				t.Errorf("the group is at %d, and these count as local: %v", target.committed("g"), result.LocalGroups)
+			}
+		})
 	}
 }
 

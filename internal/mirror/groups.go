@@ -42,7 +42,7 @@ const maxOffsetDelay = 10 * time.Second
 // An application commits an input offset after it has written the results. If the offset got here before them, a failover would lose
 // those results for good. So a snapshot of the offsets waits until all partitions have what the source had when it was taken. One
 // that has waited too long is used anyway, but only while the source responds: if it is lost, the older offsets are the right ones.
-func (j *job) followGroups(ctx context.Context, own map[string]mirrorstate.Offsets) {
+func (j *job) followGroups(ctx context.Context, own map[string]mirrorstate.Group) {
 	var queue []*snapshot // oldest first
 	held := map[string]heldGroup{}
 	for interval := time.Duration(0); env.Sleep(ctx, j.clock, interval); interval = 700*time.Millisecond + time.Duration(len(own))*2*time.Millisecond {
@@ -146,7 +146,7 @@ func (j *job) copiedEnds() map[logcopy.TopicPartition]int64 {
 
 // readGroups reads the selected groups of the source. It also asks for those that have offsets in own, since a group that is not
 // listed may be hidden by an ACL or a coordinator that is loading, and only its missing offsets show that it was deleted.
-func (j *job) readGroups(ctx context.Context, own map[string]mirrorstate.Offsets) (*snapshot, error) {
+func (j *job) readGroups(ctx context.Context, own map[string]mirrorstate.Group) (*snapshot, error) {
 	groups, err := logcopy.ListGroups(ctx, j.source.cl)
 	if err != nil {
 		return nil, inSource(err)
@@ -169,16 +169,16 @@ func (j *job) readGroups(ctx context.Context, own map[string]mirrorstate.Offsets
 
 // applyGroups commits the offsets of a snapshot on the target, and updates own. With fenced, the target rejects the offsets of
 // topics that are being promoted or have been.
-func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirrorstate.Offsets, copied map[logcopy.TopicPartition]int64, fenced bool) error {
+func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirrorstate.Group, copied map[logcopy.TopicPartition]int64, fenced bool) error {
 	targets, failed, err := j.readTargetGroups(ctx, s, own, copied)
 	if err != nil {
 		return err
 	}
-	plans, claimed := map[string]offsetPlan{}, map[string]mirrorstate.Offsets{}
+	plans, claimed := map[string]offsetPlan{}, map[string]mirrorstate.Group{}
 	for name, target := range targets {
 		plans[name] = planOffsets(s.groups[name].Offsets, target.Offsets, own[name], copied, !fenced)
 		if !target.Active && target.Err == nil {
-			claimed[name] = plans[name].claimed
+			claimed[name] = plans[name].before
 		}
 	}
 	if err := j.saveOwn(ctx, own, claimed); err != nil {
@@ -187,7 +187,7 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 	var mu sync.Mutex // guards the results
 	var calls errgroup.Group
 	calls.SetLimit(16)
-	status, committed := groupStatus{synced: s.at}, map[string]mirrorstate.Offsets{}
+	status, committed := groupStatus{synced: s.at}, map[string]mirrorstate.Group{}
 	for name, plan := range plans {
 		calls.Go(func() error {
 			err := j.carryOut(ctx, name, plan, targets[name], fenced)
@@ -199,7 +199,7 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 				failed = append(failed, fmt.Errorf("group %s: %w", name, inTarget(err)))
 			}
 			if err == nil {
-				committed[name] = plan.own
+				committed[name] = plan.after
 			}
 			return nil
 		})
@@ -211,24 +211,22 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 }
 
 // saveOwn stores the groups of next that differ from own, and then updates own.
-func (j *job) saveOwn(ctx context.Context, own, next map[string]mirrorstate.Offsets) error {
+func (j *job) saveOwn(ctx context.Context, own, next map[string]mirrorstate.Group) error {
 	var changes []mirrorstate.Change
-	for name, offsets := range next {
-		if !maps.EqualFunc(offsets, own[name], maps.Equal) {
-			changes = append(changes, j.def.PutGroup(name, offsets))
-		}
+	for name, g := range next {
+		changes = append(changes, j.def.PutGroup(name, own[name], g)...)
 	}
 	if err := j.store.Write(ctx, changes...); err != nil {
 		return err
 	}
 	maps.Copy(own, next)
-	maps.DeleteFunc(own, func(_ string, o mirrorstate.Offsets) bool { return len(o) == 0 })
+	maps.DeleteFunc(own, func(_ string, g mirrorstate.Group) bool { return g.IsEmpty() })
 	return nil
 }
 
 // readTargetGroups reads the target's side of the groups that have offsets to follow. failed is for those that the source has not returned.
 func (j *job) readTargetGroups(
-	ctx context.Context, s *snapshot, own map[string]mirrorstate.Offsets, copied map[logcopy.TopicPartition]int64,
+	ctx context.Context, s *snapshot, own map[string]mirrorstate.Group, copied map[logcopy.TopicPartition]int64,
 ) (targets map[string]*logcopy.Group, failed []error, _ error) {
 	listed, err := logcopy.ListGroups(ctx, j.target.cl)
 	if err != nil {

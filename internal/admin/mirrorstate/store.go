@@ -28,22 +28,20 @@ const (
 // The kinds of records. A key is KIND/MIRROR-NAME for a definition, and otherwise KIND/MIRROR-ID or KIND/MIRROR-ID/ITEM, so that
 // the late write of a deleted mirror's runner is not taken for the state of a new mirror with the same name.
 const (
-	mirrorKind = "mirror"
-	statusKind = "status"
-	topicKind  = "topic"
-	groupKind  = "group"
-	aclKind    = "acl"
+	mirrorKind  = "mirror"
+	statusKind  = "status"
+	topicKind   = "topic"
+	groupKind   = "group"
+	pendingKind = "pending"
+	aclKind     = "acl"
 )
-
-// Offsets are the offsets of a group, by topic and partition.
-type Offsets map[string]map[int32]int64
 
 // Entry is everything that is stored about a mirror. Its maps belong to the caller, but their values must not be modified.
 type Entry struct {
 	Mirror Mirror
 	Status Status
 	Topics map[string]TopicStatus
-	Groups map[string]Offsets // the highest offsets that the mirror may have committed, to tell them from a consumer's
+	Groups map[string]Group
 	ACLs   map[kafka.ACL]bool // those that the mirror has created, and deletes when the source does
 }
 
@@ -65,12 +63,20 @@ func (m *Mirror) PutTopic(t TopicStatus) Change { return Change{m.key(topicKind,
 // DeleteTopic returns the change that deletes the status of a topic.
 func (m *Mirror) DeleteTopic(name string) Change { return Change{key: m.key(topicKind, name)} }
 
-// PutGroup returns the change that stores the offsets of a group, or deletes them if there are none.
-func (m *Mirror) PutGroup(group string, o Offsets) Change {
-	if len(o) == 0 {
-		return Change{key: m.key(groupKind, group)}
+// PutGroup returns the changes that turn the stored offsets of a group from old into g.
+func (m *Mirror) PutGroup(name string, old, g Group) (changes []Change) {
+	put := func(kind string, old, o Offsets) {
+		switch {
+		case maps.EqualFunc(old, o, maps.Equal):
+		case len(o) == 0:
+			changes = append(changes, Change{key: m.key(kind, name)})
+		default:
+			changes = append(changes, Change{m.key(kind, name), o})
+		}
 	}
-	return Change{m.key(groupKind, group), o}
+	put(groupKind, old.Committed, g.Committed) // first, since it may take over an offset that was pending
+	put(pendingKind, old.Pending, g.Pending)
+	return changes
 }
 
 // PutACL returns the change that records whether the mirror owns an ACL.
@@ -94,8 +100,8 @@ func (e Entry) Delete(keepProgress bool) []Change {
 	for name := range e.Topics {
 		changes = append(changes, m.DeleteTopic(name))
 	}
-	for group := range e.Groups {
-		changes = append(changes, m.PutGroup(group, nil))
+	for name, g := range e.Groups {
+		changes = append(changes, m.PutGroup(name, g, Group{})...)
 	}
 	for a := range e.ACLs {
 		changes = append(changes, m.PutACL(a, false))
@@ -191,7 +197,7 @@ func (s *Store) apply(r *kgo.Record) {
 	}
 	id, item, _ := strings.Cut(rest, "/")
 	if s.entries[id] == nil {
-		s.entries[id] = &Entry{Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[kafka.ACL]bool{}}
+		s.entries[id] = &Entry{Topics: map[string]TopicStatus{}, Groups: map[string]Group{}, ACLs: map[kafka.ACL]bool{}}
 	}
 	applyProgress(s.entries[id], kind, item, r.Value)
 }
@@ -204,8 +210,18 @@ func applyProgress(e *Entry, kind, item string, value []byte) {
 		_ = json.Unmarshal(value, &e.Status)
 	case topicKind:
 		_ = applyTo(e.Topics, item, value)
-	case groupKind:
-		_ = applyTo(e.Groups, item, value)
+	case groupKind, pendingKind:
+		g := e.Groups[item]
+		offsets := &g.Committed
+		if kind == pendingKind {
+			offsets = &g.Pending
+		}
+		if *offsets = nil; json.Unmarshal(value, offsets) != nil {
+			*offsets = nil
+		}
+		if e.Groups[item] = g; g.IsEmpty() {
+			delete(e.Groups, item)
+		}
 	case aclKind:
 		var a kafka.ACL
 		if err := json.Unmarshal([]byte(item), &a); err == nil && value != nil {
@@ -247,7 +263,7 @@ func (s *Store) Get(name string) (Entry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, ok := s.mirrors[name]
-	out := Entry{Mirror: m, Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[kafka.ACL]bool{}}
+	out := Entry{Mirror: m, Topics: map[string]TopicStatus{}, Groups: map[string]Group{}, ACLs: map[kafka.ACL]bool{}}
 	if e := s.entries[m.ID]; ok && e != nil {
 		out.Status = e.Status
 		maps.Copy(out.Topics, e.Topics)
