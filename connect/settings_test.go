@@ -110,6 +110,11 @@ func TestASinkThatStartsAtTheEndIsRunningOnceItHasCommittedItsStart(t *testing.T
 	config["topics"] = "missing"
 	u.want(201, "PUT", "/connectors/other/config", config)
 	u.waitForStatus("other/tasks/0", "RUNNING") // it does not join its group
+	produce(t, at, appreport.Topic, "report")
+	delete(config, "topics")
+	config["topics.regex"] = "__(streams.*|consumer_offsets)" // the consumer reads neither
+	u.want(201, "PUT", "/connectors/regex/config", config)
+	u.waitForStatus("regex/tasks/0", "RUNNING")
 }
 
 func TestARegexDoesNotMatchTheReportsOfApps(t *testing.T) {

@@ -109,7 +109,6 @@ type offsets = map[string]map[int32]kgo.Offset
 // adjustOffsets chooses the start offsets of newly assigned partitions. An offset stored in the sink's target takes
 // precedence over the group's committed offset.
 func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, error) {
-	defer s.settle()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	logs, err := s.describe(ctx, committed)
@@ -133,6 +132,7 @@ func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, e
 			s.resumeCommitted(tp, log, committed)
 		}
 	}
+	s.settle()
 	return committed, nil
 }
 

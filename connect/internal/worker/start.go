@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
 // startOffsets implements auto.offset.reset. The client's own option would look up the end offset again on every task
@@ -82,7 +83,7 @@ func existingTopics(ctx context.Context, cl *kgo.Client, values map[string]strin
 	return ids, err
 }
 
-// topicIDs returns the ids of the named topics that exist, or of all topics if names is nil.
+// topicIDs returns the ids of the named topics that exist, or if names is nil, of all that topics.regex can match.
 func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][16]byte, error) {
 	topics, err := kafka.DescribeTopics(ctx, cl, names)
 	if err != nil {
@@ -90,7 +91,7 @@ func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][
 	}
 	ids := map[string][16]byte{}
 	for _, t := range topics {
-		if t.Topic != nil && kafka.Exists(&t) {
+		if t.Topic != nil && kafka.Exists(&t) && (names != nil || !t.IsInternal && *t.Topic != appreport.Topic) {
 			ids[*t.Topic] = t.TopicID
 		}
 	}
