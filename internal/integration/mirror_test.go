@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -228,12 +229,49 @@ func TestMirrorOffsetsFollowUnlessTheGroupConsumesOnTheTarget(t *testing.T) {
 	}
 }
 
-// afterCommit is a hook that is called when an OffsetCommit request has been sent.
-type afterCommit func()
+// afterRequest is a hook that is called when a request with its key has been sent.
+type afterRequest struct {
+	key kmsg.Key
+	f   func()
+}
 
-func (f afterCommit) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	if key == kmsg.OffsetCommit.Int16() {
-		f()
+func (h afterRequest) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == h.key.Int16() {
+		h.f()
+	}
+}
+
+func TestMirrorDoesNotOwnAnOffsetWhoseCommitWasRefused(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+	source.create("t", 1)
+	source.produce("t", "a")
+	source.commit("g", "t", 1)
+	target.mirrorFrom(source)
+	joined, racing := make(chan *kgo.Client, 1), target.Cluster
+	racing.Options = []kgo.Opt{kgo.WithHooks(afterRequest{kmsg.OffsetFetch, sync.OnceFunc(func() { // the mirror has seen no member
+		member := target.client(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
+		member.PollRecords(t.Context(), 1)
+		joined <- member
+	})})}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- mirror.NewRunner(racing).Run(ctx) }()
+	member := <-joined
+	awaitMirror(t, "the refusal", func() bool {
+		d, _ := mirror.Describe(t.Context(), target.Cluster, "m")
+		return len(d.Status.LocalGroups) > 0
+	})
+	stop()
+	target.must(<-stopped)
+	target.must(member.CommitUncommittedOffsets(t.Context()))
+	member.Close()
+
+	source.commit("g", "t", 0)
+	_, err := target.promote(mirror.PromoteOptions{})
+	if target.must(err); target.committed("g") != 1 {
+		t.Errorf("the group is at %d", target.committed("g"))
 	}
 }
 
@@ -259,10 +297,10 @@ func TestMirrorTellsAnOffsetThatItCommittedAsItCrashedFromAConsumers(t *testing.
 				source.commit("g", "t", offset)
 				ctx, crash := context.WithCancel(t.Context())
 				crashing := target.Cluster
-				crashing.Options = []kgo.Opt{kgo.WithHooks(afterCommit(func() {
+				crashing.Options = []kgo.Opt{kgo.WithHooks(afterRequest{kmsg.OffsetCommit, func() {
 					defer crash()
 					awaitMirror(t, "the commit", func() bool { return target.committed("g") == offset })
-				}))}
+				}})}
 				target.must(mirror.NewRunner(crashing).Run(ctx))
 			}
 			if c.local > 0 {

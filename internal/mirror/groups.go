@@ -200,6 +200,8 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 			}
 			if err == nil {
 				committed[name] = plan.after
+			} else if errors.Is(err, kafka.ErrHasMembers) && !targets[name].Active { // a member that has just joined may commit the same offsets
+				committed[name] = mirrorstate.Group{Committed: plan.before.Committed}
 			}
 			return nil
 		})
