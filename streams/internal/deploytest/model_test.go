@@ -207,8 +207,8 @@ func (v *version) current() []*operator {
 	return slices.DeleteFunc(slices.Clone(v.operators), func(o *operator) bool { return o.removed })
 }
 
-// clone returns a copy that later changes of the operators leave alone.
-func (v *version) clone() *version {
+// cloneVersion returns a copy that later changes of the operators leave alone.
+func cloneVersion(v *version) *version {
 	c, copies := *v, map[*operator]*operator{}
 	c.operators, c.topics = nil, map[*operator]string{}
 	copyOf := func(o operator) *operator {

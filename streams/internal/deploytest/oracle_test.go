@@ -287,7 +287,7 @@ func (l *life) upgrade(drains bool, run func() error) error {
 		l.handingOver, err = false, run()
 	}
 	if err == nil {
-		l.deployed, l.handingOver = l.version.clone(), l.handingOver && !drains
+		l.deployed, l.handingOver = cloneVersion(&l.version), l.handingOver && !drains
 	}
 	return err
 }
