@@ -16,7 +16,8 @@ import (
 const exactDefault = "exact_default"
 
 // mayBeInexact reports whether the catalog may show a column's default incompletely. It has a question mark for each character beyond
-// U+FFFF, as MariaDB's has for bytes that are not UTF-8. MySQL's ends a binary default at a zero byte.
+// U+FFFF, as MariaDB's has for bytes that are not UTF-8. MySQL's ends a binary default at a zero byte, and has a TIMESTAMP in the
+// time zone of the session that defined it.
 func (c *Catalog) mayBeInexact(r row) bool {
 	text, ok := r["column_default"]
 	if _, isLiteral := parseLiteral(text); !ok || strings.Contains(r["extra"], "GENERATED") || c.mariaDB && !isLiteral {
@@ -27,6 +28,8 @@ func (c *Catalog) mayBeInexact(r row) bool {
 		return !c.mariaDB || strings.Contains(text, "?")
 	case "char", "varchar":
 		return strings.Contains(text, "?") && strings.HasPrefix(r["collation_name"], "utf")
+	case "timestamp":
+		return !c.mariaDB && !strings.HasPrefix(strings.ToLower(text), "current_timestamp")
 	}
 	return false
 }
@@ -40,7 +43,7 @@ func (c *Catalog) readExactDefaults(ctx context.Context, q Querier, t *table.Tab
 			continue
 		}
 		read := defaultFromRow
-		if !c.mariaDB && (isBinary(r) || strings.HasPrefix(r["collation_name"], "utf8")) {
+		if !c.mariaDB && (isBinary(r) || r["data_type"] == "timestamp" || strings.HasPrefix(r["collation_name"], "utf8")) {
 			read = defaultFromDefinition
 		}
 		text, ok, err := read(ctx, q, config.Quote(t.Database, t.Name), r)
