@@ -248,23 +248,19 @@ func TestMirrorDoesNotOwnAnOffsetWhoseCommitWasRefused(t *testing.T) {
 	source.produce("t", "a")
 	source.commit("g", "t", 1)
 	target.mirrorFrom(source)
-	joined, racing := make(chan *kgo.Client, 1), target.Cluster
+	joined, racing := make(chan *kgo.Client, 1), *target
 	racing.Options = []kgo.Opt{kgo.WithHooks(afterRequest{kmsg.OffsetFetch, sync.OnceFunc(func() { // the mirror has seen no member
 		member := target.client(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 		member.PollRecords(t.Context(), 1)
 		joined <- member
 	})})}
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	stopped := make(chan error, 1)
-	go func() { stopped <- mirror.NewRunner(racing).Run(ctx) }()
+	_, stop := racing.run()
 	member := <-joined
 	awaitMirror(t, "the refusal", func() bool {
 		d, _ := mirror.Describe(t.Context(), target.Cluster, "m")
 		return len(d.Status.LocalGroups) > 0
 	})
 	stop()
-	target.must(<-stopped)
 	target.must(member.CommitUncommittedOffsets(t.Context()))
 	member.Close()
 
