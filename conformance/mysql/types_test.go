@@ -335,3 +335,18 @@ func TestDefaultsThatTheCatalogCannotShow(t *testing.T) {
 		cdc.Equal(t, got, `"单😀"`, `"\xff\x00\x01"`, `"a?"`)
 	}
 }
+
+func TestDefaultOfATimestampIsTheSameInEveryTimeZone(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("SET time_zone = '-08:00'", `CREATE TABLE t (id int PRIMARY KEY, a timestamp NULL DEFAULT '2020-01-01 20:00:00',
+		b timestamp(3) NOT NULL DEFAULT '2020-01-01 00:00:00.125' ON UPDATE CURRENT_TIMESTAMP(3), c timestamp NULL)`,
+		"INSERT INTO t (id) VALUES (1)")
+	task := db.task(config{"database.initial.statements": "SET time_zone = '+02:00', sql_quote_show_create = 0"})
+	task.MustStart()
+	for _, change := range []string{"DO 0", "UPDATE t SET c = a"} { // the snapshot, and the binlog
+		db.run(change)
+		r := task.Next(1)[0]
+		cdc.Equal(t, []string{defaultOf(r, "a"), defaultOf(r, "b"), defaultOf(r, "c")}, "2020-01-02T04:00:00Z", "2020-01-01T08:00:00.125Z", "<nil>")
+	}
+}

@@ -25,9 +25,10 @@ import (
 )
 
 // sessionStatement removes the server's defaults that would change values (PAD_CHAR_TO_FULL_LENGTH), hide a generated
-// primary key, sort keys by a prefix, or end a long snapshot. MySQL sorts whole JSON values, in a buffer that grows as needed.
-// MariaDB skips the comments for MySQL 8, and MySQL those that begin with M.
-const sessionStatement = `SET sql_mode = '', sql_big_selects = 1, sql_auto_is_null = 0, wait_timeout = 28800, max_sort_length = 8192
+// primary key, leave the names in SHOW CREATE TABLE unquoted, sort keys by a prefix, or end a long snapshot. MySQL sorts whole JSON
+// values, in a buffer that grows as needed. MariaDB skips the comments for MySQL 8, and MySQL those that begin with M.
+const sessionStatement = `SET sql_mode = '', sql_quote_show_create = 1, sql_big_selects = 1, sql_auto_is_null = 0,
+	wait_timeout = 28800, max_sort_length = 8192
 	/*!80000 , max_execution_time = 0, sort_buffer_size = CAST(GREATEST(@@sort_buffer_size, 67108864) AS UNSIGNED) */
 	/*!80030 , show_gipk_in_create_table_and_information_schema = ON */
 	/*M!100300 , max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */`
