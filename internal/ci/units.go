@@ -42,6 +42,8 @@ func packageUnit(stage, dir string) unit {
 		"internal/telemetry/metric": {reads: "*/metrics.go"},
 	}[dir]
 	u.name, u.tests = stage+"/"+dir, dir
+	// These run a dozen apps at a time. At full size or under the race detector, they time out on a machine with other work.
+	u.fullAlone = dir == "streams" || dir == "streams/internal/deploytest"
 	return u
 }
 
@@ -66,12 +68,9 @@ func raceUnits(t *tree) (units []unit) {
 	// The gate has the packages in which goroutines share the most.
 	const inGate = `broker/internal/coordinator broker/internal/partition broker/internal/replicafetcher broker/internal/server
 		broker/internal/share/delivery consumer streams/internal/client`
-	// These run a dozen apps at a time, which time out under the detector on a machine with other work.
-	const alone = "streams streams/internal/deploytest"
 	for _, dir := range t.tested() {
 		u := packageUnit("race", dir)
 		u.needs += " gcc"
-		u.fullAlone = slices.Contains(strings.Fields(alone), dir)
 		u.full = "CGO_ENABLED=1 " + goTest + " -race -gcflags=all=-dwarf=false -tags pebblegozstd,examples ./" + dir
 		if slices.Contains(strings.Fields(inGate), dir) {
 			u.gate = u.full
