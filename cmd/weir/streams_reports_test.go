@@ -100,7 +100,10 @@ func TestWhyFindsTheQuietPartition(t *testing.T) {
 	streams.Map(counts, func(k streams.Windowed[string], _ int64) (string, string) { return k.Key, "" }).
 		To("out", serde.String(), serde.String())
 	stop, _ := s.runReporting(b, func(c *streams.Config) { c.Guarantee = streams.ExactlyOnceV2 })
-	s.awaitReport(func(a *appreport.App) bool { return a.OperatorsByName()["count"].In == 3 })
+	// A task can process its records before the app has left the state rebalancing.
+	s.awaitReport(func(a *appreport.App) bool {
+		return a.State == appreport.Running && a.OperatorsByName()["count"].In == 3
+	})
 
 	s.weir(0, "app  running  1", "list")
 	s.weir(0, "1970-01-01T00:10:00Z  1970-01-01T00:11:00Z", "describe", "app")
