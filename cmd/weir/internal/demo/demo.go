@@ -106,6 +106,10 @@ func (d *Demo) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// The history is one long transaction. On a busy machine, a sink that started beside it would time out on the database's lock.
+	if err := site.AddViews(ctx, time.Now()); err != nil {
+		return err
+	}
 	if err := d.putConnectors(ctx, "jdbc:sqlite:"+site.file); err != nil {
 		return err
 	}
