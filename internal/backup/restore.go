@@ -110,7 +110,7 @@ func (r *Restore) origin(t PlannedTopic) extension.Origin {
 	}
 }
 
-// errPending makes createTopics look again.
+// errPending makes a step look again.
 var errPending = errors.New("the topics are not ready yet")
 
 // createTopics takes each topic one step toward being ready for records, and returns nil once all are.
@@ -264,6 +264,9 @@ func (r *Restore) open(ctx context.Context, topics []PlannedTopic, all sources) 
 		if err := firstError(logcopy.SetOrigins(ctx, r.cl, origins)); err != nil {
 			return err
 		}
+	}
+	if slices.ContainsFunc(topics, func(t PlannedTopic) bool { return m.Topics[t.Name].Origin.ReadOnly() }) {
+		return errPending // the metadata came from a broker that has not applied createTopics' last change
 	}
 	return nil
 }

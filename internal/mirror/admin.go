@@ -37,6 +37,19 @@ type session struct {
 	target endpoint
 	store  *mirrorstate.Store
 	entry  mirrorstate.Entry
+
+	originChanges map[[16]byte]originChange // by topic ID
+}
+
+// originChange is the last origin that a command has given to a topic. It is not confirmed if the request has failed, in which
+// case it may have been applied or not.
+type originChange struct {
+	origin    extension.Origin
+	confirmed bool
+}
+
+func newSession(target endpoint, store *mirrorstate.Store, entry mirrorstate.Entry) *session {
+	return &session{target, store, entry, map[[16]byte]originChange{}}
 }
 
 // withMirror calls f with the stored state of an existing mirror.
@@ -65,7 +78,7 @@ func withMirror(ctx context.Context, target kafka.Cluster, name string, f func(*
 		}
 		return fmt.Errorf("mirror %s does not exist; %s", name, hint)
 	}
-	return f(&session{e, store, entry})
+	return f(newSession(e, store, entry))
 }
 
 // Describe returns the current state of a mirror.
@@ -106,7 +119,7 @@ func Create(ctx context.Context, target kafka.Cluster, m mirrorstate.Mirror) (Cr
 	if _, exists := store.Get(m.Name); exists {
 		return Created{}, fmt.Errorf("mirror %s already exists; change it with weir mirror alter, or delete it first", m.Name)
 	}
-	s := session{e, store, mirrorstate.Entry{Mirror: m}}
+	s := newSession(e, store, mirrorstate.Entry{Mirror: m})
 	kept, err := s.ownTopics(ctx, nil)
 	if err != nil {
 		return Created{}, err
@@ -239,9 +252,24 @@ func Resume(ctx context.Context, target kafka.Cluster, name string) error {
 	})
 }
 
+// readTarget reads the target's metadata, with the changes of origins that the command has made. Any broker may respond, also
+// one that has not applied them yet, and the command's next step would then skip those topics.
+func (s *session) readTarget(ctx context.Context) (logcopy.Metadata, error) {
+	m, err := logcopy.ReadMetadata(ctx, s.target.cl)
+	for _, t := range m.Topics {
+		switch c, changed := s.originChanges[t.TopicID]; {
+		case changed && t.Origin.State == c.origin.State:
+			s.originChanges[t.TopicID] = originChange{t.Origin, true}
+		case c.confirmed:
+			t.Origin = c.origin
+		}
+	}
+	return m, err
+}
+
 // ownTopics returns the topics that are read-only because of the mirror, sorted by name. only may be nil.
 func (s *session) ownTopics(ctx context.Context, only func(string) bool) (topics []*logcopy.Topic, _ error) {
-	m, err := logcopy.ReadMetadata(ctx, s.target.cl)
+	m, err := s.readTarget(ctx)
 	for _, name := range sortedKeys(m.Topics) {
 		if t := m.Topics[name]; owns(&s.entry.Mirror, t) && (only == nil || only(name)) {
 			topics = append(topics, t)
@@ -265,8 +293,12 @@ func (s *session) setOrigins(ctx context.Context, only func(string) bool, from e
 			}
 		}
 		var failed []error
-		for name, err := range logcopy.SetOrigins(ctx, s.target.cl, origins) {
-			failed = append(failed, fmt.Errorf("topic %s: %w", name, inTarget(err)))
+		errs := logcopy.SetOrigins(ctx, s.target.cl, origins)
+		for t, o := range origins {
+			s.originChanges[t.TopicID] = originChange{o, errs[t.Name] == nil}
+			if errs[t.Name] != nil {
+				failed = append(failed, fmt.Errorf("topic %s: %w", t.Name, inTarget(errs[t.Name])))
+			}
 		}
 		return cmp.Or(err, firstOf(failed))
 	})

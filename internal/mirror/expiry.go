@@ -103,7 +103,7 @@ func readSizes(ctx context.Context, adm *kadm.Client, partitions kadm.TopicsSet)
 func (p *promoter) renewOffsets(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
-	meta, err := logcopy.ReadMetadata(ctx, p.target.cl)
+	meta, err := p.readTarget(ctx)
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (p *promoter) run(ctx context.Context) (Promotion, error) {
 
 // refuseEmpty returns an error unless some of the topics have been promoted before.
 func (p *promoter) refuseEmpty(ctx context.Context) error {
-	meta, err := logcopy.ReadMetadata(ctx, p.target.cl)
+	meta, err := p.readTarget(ctx)
 	switch name := p.entry.Mirror.Name; {
 	case err != nil || len(p.promoted(meta)) > 0:
 		return inTarget(err)
@@ -179,7 +179,7 @@ func (p *promoter) readEnds(ctx context.Context) (ends, error) {
 // report describes the promoted topics, and stores their last status, so that describe still shows what may be missing.
 func (p *promoter) report(ctx context.Context, planned bool) (Promotion, error) {
 	m := &p.entry.Mirror
-	meta, err := logcopy.ReadMetadata(ctx, p.target.cl)
+	meta, err := p.readTarget(ctx)
 	if err != nil {
 		return Promotion{}, fmt.Errorf("the topics are promoted, but the report could not be read, so repeat the command: %w", err)
 	}
