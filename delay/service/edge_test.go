@@ -16,7 +16,6 @@ import (
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestAFailedListReturnsAnError guards against an empty list, which would mean that no record is pending.
@@ -99,10 +98,7 @@ func TestATierWithDeletedRecords(t *testing.T) {
 // TestAKafkaWithoutTopicIDs checks that tiers are distinguished by name.
 func TestAKafkaWithoutTopicIDs(t *testing.T) {
 	b := newFixture(t)
-	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: testkit.MemDir(t), Listen: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := b.newService(Config{})
 	s.cluster.Options = append(s.cluster.Options, kgo.MaxVersions(kversion.V2_7_0()))
 	b.run(s)
 	for i, tier := range []string{"delay-1min", "delay-5min", "delay-1h"} {

@@ -80,10 +80,7 @@ func TestARecreatedTierList(t *testing.T) {
 // next instance would stop the partitions that have read from them.
 func TestARecreatedTierListIsCompleted(t *testing.T) {
 	b := newFixture(t)
-	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: testkit.MemDir(t), Listen: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := b.newService(Config{})
 	cl, err := s.cluster.Client(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -52,6 +52,14 @@ func (b *fixture) serve(c Config) (s *Service, stop func()) {
 // serveAhead is like serve, for a service whose clock is ahead.
 func (b *fixture) serveAhead(c Config, by time.Duration) (s *Service, stop func()) {
 	b.t.Helper()
+	s = b.newService(c)
+	s.env.Clock = shifted{s.env.Clock, by}
+	return s, b.run(s)
+}
+
+// newService returns a service on the fixture's brokers that is not running yet.
+func (b *fixture) newService(c Config) *Service {
+	b.t.Helper()
 	c.Properties = map[string]string{"bootstrap.servers": strings.Join(b.brokers, ",")}
 	if c.Dir == "" {
 		c.Dir = testkit.MemDir(b.t)
@@ -64,8 +72,7 @@ func (b *fixture) serveAhead(c Config, by time.Duration) (s *Service, stop func(
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	s.env.Clock = shifted{s.env.Clock, by}
-	return s, b.run(s)
+	return s
 }
 
 // run runs a service until stop is called, or the test ends.
