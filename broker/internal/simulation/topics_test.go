@@ -217,7 +217,7 @@ func (l *load) raiseLimit() {
 			continue
 		}
 		if done[0].Err != nil {
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) // simulated time, before the refused change is retried
 			continue
 		}
 		for _, wait := range []time.Duration{0, 3 * time.Second} {
