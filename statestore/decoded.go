@@ -12,11 +12,22 @@ type copier[V any] interface {
 	Clone(v V) V
 }
 
+// assigner is a copier whose values refer to memory that is used again, so that a row needs a variable of its own.
+type assigner[V any] interface {
+	// Assign copies src to dst, which is an earlier result or the zero value, and returns dst.
+	Assign(dst, src V) V
+}
+
+// copyingCodec is a [Codec] that may have a copier.
+type copyingCodec interface {
+	Copier() any
+}
+
 const maxExpansion = 6
 
 // copierOf returns the copier of a store's codec, or nil if the rows of the store are always encoded.
 func (s *store) copierOf(codec any) any {
-	c, ok := codec.(interface{ Copier() any })
+	c, ok := codec.(copyingCodec)
 	if !ok || s.spec.TTLMs > 0 || s.spec.RetainDuplicates || s.spec.Kind == KindVersioned {
 		return nil
 	}
@@ -27,6 +38,7 @@ func (s *store) copierOf(codec any) any {
 type decodedRow struct {
 	value interface {
 		append(dst []byte) ([]byte, error)
+		recycle()
 	} // a *decodedValue
 	bytes   int  // an estimate of its memory
 	encoded bool // the entry's current row has this value too
@@ -34,16 +46,45 @@ type decodedRow struct {
 
 type decodedValue[V any] struct {
 	row   decodedRow
-	codec *Codec[V] // that of the handle that wrote it
+	owner *decodedValues[V] // those of the handle that wrote it
 	value V
 }
 
-func (d *decodedValue[V]) append(dst []byte) ([]byte, error) { return (*d.codec).Append(dst, d.value) }
+// decodedValues is what the decoded values of one handle share.
+type decodedValues[V any] struct {
+	codec    Codec[V]
+	assigner assigner[V] // may be nil
+	free     []*decodedValue[V]
+}
+
+func (d *decodedValue[V]) append(dst []byte) ([]byte, error) {
+	return d.owner.codec.Append(dst, d.value)
+}
+
+func (d *decodedValue[V]) set(value V) {
+	if a := d.owner.assigner; a != nil {
+		value = a.Assign(d.value, value)
+	}
+	d.value = value
+}
+
+func (d *decodedValue[V]) recycle() {
+	d.set(*new(V))
+	d.owner.free = append(d.owner.free, d)
+}
+
+// dropDecoded ends the decoded value of an entry, if it has one.
+func (e *entry) dropDecoded() {
+	if e.decoded != nil {
+		e.decoded.value.recycle()
+		e.decoded = nil
+	}
+}
 
 // decodedOf returns the decoded value of an entry if this handle wrote it, or else nil.
 func (h *handle[K, V]) decodedOf(e *entry) *decodedValue[V] {
 	if e != nil && e.decoded != nil {
-		if d, ok := e.decoded.value.(*decodedValue[V]); ok && d.codec == &h.value {
+		if d, ok := e.decoded.value.(*decodedValue[V]); ok && d.owner == &h.decoded {
 			return d
 		}
 	}
@@ -61,12 +102,14 @@ func (h *handle[K, V]) writeDecoded(value V, at int64) bool {
 		return false
 	}
 	d := h.decodedOf(e)
-	if d == nil {
-		d = &decodedValue[V]{codec: &h.value}
+	if free := h.decoded.free; d == nil && len(free) > 0 {
+		d, h.decoded.free = free[len(free)-1], free[:len(free)-1]
+	} else if d == nil {
+		d = &decodedValue[V]{owner: &h.decoded}
 		d.row.value = d
 	}
 	if ok = h.store.setDecoded(e, &d.row, size, at); ok {
-		d.value = value
+		d.set(value)
 	}
 	return ok
 }

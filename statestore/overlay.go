@@ -161,7 +161,8 @@ func (o *overlay) set(key, row []byte, live bool, at int64, isNew, keepOld bool,
 		o.unlink(e)
 	}
 	o.pushBack(e)
-	e.cur.live, e.cur.time, e.decoded = live, at, nil
+	e.cur.live, e.cur.time = live, at
+	e.dropDecoded()
 	o.bytes += e.size() - size
 	return nil
 }
@@ -191,7 +192,8 @@ func (o *overlay) flushNext() (e *entry, old, now version) {
 	size := e.size()
 	o.unlink(e)
 	old, now = e.old, e.cur
-	e.dirty, e.old, e.decoded, e.isNew = false, version{}, nil, false
+	e.dirty, e.old, e.isNew = false, version{}, false
+	e.dropDecoded()
 	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}

@@ -11,13 +11,14 @@ import (
 // without a store. To limit compile time, code that only needs bytes belongs in store, nothing is embedded (promoted
 // methods are instantiated too), and methods are used where closures would be inlined into their callers.
 type handle[K, V any] struct {
-	store  *store
-	key    Codec[K]
-	value  Codec[V]
-	copier copier[V] // nil unless values may stay decoded
-	plain  []byte    // an encoded key
-	row    []byte    // a row's DB key
-	cell   []byte    // a row's DB value
+	store   *store
+	key     Codec[K]
+	value   Codec[V]
+	copier  copier[V] // nil unless values may stay decoded
+	decoded decodedValues[V]
+	plain   []byte // an encoded key
+	row     []byte // a row's DB key
+	cell    []byte // a row's DB value
 }
 
 func newHandle[K, V any](s Store, kind Kind, key Codec[K], value Codec[V]) (*handle[K, V], error) {
@@ -27,6 +28,8 @@ func newHandle[K, V any](s Store, kind Kind, key Codec[K], value Codec[V]) (*han
 	}
 	h := &handle[K, V]{store: raw, key: key, value: value}
 	h.copier, _ = raw.copierOf(value).(copier[V])
+	h.decoded.codec = value
+	h.decoded.assigner, _ = h.copier.(assigner[V])
 	return h, nil
 }
 

@@ -1,7 +1,9 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -12,7 +14,7 @@ import (
 //	in                --(a,x)----(b,y)----(a,z)---->
 //	Aggregate (list)  --a:[x]----b:[y]----a:[x z]-->
 func Aggregate[K, V, A any](g *Grouped[K, V], initial func() A, add func(key K, value V, aggregate A) A, value serde.Serde[A], opts ...Option) *Table[K, A] {
-	return plain(g, aggregator(initial, add, value), opts)
+	return (*Table[K, A])((*grouped)(g).aggregate(aggregator(adapt.Func0(initial), adapt.Func3(add), untyped.SerdeOrUnknown(value)), plainKind(), opts))
 }
 
 // AggregateWindow is [Aggregate] for each key and window. Options: those of
@@ -21,11 +23,12 @@ func Aggregate[K, V, A any](g *Grouped[K, V], initial func() A, add func(key K, 
 //	in                 --(a,x)@1--------(a,y)@8----------(a,z)@12-------->
 //	list, Tumbling 10  --a[0,10):[x]@1--a[0,10):[x y]@8--a[10,20):[z]@12->
 func AggregateWindow[K, V, A any](t *TimeWindowed[K, V], initial func() A, add func(key K, value V, aggregate A) A, value serde.Serde[A], opts ...Option) *Table[Windowed[K], A] {
-	return windowed(t, aggregator(initial, add, value), opts)
+	return (*Table[Windowed[K], A])((*timeWindowed)(t).aggregate(aggregator(adapt.Func0(initial), adapt.Func3(add), untyped.SerdeOrUnknown(value)), opts))
 }
 
-func aggregator[K, V, A any](initial func() A, add func(K, V, A) A, value serde.Serde[A]) aggregateSpec[K, V, A] {
-	return aggregateSpec[K, V, A]{
+//go:noinline
+func aggregator(initial op.Func0, add op.Func3, value *untyped.Serde) aggregateSpec {
+	return aggregateSpec{
 		prefix: "KSTREAM-AGGREGATE", nilFunc: initial == nil || add == nil,
 		value: value,
 		fold:  op.Aggregator(initial, add),

@@ -1,35 +1,48 @@
 package streams
 
 import (
+	"cmp"
+
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // aggregateSpec describes an aggregation: how a record updates the aggregate, and how the aggregate is serialized.
-type aggregateSpec[K, V, A any] struct {
+type aggregateSpec struct {
 	prefix  string         // prefix of the generated operator name and, with STATE-STORE, of the store name
 	nilFunc bool           // the caller passed a nil function
-	value   serde.Serde[A] // unless the option ValueSerde is set
-	fold    op.Fold[K, V, A]
-	merge   func(key K, a, b A) A // for Combine; nil if only the user knows how
+	value   *untyped.Serde // unless the option ValueSerde is set; nil for that of the records
+	fold    op.Fold
+	merge   op.Func3 // for Combine; nil if only the user knows how
 
 	ignoresValues bool // fold does not read the values of records
 	reduces       bool // the first value is the aggregate
 }
 
 // storeKind holds what differs between plain, windowed and session aggregations: the store, its key serde, and the
-// functions that open it. R is the type of the opened store.
-type storeKind[K, KR, A, R any] struct {
+// functions that open it.
+type storeKind struct {
 	allowed build.Setting
 	windows *Windows          // nil without time windows
 	closes  build.WindowClose // zero unless the aggregation is windowed
 	store   func(st *build.Step, name string) graph.Store
-	key     func(serde.Serde[K]) serde.Serde[KR]
-	rows    func(*op.Env, op.State[K, A], op.Next[KR, op.Change[A]]) (R, error)
-	view    func(*op.Env, op.State[K, A]) (op.Lookup[KR, A], error)
+	key     func(*untyped.Serde) *untyped.Serde
+	open    func(*op.Env, op.State, op.Next) (aggregates, error)
+	view    func(*op.Env, op.State) (op.Lookup, error)
+}
+
+// aggregates is the store of an aggregation in one task. Its functions return an operator that updates the store.
+type aggregates struct {
+	fold func(operator string, f op.Fold) op.Next
+	step func(operator string, s op.Step) op.Next // nil for sessions and sliding windows
+}
+
+// stepped returns the aggregates of a store that takes steps.
+func stepped(e *op.Env, step func(string, op.Step) op.Next) aggregates {
+	return aggregates{step: step, fold: func(operator string, f op.Fold) op.Next { return step(operator, f.Step(e)) }}
 }
 
 // aggregation is an aggregation of a stream or table that is being added.
@@ -43,7 +56,7 @@ type aggregation struct {
 }
 
 // begin starts an aggregation of a stream. Names are generated in Kafka Streams' order: store, operator, repartition topic.
-func (k storeKind[K, KR, A, R]) begin(b *build.Builder, prefix string, allowed build.Setting, opts []Option) *aggregation {
+func (k storeKind) begin(b *build.Builder, prefix string, allowed build.Setting, opts []Option) *aggregation {
 	o := collect(opts)
 	store, given := b.StoreName(prefix, o)
 	st := b.Next(prefix, o, allowed)
@@ -52,55 +65,58 @@ func (k storeKind[K, KR, A, R]) begin(b *build.Builder, prefix string, allowed b
 }
 
 // addNode adds the operator and its stores. key is the serde of the keys of its input.
-func (x *aggregation) addNode(parent string, key any) {
+func (x *aggregation) addNode(parent string, key *untyped.Serde) {
 	x.AddProcessor(parent)
 	x.AddConnectedStore(x.store, x.Name)
 	if x.groups.Name != "" {
 		x.AddConnectedStore(x.groups, x.Name)
-		x.Builder.Graph.SetKeys(x.groups.Name, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(key)})
+		x.Builder.Graph.SetKeys(x.groups.Name, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(key.Typed)})
 	}
 	if !x.Failed {
 		x.Builder.Graph.SetRows(x.Name, x.store.Name)
 	}
 }
 
-// aggregate adds an aggregation downstream of g; newProcessor creates its processor.
-func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k storeKind[K, KR, A, R], newProcessor func(*op.Env, string, R, op.Fold[K, V, A]) op.Next[K, V], opts []Option) *Table[KR, A] {
+// aggregate adds an aggregation downstream of g.
+func (g *grouped) aggregate(f aggregateSpec, k storeKind, opts []Option) *table {
+	if g.failed() {
+		return &table{}
+	}
 	x := k.begin(g.s.b, f.prefix, build.Named|build.ForState|build.DeleteWhen|k.allowed, opts)
 	x.Require(!f.nilFunc, "the function is nil")
 	x.ignoresValues = f.ignoresValues
-	value, err := build.PickValue(x.Builder, x.Options.Value, f.value)
+	value, err := build.PickValue(x.Builder, x.Options.Value, cmp.Or(f.value, g.s.value))
 	x.Check(err)
-	if merge := build.Merger(x.Step, f.merge, needEachRecord); merge != nil {
+	if merge := build.Merger(x.Step, g.s.key.Type, value.Type, f.merge, needEachRecord); merge != nil {
 		x.dropsNulls = f.reduces // a null value has no partial aggregate
 		return aggregateCombined(x, g, k, value, op.Merging(f.fold, merge))
 	}
-	fold := f.fold.Deleting(build.Gone[A](x.Step, x.store))
-	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, func(e *op.Env, _ op.State[K, A], rows R) (op.Next[K, V], error) {
-		return newProcessor(e, x.Name, rows, fold), nil
+	fold := f.fold.Deleting(build.Gone(x.Step, x.store, value.Type))
+	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, func(_ *op.Env, _ op.State, rows aggregates) (op.Next, error) {
+		return rows.fold(x.Name, fold), nil
 	})
 }
 
 // connect adds the node of an aggregation, and returns its table. open creates its processor.
-func connect[K, V, KR, A, R any](
-	x *aggregation, in *Stream[K, V], k storeKind[K, KR, A, R], value serde.Serde[A], open func(*op.Env, op.State[K, A], R) (op.Next[K, V], error),
-) *Table[KR, A] {
+func connect(
+	x *aggregation, in *stream, k storeKind, value *untyped.Serde, open func(*op.Env, op.State, aggregates) (op.Next, error),
+) *table {
 	if in.failed() {
-		return &Table[KR, A]{}
+		return &table{}
 	}
 	if x.addNode(in.out.Name, in.key); x.Failed {
-		return &Table[KR, A]{}
+		return &table{}
 	}
-	out := &flow[KR, op.Change[A]]{Name: x.Name}
-	state := &op.State[K, A]{Operator: x.Name, Store: x.store.Name, Key: in.key, Value: value}
+	out := &flow{Name: x.Name}
+	state := &op.State{Operator: x.Name, Store: x.store.Name, Key: in.key, Value: value}
 	late := newLateRecords(x.Step, in, x.Name)
 	x.CheckLate()
-	read(x, in, late == nil, func(a *assembly) (op.Next[K, V], error) {
+	read(x, in, late == nil, func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
 		}
-		rows, err := k.rows(a.Env, *state, next)
+		rows, err := k.open(a.Env, *state, next)
 		if err != nil {
 			return nil, err
 		}
@@ -114,10 +130,10 @@ func connect[K, V, KR, A, R any](
 }
 
 // read connects the first operator of an aggregation to a stream. sole is set if that operator passes no records on.
-func read[K, V any](x *aggregation, in *Stream[K, V], sole bool, open func(*assembly) (op.Next[K, V], error)) {
+func read(x *aggregation, in *stream, sole bool, open func(*assembly) (op.Next, error)) {
 	switch {
 	case x.dropsNulls:
-		in.out.Then(func(a *assembly) (op.Next[K, V], error) {
+		in.out.Then(func(a *assembly) (op.Next, error) {
 			process, err := open(a)
 			return in.nulls(a.Env).Resolve(op.DropNullValues(a.Env, x.Name, process)), err
 		})
@@ -129,7 +145,7 @@ func read[K, V any](x *aggregation, in *Stream[K, V], sole bool, open func(*asse
 }
 
 // table returns the result table of an aggregation.
-func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *flow[KR, op.Change[A]], state *op.State[K, A]) *Table[KR, A] {
+func (k storeKind) table(b *build.Builder, o *build.Options, out *flow, state *op.State) *table {
 	if k.closes.End != nil {
 		b.WindowCloses[out.Name] = k.closes
 		if k.closes.After != op.NoEnd {
@@ -138,14 +154,14 @@ func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *f
 	}
 	b.Graph.SetRows(out.Name, state.Store)
 	build.RecordSerdes(b, state.Store, state.Key, state.Value)
-	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
+	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup, error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History
-	return (&Table[KR, A]{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}).receiving()
+	return (&table{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}).receiving()
 }
 
 // partitioned returns the stream of g partitioned by key. If that needs a repartition topic, the topic is named after
 // the grouping, or after the store if the grouping has no name.
-func (g *Grouped[K, V]) partitioned(st *build.Step, store string) *Stream[K, V] {
+func (g *grouped) partitioned(st *build.Step, store string) *stream {
 	switch {
 	case !g.s.rekeyed:
 		return g.s
@@ -157,34 +173,17 @@ func (g *Grouped[K, V]) partitioned(st *build.Step, store string) *Stream[K, V] 
 }
 
 // plainKind keeps a row for each key.
-func plainKind[K, A any]() storeKind[K, K, A, *op.Rows[K, A]] {
-	return storeKind[K, K, A, *op.Rows[K, A]]{
+//
+//go:noinline
+func plainKind() storeKind {
+	return storeKind{
 		allowed: build.Versioned | build.TTL | build.Combine,
 		store:   func(st *build.Step, name string) graph.Store { return st.Options.KeyValue(name) },
-		key:     func(key serde.Serde[K]) serde.Serde[K] { return key },
-		rows:    op.OpenTable[K, A],
-		view:    op.OpenRows[K, A],
+		key:     func(key *untyped.Serde) *untyped.Serde { return key },
+		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
+			rows, err := op.OpenTable(e, s, next)
+			return stepped(e, func(operator string, step op.Step) op.Next { return op.Aggregate(e, operator, rows, step) }), err
+		},
+		view: op.OpenRows,
 	}
-}
-
-// plain aggregates all records of a key.
-func plain[K, V, A any](g *Grouped[K, V], f aggregateSpec[K, V, A], opts []Option) *Table[K, A] {
-	if g.failed() {
-		return &Table[K, A]{}
-	}
-	newProcessor := func(e *op.Env, name string, rows *op.Rows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
-		return op.Aggregate(e, name, rows, fold.Step())
-	}
-	return aggregate(g, f, plainKind[K, A](), newProcessor, opts)
-}
-
-// windowed aggregates the records of a key in each window.
-func windowed[K, V, A any](t *TimeWindowed[K, V], f aggregateSpec[K, V, A], opts []Option) *Table[Windowed[K], A] {
-	if t.failed() {
-		return &Table[Windowed[K], A]{}
-	}
-	newProcessor := func(e *op.Env, name string, rows *op.WindowRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
-		return foldWindows(t.w, e, name, rows, fold)
-	}
-	return aggregate(t.g, f, windowKind[K, A](t.w, t.emit), newProcessor, opts)
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -25,8 +27,12 @@ import (
 //	in              --(a,1)--(b,2)--(c,3)------------------------->
 //	MapValuesAsync  ----------------------(a,x)--(b,y)--(c,z)----->   (whichever call ends first)
 func MapValuesAsync[K, V, V2 any](s *Stream[K, V], f func(ctx context.Context, key K, value V) (V2, error), opts ...Option) *Stream[K, V2] {
+	return (*Stream[K, V2])((*stream)(s).mapAsync(adapt.Caller(f), untyped.Unknown[V2](), opts))
+}
+
+func (s *stream) mapAsync(f op.Caller, value *untyped.Serde, opts []Option) *stream {
 	if s.failed() {
-		return failedStream[K, V2]()
+		return failedStream()
 	}
 	b, o := s.b, collect(append([]Option{MaxInFlight(defaultMaxInFlight), CallTimeout(defaultCallTimeout)}, opts...))
 	st := b.Next("KSTREAM-MAPVALUES-ASYNC", o, build.Named|build.MaxInFlight|build.CallTimeout|build.KeySerde|build.ValueSerde)
@@ -36,21 +42,21 @@ func MapValuesAsync[K, V, V2 any](s *Stream[K, V], f func(ctx context.Context, k
 	in := s
 	if !b.Graph.IsStateless(s.out.Name) {
 		if in = repartition(st, s.withSerdes(st), st.Name); in.failed() {
-			return failedStream[K, V2]()
+			return failedStream()
 		}
 	}
 	if st.AddProcessor(in.out.Name); st.Failed {
-		return failedStream[K, V2]()
+		return failedStream()
 	}
 	if b.Graph.MarkAsync(st.Name); in != s {
 		b.Graph.AcceptNullKeys(st.Name)
 	}
-	out := &flow[K, V2]{Name: st.Name}
-	calls := &async.Map[K, V, V2]{Operator: st.Name, Call: f, Limit: o.MaxInFlight, Timeout: o.CallTimeout}
-	wiring.Connect(in.out, out, func(a *assembly, next op.Next[K, V2]) (op.Next[K, V], error) {
+	out := &flow{Name: st.Name}
+	calls := &async.Map{Operator: st.Name, Call: f, Limit: o.MaxInFlight, Timeout: o.CallTimeout}
+	wiring.Connect(in.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return wiring.OpenAsync(a, calls, in.nulls(a.Env), next), nil
 	})
-	return &Stream[K, V2]{b: b, out: out, key: in.key, rekeyed: in.rekeyed}
+	return &stream{b: b, out: out, key: in.key, value: value, rekeyed: in.rekeyed}
 }
 
 const (

@@ -5,8 +5,11 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -37,44 +40,93 @@ type RowChange[V any] interface {
 func TableFromChanges[K, V any, C RowChange[V]](
 	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
 ) *Table[K, V] {
-	o := collect(opts)
-	if timeOf, _ := o.Timestamps.FromValue.(func(C) time.Time); timeOf != nil {
-		o.Timestamps.FromValue = func(e changeEvent[C]) time.Time { return timeOf(e.change) }
+	return (*Table[K, V])(b.tableFromChanges(topic, untyped.SerdeOf(key), changeEventsOf[V](changes), opts))
+}
+
+// changeEvents is a type of [RowChange] without that type. Its values are those of changeEvent.
+type changeEvents struct {
+	serde    *untyped.Serde // nil if the user's is
+	rows     *untyped.Serde // known if the events name one
+	needsOld func(event op.Value) bool
+	apply    func(a *op.Arena, event, old op.Value, hasOld bool) (row op.Value, ok bool, err error)
+	document func(event op.Value) capability.DocumentEvent // nil for other events
+	// timeOf returns the function of TimestampFromValue for a changeEvent, if it takes the user's event. Otherwise it returns f.
+	timeOf func(f untyped.Func) untyped.Func
+}
+
+func changeEventsOf[V any, C RowChange[V]](changes serde.Serde[C]) *changeEvents {
+	var rows serde.Serde[V]
+	if event, ok := any(new(C)).(capability.RowEvent); ok {
+		rows, _ = event.RowSerde().(serde.Serde[V])
 	}
-	var events serde.Serde[changeEvent[C]]
+	c := &changeEvents{rows: untyped.SerdeOrUnknown(rows)}
 	if changes != nil {
-		events = changeSerde[C]{changes}
+		c.serde = untyped.SerdeOf[changeEvent[C]](changeSerde[C]{changes})
 	}
+	c.needsOld = func(event op.Value) bool { return untyped.Pointer[changeEvent[C]](event).change.NeedsOld() }
+	c.apply = func(a *op.Arena, event, old op.Value, hasOld bool) (op.Value, bool, error) {
+		var before *V
+		if hasOld {
+			before = new(untyped.Get[V](old))
+		}
+		return applyChange(a, c.rows.Type, untyped.Pointer[changeEvent[C]](event).change, before)
+	}
+	if _, ok := any(new(C)).(capability.DocumentEvent); ok {
+		c.document = func(event op.Value) capability.DocumentEvent {
+			document, _ := any(&untyped.Pointer[changeEvent[C]](event).change).(capability.DocumentEvent)
+			return document
+		}
+	}
+	c.timeOf = func(f untyped.Func) untyped.Func {
+		timeOf, _ := f.Typed.(func(C) time.Time)
+		if timeOf == nil {
+			return f
+		}
+		return adapt.Option(f.Typed, func(event op.Value) time.Time {
+			return timeOf(untyped.Pointer[changeEvent[C]](event).change)
+		}, untyped.TypeOf[changeEvent[C]]())
+	}
+	return c
+}
+
+// applyChange returns the row after a change as a variable of a, if there is one. rows is the type V.
+func applyChange[V any, C RowChange[V]](a *op.Arena, rows *untyped.Type, change C, old *V) (_ op.Value, ok bool, _ error) {
+	row, err := change.Apply(old)
+	if row == nil || err != nil {
+		return op.Value{}, false, err
+	}
+	return untyped.Set(a.New(rows), *row), true, nil
+}
+
+func (b *Builder) tableFromChanges(topic string, key *untyped.Serde, events *changeEvents, opts []Option) *table {
+	o := collect(opts)
+	o.Timestamps.FromValue = events.timeOf(o.Timestamps.FromValue)
 	// An event without a key is dropped, which must not hide one that concerns all rows, such as a truncation.
-	keyless := func(e changeEvent[C]) (err error) {
-		if !e.change.NeedsOld() {
-			_, err = e.change.Apply(nil)
+	keyless := func(a *op.Arena, event op.Value) (err error) {
+		if !events.needsOld(event) {
+			_, _, err = events.apply(a, event, op.Value{}, false)
 		}
 		return err
 	}
-	s, source, generated := tableSource(b, topic, key, events, o, build.ValueSerde, keyless)
-	value, err := build.PickSerde(o.Value, build.SourceValue(b.inner, rowSerde[V, C]()))
+	s, source, generated := tableSource(b, topic, key, events.serde, o, build.ValueSerde, keyless)
+	value, err := build.PickSerde(o.Value, build.SourceValue(b.inner, events.rows))
 	if s.Check(err); s.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
-	state := &op.State[K, V]{Operator: s.Name, Store: o.Store, Key: key, Value: value}
-	if _, ok := any(new(C)).(documentChange); ok {
-		return documentTable(s, source, state, generated)
+	state := &op.State{Operator: s.Name, Store: o.Store, Key: key, Value: value}
+	if events.document != nil {
+		return documentTable(s, source, events, state, generated)
 	}
-	in := &flow[K, V]{Name: source.Name}
-	wiring.Connect(source, in, func(a *assembly, next op.Next[K, V]) (op.Next[K, changeEvent[C]], error) {
+	in := &flow{Name: source.Name}
+	wiring.Connect(source, in, func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := op.OpenRows(a.Env, *state)
-		return func(r processor.Record[K, changeEvent[C]]) error {
-			row, err := changedRow(r, rows)
+		return func(r op.Record) error {
+			row, ok, err := events.changedRow(a.Env.Values, &r, rows)
 			if err != nil {
 				return op.Fail(s.Name, processor.Process, err)
 			}
-			if row != nil {
-				return next(op.WithValue(r, *row))
-			}
-			deletion := op.WithValue(r, *new(V))
-			deletion.NullValue = true
-			return next(deletion)
+			r.Value, r.NullValue = row, !ok
+			return next(r)
 		}, err
 	})
 	t := tableOf(s, in, state, generated)
@@ -82,30 +134,17 @@ func TableFromChanges[K, V any, C RowChange[V]](
 	return t
 }
 
-// rowSerde returns the serde that a type of events names for its rows, or nil.
-func rowSerde[V, C any]() (s serde.Serde[V]) {
-	if event, ok := any(new(C)).(interface{ RowSerde() any }); ok {
-		s, _ = event.RowSerde().(serde.Serde[V])
-	}
-	return s
-}
-
-// changedRow returns the row after an event, or nil if there is none.
-func changedRow[K, V any, C RowChange[V]](r processor.Record[K, changeEvent[C]], rows op.Lookup[K, V]) (*V, error) {
+// changedRow returns the row after an event, if there is one.
+func (c *changeEvents) changedRow(a *op.Arena, r *op.Record, rows op.Lookup) (row op.Value, ok bool, err error) {
 	if r.NullKey || r.NullValue {
-		return nil, nil
+		return row, false, nil
 	}
-	if !r.Value.change.NeedsOld() {
-		return r.Value.change.Apply(nil)
+	if c.needsOld(r.Value) {
+		if row, _, ok, err = rows(r.Key, op.Now); err != nil {
+			return row, false, err
+		}
 	}
-	old, _, ok, err := rows(r.Key, op.Now)
-	switch {
-	case err != nil:
-		return nil, err
-	case ok:
-		return r.Value.change.Apply(&old)
-	}
-	return r.Value.change.Apply(nil)
+	return c.apply(a, r.Value, row, ok)
 }
 
 // changeEvent is a change with the bytes that it was decoded from. A repartition topic gets those bytes, because encoding the
@@ -115,9 +154,9 @@ type changeEvent[C any] struct {
 	encoded []byte // belongs to the message; an event is never stored, so it does not outlive that
 }
 
-// Keyless implements op.Keyless.
+// Keyless implements capability.Keyless.
 func (e changeEvent[C]) Keyless() bool {
-	change, ok := any(&e.change).(op.Keyless)
+	change, ok := any(&e.change).(capability.Keyless)
 	return ok && change.Keyless()
 }
 

@@ -3,10 +3,11 @@ package streams
 import (
 	"cmp"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // Combine makes an aggregation combine the records of each key before their repartition topic. A task then sends one partial aggregate
@@ -24,12 +25,18 @@ import (
 //	in                --(a,x)--(a,y)--(b,z)--(a,z)--commit-------->
 //	topic             ------------------------------(a,3)--(b,1)-->
 //	Count, Combine    ------------------------------a:3----b:1---->
-func Combine() Option { return option{build.Combine, func(o *build.Options) { o.Merge = nil }} }
+func Combine() Option {
+	return option{build.Combine, func(o *build.Options) { o.Merge = untyped.Func{} }}
+}
 
 // CombineWith is [Combine] for [Aggregate], [AggregateWindow] and [AggregateTable]. merge returns the aggregate of the records of both a
 // and b. It may modify and return a, and must leave b as it is. Merging with the initial aggregate must change nothing. For a table, a
 // partial aggregate is the initial one with rows added and subtracted, so it must be able to go negative.
 func CombineWith[K, A any](merge func(key K, a, b A) A) Option {
+	return combineWith(adapt.Option(merge, adapt.Func3(merge), untyped.TypeOf[K](), untyped.TypeOf[A]()))
+}
+
+func combineWith(merge untyped.Func) Option {
 	return option{build.Combine, func(o *build.Options) { o.Merge = merge }}
 }
 
@@ -37,46 +44,40 @@ func CombineWith[K, A any](merge func(key K, a, b A) A) Option {
 const needEachRecord = build.ForLate | build.TTL | build.Versioned | build.DeleteWhen
 
 // beginSteps starts an aggregation whose aggregates are of a type of the library's. content describes them.
-func (k storeKind[K, KR, A, R]) beginSteps(b *build.Builder, prefix, content string, opts []Option) *aggregation {
+func (k storeKind) beginSteps(b *build.Builder, prefix, content string, opts []Option) *aggregation {
 	x := k.begin(b, prefix, build.Named|build.Store|build.NoCache|build.ForStorage|k.allowed&^(build.Versioned|build.TTL), opts)
 	x.store.Content, x.dropsNulls = content, true
-	x.Require(x.Options.Merge == nil, "%w: CombineWith is for Aggregate, AggregateWindow and AggregateTable; use Combine", ErrOption)
+	x.Require(x.Options.Merge.Typed == nil, "%w: CombineWith is for Aggregate, AggregateWindow and AggregateTable; use Combine", ErrOption)
 	x.Require(!x.store.Sliding, "%w: this aggregation has no sliding windows; use Hopping", ErrWindow)
 	return x
 }
 
 // aggregateSteps adds an aggregation downstream of g, combined if the options or the aggregation ask for that.
-func aggregateSteps[K, V, KR, P, A, R any](
-	x *aggregation, g *Grouped[K, V], k storeKind[K, KR, A, R], value serde.Serde[A], f op.Aggregation[K, V, P, A],
-) *Table[KR, A] {
+func aggregateSteps(
+	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f op.Aggregation,
+) *table {
 	if x.Combines(needEachRecord) || f.Add == nil {
 		return aggregateCombined(x, g, k, value, f)
 	}
-	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, stepper[R](k.windows, f.Add))
+	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, stepper(f.Add))
 }
 
-// stepper returns a function that creates the processor of a step. R is the opened store of a plain or windowed aggregation.
-func stepper[R, K, V, A any](
-	w *Windows, open func(*op.Env, op.State[K, A]) (op.Step[K, V, A], error),
-) func(*op.Env, op.State[K, A], R) (op.Next[K, V], error) {
-	return func(e *op.Env, s op.State[K, A], store R) (op.Next[K, V], error) {
+// stepper returns a function that creates the processor of a step.
+func stepper(open func(*op.Env, op.State) (op.Step, error)) func(*op.Env, op.State, aggregates) (op.Next, error) {
+	return func(e *op.Env, s op.State, rows aggregates) (op.Next, error) {
 		step, err := open(e, s)
-		if rows, ok := any(store).(*op.WindowRows[K, A]); ok {
-			return op.Window(e, s.Operator, rows, w.millis(), step), err
-		}
-		rows, _ := any(store).(*op.Rows[K, A])
-		return op.Aggregate(e, s.Operator, rows, step), err
+		return rows.step(s.Operator, step), err
 	}
 }
 
 // aggregateCombined adds a combiner downstream of g, a repartition topic if the keys need one, and the aggregation of its results.
-func aggregateCombined[K, V, KR, P, A, R any](
-	x *aggregation, g *Grouped[K, V], k storeKind[K, KR, A, R], value serde.Serde[A], f op.Aggregation[K, V, P, A],
-) *Table[KR, A] {
+func aggregateCombined(
+	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f op.Aggregation,
+) *table {
 	x.Require(!x.store.Sliding, "%w: Combine excludes sliding windows, whose bounds depend on each record", ErrOption)
-	out := &flow[K, P]{Name: x.Name + "-combine"}
+	out := &flow{Name: x.Name + "-combine"}
 	if x.AddNode(out.Name, g.s.out.Name); x.Failed {
-		return &Table[KR, A]{}
+		return &table{}
 	}
 	var windows *op.Windows
 	var bounds *grid.Grid
@@ -84,8 +85,8 @@ func aggregateCombined[K, V, KR, P, A, R any](
 		windows = new(k.windows.millis())
 		bounds = &windows.Grid
 	}
-	whole := op.State[K, A]{Operator: out.Name, Store: x.store.Name, Key: g.s.key, Value: value}
-	read(x, g.s, true, func(a *assembly) (op.Next[K, V], error) {
+	whole := op.State{Operator: out.Name, Store: x.store.Name, Key: g.s.key, Value: value}
+	read(x, g.s, true, func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		local, nodes := !g.s.rekeyed, x.Builder.Graph
 		how := op.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.IsLookedUp(x.Name)}
@@ -95,13 +96,13 @@ func aggregateCombined[K, V, KR, P, A, R any](
 		}
 		return process, err
 	})
-	partials := &Stream[K, P]{b: x.Builder, out: out, key: g.s.key, value: f.Partial(value)}
+	partials := &stream{b: x.Builder, out: out, key: g.s.key, value: f.Partial(value)}
 	if x.store.Combined = g.s.rekeyed; g.s.rekeyed {
 		partials = repartition(x.Step, partials, x.store.Name+build.CombinedSuffix)
 		x.Builder.Graph.SetContent(x.store.Name+build.CombinedSuffix+"-repartition", x.partialContent(), bounds)
 	}
 	merging := &aggregation{Step: x.Step, store: x.store, groups: x.groups}
-	return connect(merging, partials, k, value, stepper[R](k.windows, f.Merge))
+	return connect(merging, partials, k, value, stepper(f.Merge))
 }
 
 // partialContent describes the partial aggregates for saved topologies.

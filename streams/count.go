@@ -2,6 +2,7 @@ package streams
 
 import (
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -12,7 +13,7 @@ import (
 //	in     --(a,x)--(b,y)--(a,z)-->
 //	Count  --a:1----b:1----a:2---->
 func (g *Grouped[K, V]) Count(opts ...Option) *Table[K, int64] {
-	return plain(g, counter[K, V](), opts)
+	return (*Table[K, int64])((*grouped)(g).aggregate(counter(), plainKind(), opts))
 }
 
 // Count counts the records of each key in each window. Records with a null key are dropped, and a record is not counted
@@ -22,12 +23,13 @@ func (g *Grouped[K, V]) Count(opts ...Option) *Table[K, int64] {
 //	in                  --(a,x)@1------(a,y)@8------(a,z)@12------>
 //	Count, Tumbling 10  --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12->
 func (t *TimeWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
-	return windowed(t, counter[K, V](), opts)
+	return (*Table[Windowed[K], int64])((*timeWindowed)(t).aggregate(counter(), opts))
 }
 
-func counter[K, V any]() aggregateSpec[K, V, int64] {
-	return aggregateSpec[K, V, int64]{
-		prefix: "KSTREAM-AGGREGATE", value: serde.Int64(), fold: op.Count[K, V], ignoresValues: true,
-		merge: func(_ K, a, b int64) int64 { return a + b },
+//go:noinline
+func counter() aggregateSpec {
+	return aggregateSpec{
+		prefix: "KSTREAM-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), fold: op.Count, ignoresValues: true,
+		merge: op.Func2(op.Sum).IgnoringKey(),
 	}
 }

@@ -3,10 +3,12 @@ package streams
 import (
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/dedup"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -25,27 +27,30 @@ import (
 //	in                --x@1--y@2--x@5--x@12-->
 //	Deduplicate (10)  --x@1--y@2-------x@12-->
 func Deduplicate[K, V, ID any](s *Stream[K, V], id func(key K, value V) ID, within time.Duration, opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*stream)(s).deduplicate(adapt.Func2(id), untyped.Unknown[ID](), within, opts))
+}
+
+func (s *stream) deduplicate(id op.Func2, ids *untyped.Serde, within time.Duration, opts []Option) *stream {
 	if s.failed() {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	b, o := s.b, collect(opts)
 	store, given := b.StoreName("KSTREAM-DEDUPLICATE", o)
 	st := b.Next("KSTREAM-DEDUPLICATE", o, build.Named|build.PerKey|build.Store|build.Retention|build.ForStorage|build.KeySerde|build.ValueSerde)
 	st.Require(id != nil, "the function is nil")
 	st.RequireStoreName(given)
-	ids, err := build.PickKey[ID](nil, nil)
-	st.Check(err)
+	ids = ids.Default(true)
 	st.UseSerdes(ids)
 	desc := st.SeenStore(store, within)
-	d := &dedup.Deduplication[K, V, ID]{Operator: st.Name, Store: store, Within: desc.WindowSizeMs - 1, ID: id, IDSerde: ids}
+	d := &dedup.Deduplication{Operator: st.Name, Store: store, Within: desc.WindowSizeMs - 1, ID: id, IDSerde: ids}
 	in, keys := s.withSerdes(st), graph.Keys{}
 	if o.Has(build.PerKey) {
-		d.Key, keys = in.key, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(in.key)}
+		d.Key, keys = in.key, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(in.key.Typed)}
 		if st.UseSerdes(in.key); in.rekeyed {
 			in = repartition(st, in, store)
 		}
 	} else {
-		in = repartitionBy(st, in, store, func(e *op.Env) func(Record[K, V]) ([]byte, error) { return d.Encoder(e, s.nulls(e)) })
+		in = repartitionBy(st, in, store, func(e *op.Env) func(op.Record) ([]byte, error) { return d.Encoder(e, s.nulls(e)) })
 		b.Graph.SetContent(store+"-repartition", "by id", nil)
 	}
 	if in.failed() {
@@ -53,14 +58,14 @@ func Deduplicate[K, V, ID any](s *Stream[K, V], id func(key K, value V) ID, with
 	}
 	st.AddProcessor(in.out.Name)
 	if st.AddConnectedStore(desc, st.Name); st.Failed {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	if b.Graph.SetKeys(store, keys); !o.Has(build.PerKey) {
 		b.Graph.AcceptNullKeys(st.Name)
 	}
 	out := *in
-	out.out = &flow[K, V]{Name: st.Name}
-	wiring.Connect(in.out, out.out, func(a *assembly, next op.Next[K, V]) (op.Next[K, V], error) {
+	out.out = &flow{Name: st.Name}
+	wiring.Connect(in.out, out.out, func(a *assembly, next op.Next) (op.Next, error) {
 		return d.Open(a.Env, in.nulls(a.Env), next)
 	})
 	return &out
@@ -75,25 +80,28 @@ func PerKey() Option { return option{build.PerKey, func(*build.Options) {}} }
 //	table          --a:1--a:1--a:2--b gone-->
 //	SkipUnchanged  --a:1-------a:2---------->
 func SkipUnchanged[K, V any](t *Table[K, V], opts ...Option) *Table[K, V] {
+	return (*Table[K, V])((*table)(t).skipUnchanged(opts))
+}
+
+func (t *table) skipUnchanged(opts []Option) *table {
 	if t.failed() {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	st := t.b.Next("KTABLE-SKIP-UNCHANGED", collect(opts), build.Named)
 	st.Require(!t.view.versioned, "a versioned table needs each update, which starts a version")
 	value, err := build.PickValue(t.b, nil, t.value)
 	st.Check(err)
 	st.UseSerdes(value)
-	key, err := build.PickSerde(nil, t.key)
-	st.Check(err)
+	key := t.key.Default(false)
 	st.AddProcessor(t.out.Name)
 	if st.SetRole(graph.Derivation); st.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	t.b.Graph.KeepRows(st.Name)
 	t.view.sendOldValues(st, true)
-	out := &flow[K, op.Change[V]]{Name: st.Name}
-	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
-		return dedup.SkipUnchanged(a.Env, op.State[K, V]{Operator: st.Name, Value: value}, next), nil
+	out := &flow{Name: st.Name}
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
+		return dedup.SkipUnchanged(a.Env, op.State{Operator: st.Name, Value: value}, next), nil
 	})
-	return (&Table[K, V]{b: t.b, out: out, key: t.key, value: t.value, view: t.childView(key)}).receiving()
+	return (&table{b: t.b, out: out, key: t.key, value: t.value, view: t.childView(key)}).receiving()
 }

@@ -3,8 +3,10 @@ package streams
 import (
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/distinct"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -16,10 +18,7 @@ import (
 //	in             --(a,x)--(a,y)--(a,x)-->
 //	CountDistinct  --a:1----a:2----a:2---->
 func CountDistinct[K, V, M any](g *Grouped[K, V], member func(key K, value V) M, opts ...Option) *Table[K, int64] {
-	if g.failed() {
-		return &Table[K, int64]{}
-	}
-	return countDistinct(g, plainKind[K, int64](), member, opts)
+	return (*Table[K, int64])((*grouped)(g).countDistinct(plainKind(), members(member), opts))
 }
 
 // CountDistinctWindow is [CountDistinct] for each key and window, except [Sliding] ones. It also takes [Retention], [OnLate] and
@@ -28,27 +27,38 @@ func CountDistinct[K, V, M any](g *Grouped[K, V], member func(key K, value V) M,
 //	in           --(a,x)@1------(a,x)@8------(a,x)@12------>
 //	Tumbling 10  --a[0,10):1@1--a[0,10):1@8--a[10,20):1@12->
 func CountDistinctWindow[K, V, M any](t *TimeWindowed[K, V], member func(key K, value V) M, opts ...Option) *Table[Windowed[K], int64] {
-	if t.failed() {
-		return &Table[Windowed[K], int64]{}
-	}
-	return countDistinct(t.g, windowKind[K, int64](t.w, t.emit), member, opts)
+	return (*Table[Windowed[K], int64])((*timeWindowed)(t).distinct((*grouped).countDistinct, members(member), opts))
 }
 
-func countDistinct[K, V, M, KR, R any](g *Grouped[K, V], k storeKind[K, KR, int64, R], member func(K, V) M, opts []Option) *Table[KR, int64] {
+func (t *timeWindowed) distinct(add func(*grouped, storeKind, distinct.Members, []Option) *table, m distinct.Members, opts []Option) *table {
+	if t.failed() {
+		return &table{}
+	}
+	return add(t.g, t.kind(), m, opts)
+}
+
+func (g *grouped) countDistinct(k storeKind, m distinct.Members, opts []Option) *table {
+	if g.failed() {
+		return &table{}
+	}
 	x := k.beginSteps(g.s.b, "KSTREAM-AGGREGATE", "distinct counts", opts)
 	x.groups = build.GroupStore(x.store, distinct.MembersSuffix, "members")
 	if k.windows != nil && k.windows.shape == aligned { // a scan of one window then reads no rows of others
 		x.groups.SegmentMs = max(k.windows.advance, time.Second).Milliseconds()
 	}
-	return aggregateSteps(x, g, k, serde.Int64(), members(x.Step, member).OfStream())
+	return aggregateSteps(x, g, k, untyped.SerdeOf(serde.Int64()), checkMembers(x.Step, m).OfStream())
 }
 
-func members[K, V, M any](st *build.Step, member func(K, V) M) distinct.Members[K, V, M] {
-	st.Require(member != nil, "the function is nil")
-	encoding, err := build.PickKey[M](nil, nil)
-	st.Check(err)
-	st.UseSerdes(encoding)
-	return distinct.Members[K, V, M]{Of: member, Serde: encoding}
+func members[K, V, M any](member func(K, V) M) distinct.Members {
+	return distinct.Members{Of: adapt.Func2(member), Serde: untyped.Unknown[M]()}
+}
+
+// checkMembers returns m with the default serde.
+func checkMembers(st *build.Step, m distinct.Members) distinct.Members {
+	st.Require(m.Of != nil, "the function is nil")
+	m.Serde = m.Serde.Default(true)
+	st.UseSerdes(m.Serde)
+	return m
 }
 
 // CountDistinctTable is [CountDistinct] for the rows of each group. A member stops counting when its last row is changed or deleted, and a
@@ -58,13 +68,17 @@ func members[K, V, M any](st *build.Step, member func(K, V) M) distinct.Members[
 //	rows of groups      --x:+a--x:+a--x:+b--x:-a--x:-a-->
 //	CountDistinctTable  --x:1---x:1---x:2---x:2---x:1--->
 func CountDistinctTable[K, V, M any](g *GroupedTable[K, V], member func(key K, value V) M, opts ...Option) *Table[K, int64] {
+	return (*Table[K, int64])((*groupedTable)(g).countDistinct(members(member), opts))
+}
+
+func (g *groupedTable) countDistinct(m distinct.Members, opts []Option) *table {
 	if g.failed() {
-		return &Table[K, int64]{}
+		return &table{}
 	}
 	x := g.begin("KTABLE-AGGREGATE", build.Store|build.NoCache|build.ForStorage, opts)
 	x.store.Content = "distinct counts of rows"
 	x.groups = build.GroupStore(x.store, distinct.MembersSuffix, "members of rows")
-	return aggregateSwaps(x, g, g.partitioned(x), serde.Int64(), members(x.Step, member).OfTable)
+	return aggregateSwaps(x, g, g.partitioned(x), untyped.SerdeOf(serde.Int64()), checkMembers(x.Step, m).OfTable)
 }
 
 // EstimateDistinct estimates [CountDistinct] with a HyperLogLog sketch of at most 16 KiB for each key, however many members that has. The
@@ -74,10 +88,7 @@ func CountDistinctTable[K, V, M any](g *GroupedTable[K, V], member func(key K, v
 //	in                --(a,x)--(a,y)--(a,x)--commit-->
 //	EstimateDistinct  -----------------------a:2----->
 func EstimateDistinct[K, V, M any](g *Grouped[K, V], member func(key K, value V) M, opts ...Option) *Table[K, int64] {
-	if g.failed() {
-		return &Table[K, int64]{}
-	}
-	return estimateDistinct(g, plainKind[K, distinct.Estimate](), member, opts)
+	return (*Table[K, int64])((*grouped)(g).estimateDistinct(plainKind(), members(member), opts))
 }
 
 // EstimateDistinctWindow is [EstimateDistinct] for each key and window, except [Sliding] ones. It also takes [Retention].
@@ -85,21 +96,19 @@ func EstimateDistinct[K, V, M any](g *Grouped[K, V], member func(key K, value V)
 //	in           --(a,x)@1--(a,y)@8--(a,x)@12--commit----------------->
 //	Tumbling 10  ------------------------------a[0,10):2--a[10,20):1-->
 func EstimateDistinctWindow[K, V, M any](t *TimeWindowed[K, V], member func(key K, value V) M, opts ...Option) *Table[Windowed[K], int64] {
-	if t.failed() {
-		return &Table[Windowed[K], int64]{}
-	}
-	return estimateDistinct(t.g, windowKind[K, distinct.Estimate](t.w, t.emit), member, opts)
+	return (*Table[Windowed[K], int64])((*timeWindowed)(t).distinct((*grouped).estimateDistinct, members(member), opts))
 }
 
-func estimateDistinct[K, V, M, KR, R any](
-	g *Grouped[K, V], k storeKind[K, KR, distinct.Estimate, R], member func(K, V) M, opts []Option,
-) *Table[KR, int64] {
+func (g *grouped) estimateDistinct(k storeKind, m distinct.Members, opts []Option) *table {
+	if g.failed() {
+		return &table{}
+	}
 	k.allowed &^= build.ForLate
 	x := k.beginSteps(g.s.b, "KSTREAM-AGGREGATE", "estimates", opts)
 	var named []Option
 	if x.Options.Has(build.Named) {
 		named = append(named, Named(x.Name+"-count"))
 	}
-	estimates := aggregateSteps(x, g, k, distinct.EstimateSerde{}, members(x.Step, member).Estimated())
-	return MapTableValues(estimates, func(_ KR, e distinct.Estimate) int64 { return e.Count }, named...)
+	estimates := aggregateSteps(x, g, k, untyped.SerdeOf[distinct.Estimate](distinct.EstimateSerde{}), checkMembers(x.Step, m).Estimated())
+	return estimates.MapTableValues(distinct.CountOf, untyped.Unknown[int64](), named)
 }

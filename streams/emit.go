@@ -19,10 +19,14 @@ const (
 //	in                           --(a,x)@1--(a,y)@8--(a,z)@12-->
 //	Count, Tumbling 10, onClose  -------------------a[0,10):2@8->
 func (t *TimeWindowed[K, V]) EmitStrategy(e EmitStrategy) *TimeWindowed[K, V] {
+	return (*TimeWindowed[K, V])((*timeWindowed)(t).emitting(e))
+}
+
+func (t *timeWindowed) emitting(e EmitStrategy) *timeWindowed {
 	if t.failed() || t.g.s.b.RecordError("EmitStrategy of "+t.g.s.out.Name, e.check(t.w.openAfterEnd() == Forever)) {
-		return &TimeWindowed[K, V]{}
+		return &timeWindowed{}
 	}
-	return &TimeWindowed[K, V]{g: t.g, w: t.w, emit: e}
+	return &timeWindowed{g: t.g, w: t.w, emit: e, keys: t.keys}
 }
 
 // EmitStrategy sets when session results are emitted. The default is [OnWindowUpdate].
@@ -30,10 +34,14 @@ func (t *TimeWindowed[K, V]) EmitStrategy(e EmitStrategy) *TimeWindowed[K, V] {
 //	in                         --(a,x)@1--(a,y)@8--(b,z)@19---->
 //	Count, Sessions 5, onClose -----------a[1,1]:1--a[8,8]:1-->
 func (t *SessionWindowed[K, V]) EmitStrategy(e EmitStrategy) *SessionWindowed[K, V] {
+	return (*SessionWindowed[K, V])((*sessionWindowed)(t).emitting(e))
+}
+
+func (t *sessionWindowed) emitting(e EmitStrategy) *sessionWindowed {
 	if t.failed() || t.g.s.b.RecordError("EmitStrategy of "+t.g.s.out.Name, e.check(t.w.grace == Forever)) {
-		return &SessionWindowed[K, V]{}
+		return &sessionWindowed{}
 	}
-	return &SessionWindowed[K, V]{g: t.g, w: t.w, emit: e}
+	return &sessionWindowed{g: t.g, w: t.w, emit: e, keys: t.keys}
 }
 
 // check validates an emit strategy. neverClose is set if the windows have no end or an infinite grace period.

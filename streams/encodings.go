@@ -6,15 +6,16 @@ import (
 	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/build"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/capability"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // The two sides of a join meet only if they are partitioned by the same bytes. With ordinary key serdes, the user sees to that.
 // With a [serde.ManyEncodings], the library has chosen the partitions of one side, so it must also bring the other side there.
 
 // needsAligning reports whether a side with the key serde from must be repartitioned to meet a side with the key serde to.
-func needsAligning[K any](from, to serde.Serde[K]) bool {
-	return to != nil && (serde.HasManyEncodings(from) || serde.HasManyEncodings(to)) && !samePartitions(from, to)
+func needsAligning(from, to *untyped.Serde) bool {
+	return to.Known() && (from.ManyEncodings || to.ManyEncodings) && !samePartitions(from.Typed, to.Typed)
 }
 
 // samePartitions reports whether two key serdes are known to send equal keys to the same partition.
@@ -25,29 +26,28 @@ func samePartitions(a, b any) bool {
 	if reflect.ValueOf(a).Comparable() && a == b {
 		return true
 	}
-	type windowed interface{ PartitionSerde() any }
-	if x, ok := a.(windowed); ok {
-		y, _ := b.(windowed)
+	if x, ok := a.(capability.Wrapping); ok {
+		y, _ := b.(capability.Wrapping)
 		return samePartitions(x.PartitionSerde(), y.PartitionSerde())
 	}
-	s, ok := a.(interface{ SameEncoding(other any) bool })
+	s, ok := a.(capability.Comparing)
 	return ok && s.SameEncoding(b)
 }
 
 // pickKey sets the key serde of s: from the options, else its own, else the default for the type. Later joins take the serde
 // to describe the partitions, so a stream for which that is not true is marked for a repartition.
-func (s *Stream[K, V]) pickKey(st *build.Step) {
+func (s *stream) pickKey(st *build.Step) {
 	key, err := build.PickKey(st.Options.Key, s.key)
 	st.Check(err)
 	s.key, s.rekeyed = key, s.rekeyed || st.Options.Key != nil && needsAligning(s.key, key)
 }
 
 // alignTables returns the tables of a join. If their partitions may differ, one whose key has many encodings is repartitioned.
-func alignTables[K, L, R any](left *Table[K, L], right *Table[K, R], join *build.Options) (*Table[K, L], *Table[K, R]) {
+func alignTables(left *table, right *table, join *build.Options) (*table, *table) {
 	switch {
-	case left.failed() || right.failed() || left.key == nil || !needsAligning(left.key, right.key):
+	case left.failed() || right.failed() || !left.key.Known() || !needsAligning(left.key, right.key):
 		return left, right
-	case serde.HasManyEncodings(right.key):
+	case right.key.ManyEncodings:
 		return left, alignTable(right, left.key, join)
 	default:
 		return alignTable(left, right.key, join), right
@@ -55,17 +55,17 @@ func alignTables[K, L, R any](left *Table[K, L], right *Table[K, R], join *build
 }
 
 // alignGroup returns a member of a cogroup, marked for a repartition if it would not meet a member with the given key serde.
-func alignGroup[K, V any](g *Grouped[K, V], key serde.Serde[K], member int) *Grouped[K, V] {
+func alignGroup(g *grouped, key *untyped.Serde, member int) *grouped {
 	if !needsAligning(g.s.key, key) {
 		return g
 	}
 	s := *g.s
 	s.key, s.rekeyed = key, true
-	return &Grouped[K, V]{s: &s, name: fmt.Sprintf("%s-aligned-%d", cmp.Or(g.name, s.out.Name), member)}
+	return &grouped{s: &s, name: fmt.Sprintf("%s-aligned-%d", cmp.Or(g.name, s.out.Name), member)}
 }
 
 // alignTable returns t, repartitioned by a key serde.
-func alignTable[K, V any](t *Table[K, V], key serde.Serde[K], join *build.Options) *Table[K, V] {
+func alignTable(t *table, key *untyped.Serde, join *build.Options) *table {
 	named := func(suffix string, opts ...Option) []Option {
 		if join.Has(build.Named) {
 			return append(opts, Named(join.Name+suffix))
@@ -79,6 +79,6 @@ func alignTable[K, V any](t *Table[K, V], key serde.Serde[K], join *build.Option
 	if t.view.versioned {
 		store = append(store, Versioned(t.view.history))
 	}
-	return t.ToStream(named("-changes")...).Repartition(named("-aligned", KeySerde(key))...).
+	return t.ToStream(named("-changes")...).Repartition(named("-aligned", keySerde(key))...).
 		ToTable(named("-aligned-table", store...)...)
 }

@@ -3,7 +3,8 @@ package streams
 import (
 	"iter"
 
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/adapt"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // FlatMapValues replaces each record with zero or more records that have the same key, timestamp and headers. Options:
@@ -12,11 +13,5 @@ import (
 //	in             --(a,"x y")--------(b,"z")-->
 //	FlatMapValues  --(a,x)--(a,y)-----(b,z)---->   (words)
 func FlatMapValues[K, V, V2 any](s *Stream[K, V], f func(key K, value V) iter.Seq[V2], opts ...Option) *Stream[K, V2] {
-	sp := spec[K, V2]{prefix: "KSTREAM-FLATMAPVALUES", opts: opts, nilFunc: f == nil, mapped: true}
-	if !s.failed() {
-		sp.key, sp.rekeyed = s.key, s.rekeyed
-	}
-	return add(s, sp, func(e *op.Env, name string, next op.Next[K, V2]) op.Next[K, V] {
-		return op.FlatMapValues(s.nulls(e), name, f, next)
-	})
+	return (*Stream[K, V2])((*stream)(s).flatMap(adapt.FlatValueMapper(f), nil, untyped.Unknown[V2](), opts))
 }

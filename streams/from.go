@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -31,6 +32,10 @@ func From[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Se
 //	topic b     -----b1------>
 //	FromTopics  --a1-b1--a2-->
 func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])(b.fromTopics(topics, untyped.SerdeOf(key), untyped.SerdeOf(value), opts))
+}
+
+func (b *Builder) fromTopics(topics []string, key, value *untyped.Serde, opts []Option) *stream {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
 	s.Require(key != nil && value != nil, "a serde is nil")
 	return sourceStream(s, s.Source(topics, s.Name, false), key, value)
@@ -48,6 +53,10 @@ func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value
 // A topic can have only one source: if it matches two patterns or another source names it, Build fails, or the app fails
 // when the topic appears. Using the same pattern twice shares its source node. Options: those of [From].
 func FromPattern[K, V any](b *Builder, topics *regexp.Regexp, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])(b.fromPattern(topics, untyped.SerdeOf(key), untyped.SerdeOf(value), opts))
+}
+
+func (b *Builder) fromPattern(topics *regexp.Regexp, key, value *untyped.Serde, opts []Option) *stream {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
 	s.Require(key != nil && value != nil, "a serde is nil")
 	s.Require(topics != nil, "the pattern is nil")
@@ -55,18 +64,18 @@ func FromPattern[K, V any](b *Builder, topics *regexp.Regexp, key serde.Serde[K]
 }
 
 // sourceStream returns a stream of the deserialized records of src.
-func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K], value serde.Serde[V]) *Stream[K, V] {
-	if times := s.Options.Timestamps; times.FromValue != nil {
-		f, _ := times.FromValue.(func(V) time.Time)
-		s.Require(f != nil, "TimestampFromValue needs a %T that is not nil, and has a %T", f, times.FromValue)
+func sourceStream(s *build.Step, src *wiring.Source, key, value *untyped.Serde) *stream {
+	if times := s.Options.Timestamps; times.FromValue.Typed != nil && value != nil {
+		f, _ := untyped.Adapted[func(op.Value) time.Time](times.FromValue, value.Type)
+		s.Require(f != nil, "TimestampFromValue needs a func(%v) time.Time that is not nil, and has a %T", value.Type, times.FromValue.Typed)
 		s.Require(times.From == nil && !times.Wall, "TimestampFromValue excludes TimestampFrom and WallClockTime")
 	}
 	if s.Failed {
-		return failedStream[K, V]()
+		return failedStream()
 	}
-	out := &flow[K, V]{Name: src.Name}
+	out := &flow{Name: src.Name}
 	wiring.Feed(src, out, key, value)
-	return &Stream[K, V]{b: s.Builder, out: out, key: key, value: build.SourceValue(s.Builder, value), rekeyed: serde.HasManyEncodings(key)}
+	return &stream{b: s.Builder, out: out, key: key, value: build.SourceValue(s.Builder, value), rekeyed: key.ManyEncodings}
 }
 
 // TableFrom reads a topic as a table: each record replaces the row of its key,
@@ -79,20 +88,24 @@ func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K
 // forwards changes without their old values. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
 // [NoChangelog], [TopicConfig], [TTL], [TimestampFrom], [WallClockTime], [OnInvalidTime], [ResetTo].
 func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Table[K, V] {
+	return (*Table[K, V])(b.tableFrom(topic, untyped.SerdeOf(key), untyped.SerdeOf(value), opts))
+}
+
+func (b *Builder) tableFrom(topic string, key, value *untyped.Serde, opts []Option) *table {
 	s, in, generated := tableSource(b, topic, key, value, collect(opts), 0, nil)
 	if s.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
-	state := &op.State[K, V]{Operator: s.Name, Store: s.Options.Store, Key: key, Value: build.SourceValue(s.Builder, value)}
+	state := &op.State{Operator: s.Name, Store: s.Options.Store, Key: key, Value: build.SourceValue(s.Builder, value)}
 	return tableOf(s, in, state, generated)
 }
 
 // tableSource adds the nodes of a table that is read from a topic, and returns its input. extra has the options that it accepts
 // beyond those of [TableFrom]. generated is the name for its store if the user has not given one. keyless, unless nil, can reject
 // the value of a record without a key.
-func tableSource[K, V any](
-	b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], o *build.Options, extra build.Setting, keyless func(V) error,
-) (s *build.Step, out *flow[K, V], generated string) {
+func tableSource(
+	b *Builder, topic string, key, value *untyped.Serde, o *build.Options, extra build.Setting, keyless func(*op.Arena, op.Value) error,
+) (s *build.Step, out *flow, generated string) {
 	if !o.Has(build.Store) {
 		generated = b.inner.Generate(topic + "-STATE-STORE")
 	}
@@ -108,9 +121,9 @@ func tableSource[K, V any](
 	}
 	in := sourceStream(s, s.Source([]string{topic}, sourceName, true), key, value)
 	if !s.Failed && keyless != nil {
-		checked := &flow[K, V]{Name: in.out.Name}
-		wiring.Connect(in.out, checked, func(_ *assembly, next op.Next[K, V]) (op.Next[K, V], error) {
-			return op.CheckKeyless(checked.Name, keyless, next), nil
+		checked := &flow{Name: in.out.Name}
+		wiring.Connect(in.out, checked, func(a *assembly, next op.Next) (op.Next, error) {
+			return op.CheckKeyless(a.Env, checked.Name, keyless, next), nil
 		})
 		in.out = checked
 	}
@@ -120,7 +133,7 @@ func tableSource[K, V any](
 	if s.Failed {
 		return s, nil, ""
 	}
-	if serde.HasManyEncodings(key) {
+	if key.ManyEncodings {
 		b.inner.Graph.RepartitionsTable(in.out.Name, topic)
 	}
 	s.AddProcessor(in.out.Name)
@@ -130,16 +143,16 @@ func tableSource[K, V any](
 
 // tableOf returns a table of the latest value of each key of in. If state has no store, one is added under the generated
 // name when a downstream operator needs lookups.
-func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], generated string) *Table[K, V] {
-	out := &flow[K, op.Change[V]]{Name: s.Name}
-	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
+func tableOf(s *build.Step, in *flow, state *op.State, generated string) *table {
+	out := &flow{Name: s.Name}
+	wiring.Connect(in, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return op.Table(a.Env, *state, next)
 	})
 	return inputTable(s, out, state, generated)
 }
 
 // inputTable returns the table whose operator writes the store of state and forwards its changes to out. See [tableOf].
-func inputTable[K, V any](s *build.Step, out *flow[K, op.Change[V]], state *op.State[K, V], generated string) *Table[K, V] {
+func inputTable(s *build.Step, out *flow, state *op.State, generated string) *table {
 	s.SetRole(graph.TableInput)
 	build.RecordSerdes(s.Builder, cmp.Or(state.Store, generated), state.Key, state.Value)
 	materialize := func(reader *build.Step) []string {
@@ -150,9 +163,9 @@ func inputTable[K, V any](s *build.Step, out *flow[K, op.Change[V]], state *op.S
 		}
 		return []string{state.Store}
 	}
-	return (&Table[K, V]{b: s.Builder, out: out, key: state.Key, value: state.Value, view: view[K, V]{
+	return (&table{b: s.Builder, out: out, key: state.Key, value: state.Value, view: view{
 		materialize: materialize,
-		open:        func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) },
+		open:        func(a *assembly) (op.Lookup, error) { return op.OpenRows(a.Env, *state) },
 		versioned:   s.Options.Has(build.Versioned),
 		history:     s.Options.History,
 		sendOldValues: func(reader *build.Step, force bool) bool {

@@ -1,19 +1,25 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // Grouped is a stream that is grouped by key for aggregation (KGroupedStream in Kafka Streams). Aggregations of a named
 // grouping share one repartition topic; without a name, each aggregation has its own.
-type Grouped[K, V any] struct {
-	s    *Stream[K, V]
+type Grouped[K, V any] grouped
+
+// grouped is a [Grouped] without its types.
+type grouped struct {
+	s    *stream
 	name string // base name of the repartition topic; empty means the store name
 }
 
-func (g *Grouped[K, V]) failed() bool { return g == nil || g.s.failed() }
+func (g *grouped) failed() bool { return g == nil || g.s.failed() }
 
 // GroupBy groups records by a new key. They pass through the repartition topic "<application>-<name>-repartition".
 // Options: [Named], [ValueSerde].
@@ -21,22 +27,25 @@ func (g *Grouped[K, V]) failed() bool { return g == nil || g.s.failed() }
 //	in       --(a,x)--(b,x)--(c,y)-->
 //	GroupBy  --(x:x)--(x:x)--(y:y)-->   (the value)
 func GroupBy[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, key serde.Serde[K2], opts ...Option) *Grouped[K2, V] {
+	return (*Grouped[K2, V])((*stream)(s).groupBy(adapt.Func2(f), untyped.SerdeOf(key), opts))
+}
+
+func (s *stream) groupBy(f op.Func2, key *untyped.Serde, opts []Option) *grouped {
 	if s.failed() {
-		return &Grouped[K2, V]{}
+		return &grouped{}
 	}
 	o := collect(opts)
 	var named []Option
 	if o.Has(build.Named) {
 		named = append(named, Named(o.Name))
 	}
-	out := selectKey(s, f, named)
+	out := s.selectKey(f, key, named)
 	if out.failed() {
-		return &Grouped[K2, V]{}
+		return &grouped{}
 	}
 	check := &build.Step{Builder: s.b, Name: out.out.Name, Options: o}
 	check.Check(o.CheckAllowed(build.Named | build.ValueSerde))
 	check.Require(key != nil, "a serde is nil")
-	out.key = key
 	return group(check, out)
 }
 
@@ -46,8 +55,12 @@ func GroupBy[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, key serde
 //	in          --(a,1)--(b,2)--(a,3)-->
 //	GroupByKey  --(a:1)--(b:2)--(a:3)-->
 func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
+	return (*Grouped[K, V])((*stream)(s).groupByKey(opts))
+}
+
+func (s *stream) groupByKey(opts []Option) *grouped {
 	if s.failed() {
-		return &Grouped[K, V]{}
+		return &grouped{}
 	}
 	o := collect(opts)
 	check := &build.Step{Builder: s.b, Name: "GroupByKey of " + s.out.Name, Options: o}
@@ -58,7 +71,7 @@ func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
 }
 
 // group validates the grouping options and returns s grouped by its key.
-func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
+func group(check *build.Step, s *stream) *grouped {
 	o := check.Options
 	if o.Has(build.Named) {
 		check.Check(graph.CheckName(o.Name))
@@ -68,7 +81,7 @@ func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
 	s.value, err = build.PickValue(s.b, o.Value, s.value)
 	check.Check(err)
 	if check.Failed {
-		return &Grouped[K, V]{}
+		return &grouped{}
 	}
-	return &Grouped[K, V]{s: s, name: o.Name}
+	return &grouped{s: s, name: o.Name}
 }

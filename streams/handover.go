@@ -6,8 +6,8 @@ import (
 )
 
 // receiving lets t take over the buffered changes of a suppression that an earlier version had after it, and returns t.
-func (t *Table[K, V]) receiving() *Table[K, V] {
-	t.out.Receive = func(a *assembly, next op.Next[K, op.Change[V]]) {
+func (t *table) receiving() *table {
+	t.out.Receive = func(a *assembly, next op.Next) {
 		key, value := build.FormerSerdes(t.b, &build.Options{}, t.key, t.value)
 		op.ReceiveSuppressed(a.Env, t.out.Name, key, value, next)
 	}

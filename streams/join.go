@@ -1,12 +1,12 @@
 package streams
 
 import (
-	"fmt"
-
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -24,7 +24,7 @@ import (
 // [ValueSerde] (left values), [OtherSerde] (right values), [OnLate], [DeadLetterLate]. To keep the stores of an earlier version of the program, pass
 // the generated name of any one of them to Store.
 func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left L, right R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
-	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
+	return (*Stream[K, O])(joinStreams((*stream)(left), (*stream)(right), joiner{adapt.Joiner(join), joins.Kind{}, untyped.Unknown[O]()}, w, opts))
 }
 
 // LeftJoin is like [Join], but also emits unmatched left records, for which join receives a nil right value. Such a result
@@ -35,11 +35,7 @@ func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key
 //	right             -----------(a,x)@5----------------------->
 //	LeftJoin, 10 ms   -----------(a,1x)@5------------------...  (a,2)@20 once time is 31
 func LeftJoin[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left L, right *R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
-	return joinStreams(left, right, joiner[K, L, R, O]{
-		nilFunc: join == nil,
-		both:    func(k K, l L, r R) O { return join(k, l, &r) },
-		left:    func(k K, l L) O { return join(k, l, nil) },
-	}, w, opts)
+	return (*Stream[K, O])(joinStreams((*stream)(left), (*stream)(right), joiner{adapt.LeftJoiner(join), joins.Kind{Left: true}, untyped.Unknown[O]()}, w, opts))
 }
 
 // OuterJoin is like [LeftJoin], but emits the unmatched records of both sides.
@@ -48,74 +44,67 @@ func LeftJoin[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func
 //	right             -----------(a,x)@5---(b,y)@6---------------------->
 //	OuterJoin, 10 ms  -----------(a,1x)@5-------------(b,y)@6------...  (c,1)@30 once time is 41
 func OuterJoin[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left *L, right *R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
-	return joinStreams(left, right, joiner[K, L, R, O]{
-		nilFunc: join == nil,
-		both:    func(k K, l L, r R) O { return join(k, &l, &r) },
-		left:    func(k K, l L) O { return join(k, &l, nil) },
-		right:   func(k K, r R) O { return join(k, nil, &r) },
-	}, w, opts)
+	return (*Stream[K, O])(joinStreams((*stream)(left), (*stream)(right), joiner{adapt.OuterJoiner(join), joins.Kind{Left: true, Right: true}, untyped.Unknown[O]()}, w, opts))
 }
 
-// joiner holds the user's join function, adapted for matches and for each outer side.
-type joiner[K, L, R, O any] struct {
-	nilFunc bool
-	both    func(K, L, R) O
-	left    func(K, L) O // nil if the left side is not outer
-	right   func(K, R) O // nil if the right side is not outer
+// joiner is the user's function of any join, with the outer sides and the type of the results.
+type joiner struct {
+	call   op.Joiner
+	kind   joins.Kind
+	result *untyped.Serde
 }
 
 // streamJoin is a stream-stream join under construction.
-type streamJoin[K, L, R, O any] struct {
+type streamJoin struct {
 	*build.Step
-	joiner[K, L, R, O]
+	joiner
 
 	windows JoinWindows
-	l       *Stream[K, L]
-	r       *Stream[K, R]
+	l       *stream
+	r       *stream
 	self    bool
-	op      *joins.Streams[K, L, R, O]
+	op      *joins.Streams
 	merge   string
 }
 
-func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f joiner[K, L, R, O], w JoinWindows, opts []Option) *Stream[K, O] {
+func joinStreams(left, right *stream, f joiner, w JoinWindows, opts []Option) *stream {
 	if left.failed() || right.failed() {
-		return failedStream[K, O]()
+		return failedStream()
 	}
-	j := &streamJoin[K, L, R, O]{joiner: f, windows: w, Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
+	j := &streamJoin{joiner: f, windows: w, Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
 	j.Check(j.Options.CheckAllowed(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde | build.ForLate))
 	j.Require(left.b == right.b, "the streams belong to different builders")
-	j.Require(!f.nilFunc, "the function is nil")
+	j.Require(f.call != nil, "the function is nil")
 	j.Check(j.windows.check())
-	j.Require(f.left == nil || w.eager || w.before != longestJoin || w.grace != Forever,
+	j.Require(!f.kind.Left || w.eager || w.before != longestJoin || w.grace != Forever,
 		"%w: the window never ends, so no record would be found unmatched; use Eager, or join tables", ErrWindow)
-	same, ok := any(right).(*Stream[K, L])
-	j.self = ok && f.left == nil && f.right == nil && same.out == left.out
+	j.self = !f.kind.Left && left.out == right.out
 	l, r := *left, *right
 	j.l, j.r = &l, &r
 	j.resolveSerdes()
 	j.copartition()
 	if j.Failed {
-		return failedStream[K, O]()
+		return failedStream()
 	}
 	j.assignNames()
 	j.addNodes()
 	if j.Failed {
-		return failedStream[K, O]()
+		return failedStream()
 	}
-	out := &flow[K, O]{Name: j.merge}
+	out := &flow{Name: j.merge}
 	if j.self {
 		j.buildSelf(out)
 	} else {
 		j.build(out)
 	}
 	j.CheckLate()
-	return &Stream[K, O]{b: j.Builder, out: out, key: j.op.Key}
+	return &stream{b: j.Builder, out: out, key: j.op.Key, value: f.result}
 }
 
 // resolveSerdes picks the serdes of the join stores.
-func (j *streamJoin[K, L, R, O]) resolveSerdes() {
+func (j *streamJoin) resolveSerdes() {
 	known := j.l.key
-	if known == nil {
+	if !known.Known() {
 		known = j.r.key
 	}
 	key, err := build.PickKey(j.Options.Key, known)
@@ -131,7 +120,7 @@ func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 }
 
 // copartition repartitions each side whose key was changed.
-func (j *streamJoin[K, L, R, O]) copartition() {
+func (j *streamJoin) copartition() {
 	if j.Failed {
 		return
 	}
@@ -148,14 +137,14 @@ func (j *streamJoin[K, L, R, O]) copartition() {
 }
 
 // assignNames names the operators and stores.
-func (j *streamJoin[K, L, R, O]) assignNames() {
+func (j *streamJoin) assignNames() {
 	b := j.Builder
 	this, other, shared := "JOINTHIS", "JOINOTHER", "-left-shared-join"
 	thisSuffix, otherSuffix := "-this-join", "-other-join"
-	if j.right != nil {
+	if j.kind.Right {
 		this, thisSuffix, shared = "OUTERTHIS", "-outer-this-join", "-outer-shared-join"
 	}
-	if j.left != nil {
+	if j.kind.Left {
 		other, otherSuffix = "OUTEROTHER", "-outer-other-join"
 	}
 	lw, rw := b.Generate("KSTREAM-WINDOWED"), b.Generate("KSTREAM-WINDOWED")
@@ -164,8 +153,8 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 	if b.RequireNames {
 		j.Require(j.Options.Has(build.Store), "%w: the join stores need a name; set one with Store", build.ErrUnnamed)
 	}
-	left := joins.Side[K, L]{Window: j.Suffixed("-this-windowed", lw), Join: j.Suffixed(thisSuffix, lj), Store: lj, Value: j.l.value}
-	right := joins.Side[K, R]{Window: j.Suffixed("-other-windowed", rw), Join: j.Suffixed(otherSuffix, rj), Store: rj, Value: j.r.value}
+	left := joins.Side{Window: j.Suffixed("-this-windowed", lw), Join: j.Suffixed(thisSuffix, lj), Store: lj, Value: j.l.value}
+	right := joins.Side{Window: j.Suffixed("-other-windowed", rw), Join: j.Suffixed(otherSuffix, rj), Store: rj, Value: j.r.value}
 	unmatched := "KSTREAM-OUTERSHARED" + lj[len("KSTREAM-"+this):]
 	if j.Options.Has(build.Store) {
 		left.Store, right.Store, unmatched = j.Options.Store+thisSuffix, j.Options.Store+otherSuffix, j.Options.Store+shared
@@ -173,26 +162,26 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 	stores := [3]string{left.Store + "-store", right.Store + "-store", unmatched + "-store"}
 	j.FormerJoinStores(&stores, this, other)
 	left.Store, right.Store = stores[0], stores[1]
-	j.op = &joins.Streams[K, L, R, O]{
-		Left: left, Right: right, Key: j.l.key, Both: j.both, LeftOnly: j.left, RightOnly: j.right,
+	j.op = &joins.Streams{
+		Left: left, Right: right, Key: j.l.key, Join: j.call, Kind: j.kind,
 	}
 	j.op.Before, j.op.After, j.op.Grace = j.windows.millis()
 	j.op.Retention = j.windows.retention()
-	if j.left != nil && !j.windows.eager {
+	if j.kind.Left && !j.windows.eager {
 		j.op.UnmatchedStore = stores[2]
 	}
 }
 
 // sideStore describes the window store of one side.
-func (j *streamJoin[K, L, R, O]) sideStore(name string) graph.Store {
+func (j *streamJoin) sideStore(name string) graph.Store {
 	s := j.Options.KeyValue(name)
 	j.windows.configureStore(&s)
-	j.Builder.Graph.SetKeys(name, graph.Keys{Key: graph.EncodingOf(j.l.key)})
+	j.Builder.Graph.SetKeys(name, graph.Keys{Key: graph.EncodingOf(j.l.key.Typed)})
 	return s
 }
 
 // addNodes adds the operators and stores to the graph.
-func (j *streamJoin[K, L, R, O]) addNodes() {
+func (j *streamJoin) addNodes() {
 	g, left, right := j.Builder.Graph, &j.op.Left, &j.op.Right
 	if j.self {
 		left.Join = j.merge
@@ -211,30 +200,30 @@ func (j *streamJoin[K, L, R, O]) addNodes() {
 	if j.op.UnmatchedStore != "" {
 		unmatched := j.Options.KeyValue(j.op.UnmatchedStore)
 		unmatched.Timestamped, unmatched.Cached = false, false
-		g.SetKeys(unmatched.Name, graph.Keys{Layout: graph.UnmatchedKeys, Key: graph.EncodingOf(j.l.key)})
+		g.SetKeys(unmatched.Name, graph.Keys{Layout: graph.UnmatchedKeys, Key: graph.EncodingOf(j.l.key.Typed)})
 		j.AddConnectedStore(unmatched, left.Join, right.Join)
 	}
 	if j.Failed {
 		return
 	}
-	if j.left != nil {
+	if j.kind.Left {
 		g.AcceptNullKeys(left.Join)
 	}
-	if j.right != nil {
+	if j.kind.Right {
 		g.AcceptNullKeys(right.Join)
 	}
 	g.Copartition(j.Describe(), left.Window, right.Window)
 }
 
 // sides holds the two inputs of a stream-stream join in one task.
-type sides[K, L, R any] struct {
-	left  op.Next[K, L]
-	right op.Next[K, R]
+type sides struct {
+	left  op.Next
+	right op.Next
 }
 
-func (j *streamJoin[K, L, R, O]) build(out *flow[K, O]) {
-	open := func(a *assembly) (sides[K, L, R], error) {
-		return wiring.Once(a, j, func() (s sides[K, L, R], err error) {
+func (j *streamJoin) build(out *flow) {
+	open := func(a *assembly) (sides, error) {
+		return wiring.Once(a, j, func() (s sides, err error) {
 			next, err := out.Build(a)
 			if err == nil {
 				s.left, s.right, err = j.op.Open(a.Env, next)
@@ -243,14 +232,14 @@ func (j *streamJoin[K, L, R, O]) build(out *flow[K, O]) {
 		})
 	}
 	lateLeft, lateRight := newLateRecords(j.Step, j.l, j.op.Left.Join), newLateRecords(j.Step, j.r, j.op.Right.Join)
-	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
+	j.l.out.Then(func(a *assembly) (op.Next, error) {
 		s, err := open(a)
 		if err != nil {
 			return nil, err
 		}
 		return lateLeft.around(a, j.op.Left.Store, s.left)
 	})
-	j.r.out.Then(func(a *assembly) (op.Next[K, R], error) {
+	j.r.out.Then(func(a *assembly) (op.Next, error) {
 		s, err := open(a)
 		if err != nil {
 			return nil, err
@@ -259,17 +248,13 @@ func (j *streamJoin[K, L, R, O]) build(out *flow[K, O]) {
 	})
 }
 
-func (j *streamJoin[K, L, R, O]) buildSelf(out *flow[K, O]) {
-	both, ok := any(j.both).(func(K, L, L) O)
-	if !ok {
-		panic(fmt.Sprintf("a stream of %T is joined with itself by %T", *new(L), j.both))
-	}
-	self := joins.Self[K, L, O]{
-		Side: j.op.Left, Key: j.op.Key, Both: both, Before: j.op.Before, After: j.op.After,
+func (j *streamJoin) buildSelf(out *flow) {
+	self := joins.Self{
+		Side: j.op.Left, Key: j.op.Key, Join: j.call, Before: j.op.Before, After: j.op.After,
 		Retention: j.windows.retention(),
 	}
 	late := newLateRecords(j.Step, j.l, j.merge)
-	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
+	j.l.out.Then(func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err

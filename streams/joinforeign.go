@@ -3,12 +3,13 @@ package streams
 import (
 	"errors"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // JoinForeign is a foreign-key inner join of two tables. foreign returns the key of the right row that a left row refers
@@ -23,7 +24,8 @@ import (
 //	right        -------x:R-----------x:S----------->
 //	JoinForeign  -------a:1R-b:2R--a:1S--b:2S--a gone-->   (foreign key: x)
 func JoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], foreign func(key K, left L) (KF, bool), f func(key K, left L, right R) VR, opts ...Option) *Table[K, VR] {
-	return joinForeign(left, right, foreign, false, f == nil, func(key K, l L, _ bool, r R, _ bool) VR { return f(key, l, r) }, opts)
+	return (*Table[K, VR])(joinForeign(
+		(*table)(left), (*table)(right), adapt.Extractor(foreign), joiner{adapt.Joiner(f), joins.Kind{}, untyped.Unknown[VR]()}, opts))
 }
 
 // LeftJoinForeign is like [JoinForeign], but has a result for every left row. f receives nil if no right row matches.
@@ -32,7 +34,8 @@ func JoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], fo
 //	right            -------x:R-----------x gone---------->
 //	LeftJoinForeign  --a:1~-a:1R-b:2R--a:1~--b:2~-a gone-->   (foreign key: x)
 func LeftJoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], foreign func(key K, left L) (KF, bool), f func(key K, left L, right *R) VR, opts ...Option) *Table[K, VR] {
-	return joinForeign(left, right, foreign, true, f == nil, func(key K, l L, _ bool, r R, has bool) VR { return f(key, l, pointerIf(r, has)) }, opts)
+	return (*Table[K, VR])(joinForeign(
+		(*table)(left), (*table)(right), adapt.Extractor(foreign), joiner{adapt.LeftJoiner(f), joins.Kind{Left: true}, untyped.Unknown[VR]()}, opts))
 }
 
 // foreignNodes holds the names in a foreign-key join, in the order in which Kafka Streams generates them.
@@ -62,21 +65,21 @@ func nameForeign(st *build.Step) (n foreignNodes) {
 }
 
 // foreignJoin is a foreign-key join under construction.
-type foreignJoin[K, L, KF, R, VR any] struct {
-	left        *Table[K, L]
-	right       *Table[KF, R]
-	extract     func(K, L) (KF, bool)
-	join        joins.Joiner[K, L, R, VR]
-	config      joins.Foreign[K, L, KF, R]
-	value       serde.Serde[R]
-	partitioner *op.Partitioner[KF, joins.Subscription[K]]
+type foreignJoin struct {
+	left        *table
+	right       *table
+	extract     op.Extractor
+	join        op.Joiner
+	config      joins.Foreign
+	value       *untyped.Serde
+	partitioner *op.Partitioner
 	n           foreignNodes
 	st          *build.Step
 }
 
-func joinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], extract func(K, L) (KF, bool), outer, nilFunc bool, f joins.Joiner[K, L, R, VR], opts []Option) *Table[K, VR] {
+func joinForeign(left, right *table, extract op.Extractor, f joiner, opts []Option) *table {
 	if left.failed() || right.failed() {
-		return &Table[K, VR]{}
+		return &table{}
 	}
 	b, o := left.b, collect(opts)
 	st := &build.Step{Builder: b, Options: o, Name: "KTABLE-FK-JOIN"}
@@ -88,42 +91,36 @@ func joinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], ex
 		st.Require(!b.RequireNames || o.Has(build.Named), "%w: the join's internal topics need a name; set one with Named", build.ErrUnnamed)
 	}
 	st.Check(o.CheckAllowed(build.Named | build.ForTable | build.PartitionBy))
-	st.Require(!nilFunc && extract != nil, "the function is nil")
+	st.Require(f.call != nil && extract != nil, "the function is nil")
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))
 	}
-	j := &foreignJoin[K, L, KF, R, VR]{left: left, right: right, extract: extract, join: f, n: n, st: st}
-	j.resolveSerdes(outer)
-	if f := build.Partitioner[func(KF, int32) int32](st); f != nil {
-		j.partitioner = &op.Partitioner[KF, joins.Subscription[K]]{Choose: func(key KF, _ joins.Subscription[K], n int32) int32 { return f(key, n) }}
-	}
-	state := optionalState[K, VR](st, left.key, nil, build.PartitionBy)
+	j := &foreignJoin{left: left, right: right, extract: extract, join: f.call, n: n, st: st}
+	j.resolveSerdes(f.kind.Left)
+	j.partitioner = st.Partitioner(right.key.Type)
+	state := optionalState(st, left.key, f.result, build.PartitionBy)
 	if st.Failed {
-		return &Table[K, VR]{}
+		return &table{}
 	}
 	results := j.wire()
 	st.AddProcessor(n.resolve)
 	st.Materialize(state.Store)
 	if st.Failed {
-		return &Table[K, VR]{}
+		return &table{}
 	}
 	return tableOf(st, results, state, generated)
 }
 
 // resolveSerdes picks the key and value serdes of both tables.
-func (j *foreignJoin[K, L, KF, R, VR]) resolveSerdes(outer bool) {
-	var errs [4]error
-	j.config.Key, errs[0] = build.PickSerde(nil, j.left.key)
-	j.config.Left, errs[1] = build.PickSerde(nil, j.left.value)
-	j.config.Foreign, errs[2] = build.PickSerde(nil, j.right.key)
-	j.value, errs[3] = build.PickSerde(nil, j.right.value)
-	j.st.Check(errors.Join(errs[:]...))
+func (j *foreignJoin) resolveSerdes(outer bool) {
+	j.config.Key, j.config.Left = j.left.key.Default(false), j.left.value.Default(false)
+	j.config.Foreign, j.value = j.right.key.Default(false), j.right.value.Default(false)
 	j.st.UseSerdes(j.config.Key, j.config.Left, j.config.Foreign, j.value)
 	j.config.Store, j.config.Topic, j.config.Outer = j.n.store, j.n.registration+"-vh", outer
 }
 
 // node adds one processor of the join.
-func (j *foreignJoin[K, L, KF, R, VR]) node(name, parent string, stores ...string) {
+func (j *foreignJoin) node(name, parent string, stores ...string) {
 	s := &build.Step{Builder: j.st.Builder, Options: j.st.Options, Name: name, Failed: j.st.Failed}
 	s.AddProcessor(parent)
 	s.ConnectAll(stores)
@@ -131,13 +128,13 @@ func (j *foreignJoin[K, L, KF, R, VR]) node(name, parent string, stores ...strin
 }
 
 // wire adds the nodes and topics of the join and returns its output.
-func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
+func (j *foreignJoin) wire() *flow {
 	b, n, st := j.left.b, j.n, j.st
 	j.left.view.sendOldValues(st, true)
 	j.right.view.sendOldValues(st, true)
-	subscribed := &flow[KF, joins.Subscription[K]]{Name: n.subscribe}
+	subscribed := &flow{Name: n.subscribe}
 	j.node(n.subscribe, j.left.out.Name)
-	received := build.Through(st, subscribed, build.Hop[KF, joins.Subscription[K]]{
+	received := build.Through(st, subscribed, build.Hop{
 		Topic: n.registration, Sink: n.subscribeSink, Source: n.subscribeSource, Parents: []string{n.subscribe},
 		Key: j.config.Foreign, Value: joins.SubscriptionSerde(j.config.Key), Partition: j.partitioner,
 	})
@@ -148,29 +145,29 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	j.node(n.receive, n.subscribeSource, n.store)
 	j.node(n.respond, n.receive, j.right.view.materialize(st)...)
 	j.node(n.publish, j.right.out.Name, n.store)
-	responses := &flow[K, joins.Response[R]]{Name: n.responseSink}
-	receivedResponses := build.Through(st, responses, build.Hop[K, joins.Response[R]]{
+	responses := &flow{Name: n.responseSink}
+	receivedResponses := build.Through(st, responses, build.Hop{
 		Topic: n.response, Sink: n.responseSink, Source: n.responseSource, Parents: []string{n.respond, n.publish},
-		Key: j.config.Key, Value: joins.ResponseSerde(j.value), Partition: &op.Partitioner[K, joins.Response[R]]{FromValue: joins.ResponsePartition[R]},
+		Key: j.config.Key, Value: joins.ResponseSerde(j.value), Partition: &op.Partitioner{FromValue: joins.ResponsePartition},
 	})
 	j.node(n.resolve, n.responseSource, j.left.view.materialize(st)...)
 	if st.Failed {
 		return nil
 	}
-	b.Graph.SetKeys(n.store, graph.Keys{Layout: graph.SubscriptionKeys, Key: graph.EncodingOf(j.config.Foreign), Responses: n.response})
+	b.Graph.SetKeys(n.store, graph.Keys{Layout: graph.SubscriptionKeys, Key: graph.EncodingOf(j.config.Foreign.Typed), Responses: n.response})
 	b.Graph.SetRole(n.subscribe, graph.Subscription)
 	b.Graph.SetRole(n.resolve, graph.Resolution)
 	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)
 	b.Graph.Copartition(st.Describe(), n.responseSource, j.left.out.Name)
 	j.keepVersions()
 	j.wireResponses(subscribed, received, responses)
-	results := &flow[K, VR]{Name: n.resolve}
-	wiring.Connect(receivedResponses, results, func(a *assembly, next op.Next[K, VR]) (op.Next[K, joins.Response[R]], error) {
+	results := &flow{Name: n.resolve}
+	wiring.Connect(receivedResponses, results, func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := j.left.view.open(a)
 		if err != nil {
 			return nil, err
 		}
-		again := joins.Resubscriber[K, L, KF]{Extract: j.extract}
+		again := joins.Resubscriber{Extract: j.extract}
 		if again.Pending, err = j.pending(a); err != nil {
 			return nil, err
 		}
@@ -183,22 +180,22 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 }
 
 // keepVersions gives the join a store for the earlier versions of its left rows, if an operator that is added later drops late changes.
-func (j *foreignJoin[K, L, KF, R, VR]) keepVersions() {
+func (j *foreignJoin) keepVersions() {
 	store := (&build.Options{}).KeyValue(j.n.store + versionsSuffix)
 	store.Timestamped, store.AfterOutput, store.Content = false, true, "versions"
-	store.Keys = graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(j.config.Key)}
+	store.Keys = graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(j.config.Key.Typed)}
 	j.st.AddStoreIf(j.needsVersions, store, j.n.resolve, j.n.subscribe)
 }
 
 const versionsSuffix = "-versions"
 
-func (j *foreignJoin[K, L, KF, R, VR]) needsVersions() bool {
+func (j *foreignJoin) needsVersions() bool {
 	return j.left.b.Graph.FeedsDropLate(j.n.resolve)
 }
 
 // pending returns the state that the two ends of the join share in a task of the left table.
-func (j *foreignJoin[K, L, KF, R, VR]) pending(a *assembly) (joins.Pending[K, L], error) {
-	return wiring.Once(a, j, func() (p joins.Pending[K, L], err error) {
+func (j *foreignJoin) pending(a *assembly) (joins.Pending, error) {
+	return wiring.Once(a, j, func() (p joins.Pending, err error) {
 		if p.Requests = j.config.NewRequests(a.Env); j.needsVersions() {
 			p.Versions, err = joins.OpenVersions(a.Env, j.n.store+versionsSuffix, j.config.Key, j.config.Left)
 		}
@@ -207,15 +204,15 @@ func (j *foreignJoin[K, L, KF, R, VR]) pending(a *assembly) (joins.Pending[K, L]
 }
 
 // wireResponses connects the operators that produce subscription responses.
-func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
-	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
+func (j *foreignJoin) wireResponses(subscribed, received *flow, responses *flow) {
+	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next) (op.Next, error) {
 		pending, err := j.pending(a)
 		if err != nil {
 			return nil, err
 		}
 		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, pending, next), nil
 	})
-	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
+	wiring.Connect(received, responses, func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := j.right.view.open(a)
 		if err != nil {
 			return nil, err
@@ -224,9 +221,9 @@ func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[
 		if err != nil {
 			return nil, err
 		}
-		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows.Forwarded(), backlog, next))
+		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, j.config.Foreign.Type, rows.Forwarded(), backlog, next))
 	})
-	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, op.Change[R]], error) {
+	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next) (op.Next, error) {
 		return joins.Publish(a.Env, j.n.publish, j.config, j.right.view.versioned, next)
 	})
 }

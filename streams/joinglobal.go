@@ -3,19 +3,23 @@ package streams
 import (
 	"fmt"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // GlobalTable is a table that is fully replicated to every application instance (GlobalKTable in Kafka Streams).
-type GlobalTable[K, V any] struct {
+type GlobalTable[K, V any] globalTable
+
+// globalTable is a [GlobalTable] without its types.
+type globalTable struct {
 	b     *build.Builder
-	store string      // empty after an error
-	rows  *view[K, V] // a pointer, so that the type stays comparable
+	store string // empty after an error
+	rows  *view  // a pointer, so that the type stays comparable
 }
 
 // GlobalTableFrom reads a topic as a global table. The table is loaded completely before the first task starts. After
@@ -27,6 +31,10 @@ type GlobalTable[K, V any] struct {
 //	topic            --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	GlobalTableFrom  --k:1----l:5----k:2----k gone-->
 func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *GlobalTable[K, V] {
+	return (*GlobalTable[K, V])(b.globalTableFrom(topic, untyped.SerdeOf(key), untyped.SerdeOf(value), opts))
+}
+
+func (b *Builder) globalTableFrom(topic string, key, value *untyped.Serde, opts []Option) *globalTable {
 	o := collect(opts)
 	store := o.Store
 	if !o.Has(build.Store) {
@@ -41,17 +49,17 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 	s.Check(graph.CheckName(topic))
 	s.Check(graph.CheckName(store))
 	if s.Failed {
-		return &GlobalTable[K, V]{}
+		return &globalTable{}
 	}
 	table := graph.Global{Topic: topic, Store: store}
-	if serde.HasManyEncodings(key) {
-		table.Keys = &op.GlobalKeys[K]{Topic: topic, Serde: op.ForKeys(key)}
+	if key.ManyEncodings {
+		table.Keys = &op.GlobalKeys{Topic: topic, Serde: key.ForKeys()}
 	}
 	if err := b.inner.Graph.AddGlobal(source, s.Name, table); err != nil {
 		s.Check(fmt.Errorf("%w: %w", build.ErrDuplicate, err))
-		return &GlobalTable[K, V]{}
+		return &globalTable{}
 	}
-	return &GlobalTable[K, V]{b: b.inner, store: store, rows: &view[K, V]{open: func(a *assembly) (op.Lookup[K, V], error) {
+	return &globalTable{b: b.inner, store: store, rows: &view{open: func(a *assembly) (op.Lookup, error) {
 		return op.OpenGlobalRows(a.Env, store, topic, key, value)
 	}}}
 }
@@ -62,24 +70,27 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 func GlobalTableFromChanges[K, V any, C RowChange[V]](
 	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
 ) *GlobalTable[K, V] {
-	events := GlobalTableFrom(b, topic, key, changes, opts...)
-	return &GlobalTable[K, V]{b: events.b, store: events.store, rows: &view[K, V]{open: func(a *assembly) (op.Lookup[K, V], error) {
-		latest, err := events.rows.open(a)
-		return func(key K, asOf int64) (v V, at int64, ok bool, err error) {
-			change, at, ok, err := latest(key, asOf)
-			if !ok {
-				return v, 0, false, err
+	events, rows := (*globalTable)(GlobalTableFrom(b, topic, key, changes, opts...)), untyped.TypeOf[V]()
+	return (*GlobalTable[K, V])(events.applied(func(a *op.Arena, event op.Value) (op.Value, bool, error) {
+		return applyChange[V](a, rows, untyped.Get[C](event), nil)
+	}))
+}
+
+// applied returns the table of the rows that a table of events has.
+func (g *globalTable) applied(apply func(a *op.Arena, event op.Value) (op.Value, bool, error)) *globalTable {
+	return &globalTable{b: g.b, store: g.store, rows: &view{open: func(a *assembly) (op.Lookup, error) {
+		latest, err := g.rows.open(a)
+		return func(key op.Value, asOf int64) (row op.Value, at int64, ok bool, err error) {
+			event, at, ok, err := latest(key, asOf)
+			if ok {
+				row, ok, err = apply(a.Env.Values, event)
 			}
-			row, err := change.Apply(nil)
-			if row == nil || err != nil {
-				return v, 0, false, err
-			}
-			return *row, at, true, nil
+			return row, at, ok, err
 		}, err
 	}}}
 }
 
-func (g *GlobalTable[K, V]) failed() bool { return g == nil || g.store == "" }
+func (g *globalTable) failed() bool { return g == nil || g.store == "" }
 
 // JoinGlobal joins each record with the current row of a global table. rowKey returns the key to look up, or false if
 // there is none. A record without a matching row is dropped. The stream is not repartitioned, and partition counts need
@@ -89,7 +100,8 @@ func (g *GlobalTable[K, V]) failed() bool { return g == nil || g.store == "" }
 //	g                        ---------(x,9)----------->
 //	JoinGlobal by the value  ------------------(2,x9)->
 func JoinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], rowKey func(key K, value V) (KG, bool), join func(key K, value V, row VG) O, opts ...Option) *Stream[K, O] {
-	return joinGlobal(s, g, rowKey, rowJoiner[K, V, VG, O]{nilFunc: join == nil, both: join}, opts)
+	return (*Stream[K, O])((*stream)(s).joinGlobal(
+		(*globalTable)(g), adapt.Extractor(rowKey), joiner{adapt.Joiner(join), joins.Kind{}, untyped.Unknown[O]()}, opts))
 }
 
 // LeftJoinGlobal is like [JoinGlobal], but also emits records without a matching row, for which join receives nil.
@@ -98,26 +110,24 @@ func JoinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], ro
 //	g                            ---------(x,9)--------->
 //	LeftJoinGlobal by the value  --(1,x)---------(2,x9)->
 func LeftJoinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], rowKey func(key K, value V) (KG, bool), join func(key K, value V, row *VG) O, opts ...Option) *Stream[K, O] {
-	return joinGlobal(s, g, rowKey, leftRows(join), opts)
+	return (*Stream[K, O])((*stream)(s).joinGlobal(
+		(*globalTable)(g), adapt.Extractor(rowKey), joiner{adapt.LeftJoiner(join), joins.Kind{Left: true}, untyped.Unknown[O]()}, opts))
 }
 
-func joinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], rowKey func(K, V) (KG, bool), f rowJoiner[K, V, VG, O], opts []Option) *Stream[K, O] {
+func (s *stream) joinGlobal(g *globalTable, rowKey op.Extractor, f joiner, opts []Option) *stream {
 	if s.failed() || g.failed() {
-		return failedStream[K, O]()
+		return failedStream()
 	}
 	st := s.b.Next("KSTREAM-LEFTJOIN", collect(opts), build.Named)
 	st.Require(s.b == g.b, "stream and table belong to different builders")
-	st.Require(!f.nilFunc && rowKey != nil, "the function is nil")
+	st.Require(f.call != nil && rowKey != nil, "the function is nil")
 	st.AddProcessor(s.out.Name)
 	if st.Failed {
-		return failedStream[K, O]()
+		return failedStream()
 	}
-	if f.unmatched != nil {
+	if f.kind.Left {
 		s.b.Graph.AcceptNullKeys(st.Name)
 	}
-	join := joins.Table[K, V, KG, VG, O]{
-		Operator: st.Name, Both: f.both, Unmatched: f.unmatched,
-		Key: func(r *processor.Record[K, V]) (KG, bool) { return rowKey(r.Key, r.Value) },
-	}
-	return addLookupJoin(s, join, *g.rows, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
+	join := joins.Table{Operator: st.Name, Key: rowKey, Join: f.call, Outer: f.kind.Left}
+	return addLookupJoin(s, join, *g.rows, f.result, s.rekeyed, func(_ *op.Env, next op.Next) (op.Next, error) { return next, nil })
 }

@@ -1,11 +1,12 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // JoinTable is a stream-table inner join. It joins each record with the current row for its key, and drops the record if
@@ -20,7 +21,7 @@ import (
 // Options: [Named], [Grace] (with a versioned table), and [KeySerde] and [ValueSerde] (for the repartition topic and the
 // grace buffer).
 func JoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(key K, value V, row VT) O, opts ...Option) *Stream[K, O] {
-	return joinTable(s, t, rowJoiner[K, V, VT, O]{prefix: "KSTREAM-JOIN", nilFunc: join == nil, both: join}, opts)
+	return (*Stream[K, O])((*stream)(s).joinTable((*table)(t), joiner{adapt.Joiner(join), joins.Kind{}, untyped.Unknown[O]()}, opts))
 }
 
 // LeftJoinTable is like [JoinTable], but also emits records that have no matching row or a null key. join receives a nil
@@ -30,61 +31,48 @@ func JoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(key 
 //	t              ---------(a,x)------------------->
 //	LeftJoinTable  --(a,1)-----------(a,2x)--(b,3)-->
 func LeftJoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(key K, value V, row *VT) O, opts ...Option) *Stream[K, O] {
-	return joinTable(s, t, leftRows(join), opts)
+	return (*Stream[K, O])((*stream)(s).joinTable((*table)(t), joiner{adapt.LeftJoiner(join), joins.Kind{Left: true}, untyped.Unknown[O]()}, opts))
 }
 
-// rowJoiner holds the user's join function, adapted for records with and without a matching row.
-type rowJoiner[K, V, VT, O any] struct {
-	prefix    string // prefix of generated names
-	nilFunc   bool
-	both      func(K, V, VT) O
-	unmatched func(K, V) O // nil if records without a row are dropped
-}
-
-func leftRows[K, V, VT, O any](join func(K, V, *VT) O) rowJoiner[K, V, VT, O] {
-	return rowJoiner[K, V, VT, O]{
-		prefix: "KSTREAM-LEFTJOIN", nilFunc: join == nil,
-		both:      func(k K, v V, row VT) O { return join(k, v, &row) },
-		unmatched: func(k K, v V) O { return join(k, v, nil) },
-	}
-}
-
-func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K, V, VT, O], opts []Option) *Stream[K, O] {
+func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 	if s.failed() || t.failed() {
-		return failedStream[K, O]()
+		return failedStream()
 	}
 	st := s.b.NextJoin("JoinTable", s.out.Name, t.out.Name, collect(opts))
 	st.Check(st.Options.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde | build.Grace))
 	st.Require(s.b == t.b, "stream and table belong to different builders")
-	st.Require(!f.nilFunc, "the function is nil")
+	st.Require(f.call != nil, "the function is nil")
 	st.CheckGrace(t.view.versioned, t.view.history)
 	in := partitionedLike(st, s, t)
 	if st.Failed {
-		return failedStream[K, O]()
+		return failedStream()
 	}
-	where := st.Describe()
-	st.Name = st.Suffixed("", s.b.Generate(f.prefix))
+	where, prefix := st.Describe(), "KSTREAM-JOIN"
+	if f.kind.Left {
+		prefix = "KSTREAM-LEFTJOIN"
+	}
+	st.Name = st.Suffixed("", s.b.Generate(prefix))
 	st.AddProcessor(in.out.Name)
 	st.SetRole(graph.TableLookup)
 	for _, store := range t.view.materialize(st) {
 		st.Connect(store)
 	}
-	buffer := op.Delay[K, V]{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
+	buffer := op.Delay{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
 	if st.Failed {
-		return failedStream[K, O]()
+		return failedStream()
 	}
 	if buffer.Store != "" {
 		s.b.Graph.MarkTimed(st.Name)
-		s.b.Graph.SetKeys(buffer.Store, graph.Keys{Layout: graph.DelayedKeys, Key: graph.EncodingOf(in.key)})
+		s.b.Graph.SetKeys(buffer.Store, graph.Keys{Layout: graph.DelayedKeys, Key: graph.EncodingOf(in.key.Typed)})
 		st.UseSerdes(in.key, in.value)
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
 	s.b.Graph.AwaitRows(in.out.Name, t.out.Name)
-	if f.unmatched != nil {
+	if f.kind.Left {
 		s.b.Graph.AcceptNullKeys(st.Name)
 	}
-	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Unmatched: f.unmatched}
-	return addLookupJoin(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (_ op.Next[K, V], err error) {
+	join := joins.Table{Operator: st.Name, Join: f.call, Outer: f.kind.Left}
+	return addLookupJoin(in, join, t.view, f.result, false, func(e *op.Env, next op.Next) (_ op.Next, err error) {
 		if buffer.Store != "" {
 			next, err = buffer.Open(e, next)
 		}
@@ -98,8 +86,8 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 }
 
 // partitionedLike returns the stream of a join with t, repartitioned if it has to be.
-func partitionedLike[K, V, VT any](st *build.Step, s *Stream[K, V], t *Table[K, VT]) *Stream[K, V] {
-	given, _ := st.Options.Key.(serde.Serde[K])
+func partitionedLike(st *build.Step, s *stream, t *table) *stream {
+	given := st.Options.Key
 	switch {
 	case needsAligning(s.key, t.key) || given != nil && needsAligning(given, t.key):
 		aligned := s.withSerdes(st)
@@ -114,9 +102,9 @@ func partitionedLike[K, V, VT any](st *build.Step, s *Stream[K, V], t *Table[K, 
 }
 
 // addLookupJoin adds a table lookup join downstream of s. withBuffer may insert a grace buffer before it.
-func addLookupJoin[K, V, KT, VT, O any](s *Stream[K, V], join joins.Table[K, V, KT, VT, O], v view[KT, VT], rekeyed bool, withBuffer func(*op.Env, op.Next[K, V]) (op.Next[K, V], error)) *Stream[K, O] {
-	out := &flow[K, O]{Name: join.Operator}
-	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
+func addLookupJoin(s *stream, join joins.Table, v view, result *untyped.Serde, rekeyed bool, withBuffer func(*op.Env, op.Next) (op.Next, error)) *stream {
+	out := &flow{Name: join.Operator}
+	s.out.Then(func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
@@ -129,5 +117,5 @@ func addLookupJoin[K, V, KT, VT, O any](s *Stream[K, V], join joins.Table[K, V, 
 		join.Rows = rows
 		return withBuffer(a.Env, join.Open(a.Env, next))
 	})
-	return &Stream[K, O]{b: s.b, out: out, key: s.key, rekeyed: rekeyed}
+	return &stream{b: s.b, out: out, key: s.key, value: result, rekeyed: rekeyed}
 }

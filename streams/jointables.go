@@ -4,10 +4,12 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -19,7 +21,7 @@ import (
 //	right       ---------a:x--b:y--------------------->
 //	JoinTables  ---------a:1x---------a:2x----a gone-->
 func JoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(key K, left L, right R) VR, opts ...Option) *Table[K, VR] {
-	return joinTables(left, right, joins.Kind{}, f == nil, func(key K, l L, _ bool, r R, _ bool) VR { return f(key, l, r) }, opts)
+	return (*Table[K, VR])(joinTables((*table)(left), (*table)(right), joiner{adapt.Joiner(f), joins.Kind{}, untyped.Unknown[VR]()}, opts))
 }
 
 // LeftJoinTables is like [JoinTables], but has a result for every left row. f receives nil if no right row matches.
@@ -28,9 +30,7 @@ func JoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(k
 //	right           ---------a:x--b:y---------------------->
 //	LeftJoinTables  --a:1~---a:1x---------a:2x----a gone-->
 func LeftJoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(key K, left L, right *R) VR, opts ...Option) *Table[K, VR] {
-	return joinTables(left, right, joins.Kind{Left: true}, f == nil, func(key K, l L, _ bool, r R, hasRight bool) VR {
-		return f(key, l, pointerIf(r, hasRight))
-	}, opts)
+	return (*Table[K, VR])(joinTables((*table)(left), (*table)(right), joiner{adapt.LeftJoiner(f), joins.Kind{Left: true}, untyped.Unknown[VR]()}, opts))
 }
 
 // OuterJoinTables is like [JoinTables], but has a result for every row of either table. f receives nil for the missing
@@ -40,25 +40,15 @@ func LeftJoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f fu
 //	right            ---------a:x--b:y---------------------->
 //	OuterJoinTables  --a:1~---a:1x-b:~y----a:2x----a:~x---->
 func OuterJoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(key K, left *L, right *R) VR, opts ...Option) *Table[K, VR] {
-	return joinTables(left, right, joins.Kind{Left: true, Right: true}, f == nil, func(key K, l L, hasLeft bool, r R, hasRight bool) VR {
-		return f(key, pointerIf(l, hasLeft), pointerIf(r, hasRight))
-	}, opts)
-}
-
-// pointerIf returns a pointer to v if ok is true, and nil otherwise.
-func pointerIf[V any](v V, ok bool) *V {
-	if !ok {
-		return nil
-	}
-	return &v
+	return (*Table[K, VR])(joinTables((*table)(left), (*table)(right), joiner{adapt.OuterJoiner(f), joins.Kind{Left: true, Right: true}, untyped.Unknown[VR]()}, opts))
 }
 
 // joinTables adds a table-table join. Names are generated in Kafka Streams' order: merge, left side, right side.
-func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joins.Kind, nilFunc bool, f joins.Joiner[K, L, R, VR], opts []Option) *Table[K, VR] {
+func joinTables(left, right *table, f joiner, opts []Option) *table {
 	o := collect(opts)
 	left, right = alignTables(left, right, o)
 	if left.failed() || right.failed() {
-		return &Table[K, VR]{}
+		return &table{}
 	}
 	b := left.b
 	st := b.Next("KTABLE-MERGE", o, build.Named|build.ForTable)
@@ -67,11 +57,11 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if o.Has(build.Named) {
 		this.Name, other.Name = o.Name+"-join-this", o.Name+"-join-other"
 	}
-	st.Require(!nilFunc, "the function is nil")
+	st.Require(f.call != nil, "the function is nil")
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))
 	}
-	state := optionalState[K, VR](st, left.key, nil, 0)
+	state := optionalState(st, left.key, f.result, 0)
 	if !st.Failed {
 		this.AddProcessor(left.out.Name)
 		other.AddProcessor(right.out.Name)
@@ -79,9 +69,9 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	}
 	st.AddProcessor(this.Name, other.Name)
 	if st.Failed {
-		return &Table[K, VR]{}
+		return &table{}
 	}
-	j := &tableJoin[K, L, R, VR]{kind: kind, f: f, state: state, this: this.Name, other: other.Name}
+	j := &tableJoin{kind: f.kind, f: f.call, state: state, this: this.Name, other: other.Name}
 	j.requestOldValues(st, left, right)
 	rightStores, leftStores := right.view.materialize(st), left.view.materialize(st)
 	this.ConnectAll(rightStores)
@@ -89,30 +79,30 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	st.Materialize(state.Store)
 	b.Graph.Copartition(st.Describe(), st.Name)
 	if st.Failed || this.Failed || other.Failed {
-		return &Table[K, VR]{}
+		return &table{}
 	}
 	st.SetRole(graph.Derivation)
 	this.SetRole(graph.Derivation)
-	if other.SetRole(graph.Matching); kind.Right {
+	if other.SetRole(graph.Matching); f.kind.Right {
 		other.SetRole(graph.Derivation)
 	}
 	out := j.wire(left, right)
-	return (&Table[K, VR]{b: b, out: out, key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}).receiving()
+	return (&table{b: b, out: out, key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}).receiving()
 }
 
 // tableJoin is a table-table join under construction.
-type tableJoin[K, L, R, VR any] struct {
-	left        view[K, L]
-	right       view[K, R]
+type tableJoin struct {
+	left        view
+	right       view
 	kind        joins.Kind
-	f           joins.Joiner[K, L, R, VR]
-	state       *op.State[K, VR]
+	f           op.Joiner
+	state       *op.State
 	this, other string // the nodes of the two sides
 	shared      bool   // one record can change both sides
 }
 
 // requestOldValues finds out whether the sides share an input, and requests the old values that the join needs in any case.
-func (j *tableJoin[K, L, R, VR]) requestOldValues(st *build.Step, left *Table[K, L], right *Table[K, R]) {
+func (j *tableJoin) requestOldValues(st *build.Step, left, right *table) {
 	nodes := left.upstream().Nodes
 	j.shared = slices.ContainsFunc(right.upstream().Nodes, func(n string) bool { return slices.Contains(nodes, n) })
 	if j.kind.Left || j.shared || left.view.joined {
@@ -124,13 +114,13 @@ func (j *tableJoin[K, L, R, VR]) requestOldValues(st *build.Step, left *Table[K,
 }
 
 // sendsOld reports whether the sides compute old results. Those of shared sides show which tombstones are redundant.
-func (j *tableJoin[K, L, R, VR]) sendsOld() bool {
+func (j *tableJoin) sendsOld() bool {
 	return j.shared || j.state.Old && j.state.Store == ""
 }
 
 // results returns a task's results that wait for a change of one of the tables.
-func (j *tableJoin[K, L, R, VR]) results(a *assembly) *op.DeferredChanges[K, VR] {
-	results, _ := wiring.Once(a, j, func() (*op.DeferredChanges[K, VR], error) {
+func (j *tableJoin) results(a *assembly) *op.DeferredChanges {
+	results, _ := wiring.Once(a, j, func() (*op.DeferredChanges, error) {
 		state := *j.state
 		state.Old = j.sendsOld()
 		return joins.NewResults(a.Env, state), nil
@@ -139,8 +129,8 @@ func (j *tableJoin[K, L, R, VR]) results(a *assembly) *op.DeferredChanges[K, VR]
 }
 
 // openOutput returns where one side sends its results, given the operators downstream of the join.
-func (j *tableJoin[K, L, R, VR]) openOutput(a *assembly, this, other op.Upstream, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[VR]], error) {
-	results, err := wiring.Once(a, &j.state, func() (*op.DeferredChanges[K, VR], error) {
+func (j *tableJoin) openOutput(a *assembly, this, other op.Upstream, next op.Next) (op.Next, error) {
+	results, err := wiring.Once(a, &j.state, func() (*op.DeferredChanges, error) {
 		both, err := a.Env.OpenBacklog(this, other)
 		if err == nil {
 			next, err = op.Materialize(a.Env, *j.state, next)
@@ -156,9 +146,9 @@ func (j *tableJoin[K, L, R, VR]) openOutput(a *assembly, this, other op.Upstream
 }
 
 // wire connects both sides to the node that merges their results, and sets their views.
-func (j *tableJoin[K, L, R, VR]) wire(left *Table[K, L], right *Table[K, R]) *flow[K, op.Change[VR]] {
-	out := &flow[K, op.Change[VR]]{Name: j.state.Operator}
-	wiring.Connect(left.out, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
+func (j *tableJoin) wire(left, right *table) *flow {
+	out := &flow{Name: j.state.Operator}
+	wiring.Connect(left.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := j.right.open(a)
 		if err == nil {
 			next, err = j.openOutput(a, left.upstream(), right.upstream(), next)
@@ -166,7 +156,7 @@ func (j *tableJoin[K, L, R, VR]) wire(left *Table[K, L], right *Table[K, R]) *fl
 		return joins.Left(a.Env, joins.TableSide{Operator: j.this, Old: j.sendsOld(), Latest: j.left.versioned}, j.kind, rows, j.f, next), err
 	})
 	j.left = left.childView(j.state.Key)
-	wiring.Connect(right.out, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
+	wiring.Connect(right.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := j.left.open(a)
 		if err == nil {
 			next, err = j.openOutput(a, right.upstream(), left.upstream(), next)
@@ -179,21 +169,21 @@ func (j *tableJoin[K, L, R, VR]) wire(left *Table[K, L], right *Table[K, R]) *fl
 	return out
 }
 
-func (j *tableJoin[K, L, R, VR]) trackEdges() {
+func (j *tableJoin) trackEdges() {
 	j.left.trackEdges()
 	j.right.trackEdges()
 }
 
 // view returns the view of a join that is not materialized: each lookup reads both tables and joins the rows. It can
 // send old values only if both sides do.
-func (j *tableJoin[K, L, R, VR]) view() view[K, VR] {
-	return view[K, VR]{
+func (j *tableJoin) view() view {
+	return view{
 		joined:     true,
 		trackEdges: j.trackEdges,
 		materialize: func(reader *build.Step) []string {
 			return append(j.left.materialize(reader), j.right.materialize(reader)...)
 		},
-		open: func(a *assembly) (op.Lookup[K, VR], error) {
+		open: func(a *assembly) (op.Lookup, error) {
 			left, err := j.left.open(a)
 			if err != nil {
 				return nil, err
@@ -202,7 +192,7 @@ func (j *tableJoin[K, L, R, VR]) view() view[K, VR] {
 			if err != nil {
 				return nil, err
 			}
-			return j.results(a).Lookup(joins.Joined(j.kind, left, right, j.f)), nil
+			return j.results(a).Lookup(joins.Joined(a.Env, j.kind, left, right, j.f)), nil
 		},
 		sendOldValues: func(reader *build.Step, _ bool) bool {
 			j.state.Old = j.left.sendOldValues(reader, true) && j.right.sendOldValues(reader, true)

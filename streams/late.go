@@ -1,9 +1,10 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // OnLate gives the records that a windowed aggregation or a join of two streams drops as late a stream of their own. [Builder.Build]
@@ -16,6 +17,14 @@ import (
 //	Count, Tumbling 10  --a[0,10):1----a[10,20):1------------->
 //	late                -----------------------------(a,z)@3-->
 func OnLate[K, V any](f func(late *Stream[K, V])) Option {
+	var adapted func(*stream)
+	if f != nil {
+		adapted = func(late *stream) { f((*Stream[K, V])(late)) }
+	}
+	return onLate(adapt.Option(f, adapted, untyped.TypeOf[K](), untyped.TypeOf[V]()))
+}
+
+func onLate(f untyped.Func) Option {
 	return option{build.OnLate, func(o *build.Options) { o.Late = append(o.Late, build.LateHandler{Func: f}) }}
 }
 
@@ -23,21 +32,21 @@ func OnLate[K, V any](f func(late *Stream[K, V])) Option {
 func DeadLetterLate() Option { return option{build.DeadLetterLate, func(*build.Options) {}} }
 
 // lateRecords is where the late records of one input of an operator go.
-type lateRecords[K, V any] struct {
-	out         *flow[K, V]
+type lateRecords struct {
+	out         *flow
 	operator    string
 	deadLetters bool
 }
 
 // newLateRecords returns nil if the options of a step ask for nothing.
-func newLateRecords[K, V any](st *build.Step, in *Stream[K, V], operator string) *lateRecords[K, V] {
-	var handlers []func(*Stream[K, V])
+func newLateRecords(st *build.Step, in *stream, operator string) *lateRecords {
+	var handlers []func(*stream)
 	for i := range st.Options.Late {
-		if f, ok := st.Options.Late[i].Func.(func(*Stream[K, V])); ok && f != nil {
+		if f, _ := untyped.Adapted[func(*stream)](st.Options.Late[i].Func, in.key.Type, in.value.Type); f != nil {
 			handlers, st.Options.Late[i].Used = append(handlers, f), true
 		}
 	}
-	l := &lateRecords[K, V]{out: &flow[K, V]{Name: operator + "-late"}, operator: operator, deadLetters: st.Options.Has(build.DeadLetterLate)}
+	l := &lateRecords{out: &flow{Name: operator + "-late"}, operator: operator, deadLetters: st.Options.Has(build.DeadLetterLate)}
 	if len(handlers) == 0 && !l.deadLetters {
 		return nil
 	}
@@ -54,14 +63,14 @@ func newLateRecords[K, V any](st *build.Step, in *Stream[K, V], operator string)
 			in.b.Graph.MarkDeadLetters(l.out.Name)
 		}
 		for _, f := range handlers {
-			f(&Stream[K, V]{b: in.b, out: l.out, key: in.key, value: in.value, mapped: in.mapped})
+			f(&stream{b: in.b, out: l.out, key: in.key, value: in.value, mapped: in.mapped})
 		}
 	})
 	return l
 }
 
 // around returns process, the operator of a store, with its late records diverted. l may be nil.
-func (l *lateRecords[K, V]) around(a *assembly, store string, process op.Next[K, V]) (op.Next[K, V], error) {
+func (l *lateRecords) around(a *assembly, store string, process op.Next) (op.Next, error) {
 	divert, err := l.open(a)
 	if divert == nil {
 		return process, err
@@ -70,7 +79,7 @@ func (l *lateRecords[K, V]) around(a *assembly, store string, process op.Next[K,
 }
 
 // open returns where a task sends the late records, or nil if l is nil.
-func (l *lateRecords[K, V]) open(a *assembly) (op.Next[K, V], error) {
+func (l *lateRecords) open(a *assembly) (op.Next, error) {
 	if l == nil {
 		return nil, nil
 	}
@@ -78,7 +87,7 @@ func (l *lateRecords[K, V]) open(a *assembly) (op.Next[K, V], error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(r processor.Record[K, V]) error {
+	return func(r op.Record) error {
 		if l.deadLetters {
 			if err := a.Env.DeadLetterLate(l.operator); err != nil {
 				return err

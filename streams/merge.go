@@ -16,8 +16,12 @@ import (
 //	other  -----1-----2-->
 //	Merge  --a--1--b--2-->
 func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*stream)(s).merge((*stream)(other), opts))
+}
+
+func (s *stream) merge(other *stream, opts []Option) *stream {
 	if s.failed() || other.failed() {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	st := s.b.Next("KSTREAM-MERGE", collect(opts), build.Named)
 	if s.b != other.b {
@@ -26,12 +30,12 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 	st.AddProcessor(s.out.Name, other.out.Name)
 	st.SetRole(graph.Stateless)
 	if st.Failed {
-		return failedStream[K, V]()
+		return failedStream()
 	}
-	out := &flow[K, V]{Name: st.Name}
+	out := &flow{Name: st.Name}
 	mapped := s.mapped || other.mapped
-	for _, in := range []*Stream[K, V]{s, other} {
-		in.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
+	for _, in := range []*stream{s, other} {
+		in.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
 			next, err := out.Build(a)
 			if mapped {
 				next = in.nulls(a.Env).Merge(next)
@@ -40,5 +44,5 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 		})
 	}
 	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
-	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed, mapped: mapped}
+	return &stream{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed, mapped: mapped}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -184,7 +185,8 @@ func sizes(t *testing.T, sent []processor.Message) map[string]int {
 		if !strings.HasSuffix(m.Topic, "-repartition") {
 			continue
 		}
-		swap, err := op.SwapSerde(str).Decode(m.Topic, m.Value)
+		value, err := op.SwapSerde(untyped.SerdeOf(str)).Decode(new(untyped.Arena), m.Topic, m.Value, nil)
+		swap := op.SwapOf(value)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,8 +4,10 @@ import (
 	"maps"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -55,16 +57,28 @@ func Store(name string) Option {
 // read or grouped with. If there is none, string, []byte, int32, int64 and float64 use the matching serde of package
 // serde, and all other types use JSON.
 func KeySerde[K any](s serde.Serde[K]) Option {
+	return keySerde(untyped.SerdeOf(s))
+}
+
+func keySerde(s *untyped.Serde) Option {
 	return option{build.KeySerde, func(o *build.Options) { o.Key = s }}
 }
 
 // ValueSerde is [KeySerde] for values.
 func ValueSerde[V any](s serde.Serde[V]) Option {
+	return valueSerde(untyped.SerdeOf(s))
+}
+
+func valueSerde(s *untyped.Serde) Option {
 	return option{build.ValueSerde, func(o *build.Options) { o.Value = s }}
 }
 
 // OtherSerde is [ValueSerde] for the values of the right side of a join.
 func OtherSerde[V any](s serde.Serde[V]) Option {
+	return otherSerde(untyped.SerdeOf(s))
+}
+
+func otherSerde(s *untyped.Serde) Option {
 	return option{build.OtherSerde, func(o *build.Options) { o.Other = s }}
 }
 
@@ -135,6 +149,10 @@ func TimestampFrom(f func(m *processor.Message) (int64, error)) Option {
 // source's value type. A record with a null value gets the highest timestamp so far in its partition, or 0. For a time before 1970, such as the zero time, the
 // [OnInvalidTime] policy applies. It is accepted wherever [TimestampFrom] is.
 func TimestampFromValue[V any](f func(value V) time.Time) Option {
+	return timestampFromValue(adapt.Option(f, adapt.Property(f), untyped.TypeOf[V]()))
+}
+
+func timestampFromValue(f untyped.Func) Option {
 	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.FromValue = f }}
 }
 
@@ -179,11 +197,15 @@ func ResetTo(where OffsetReset) Option {
 // default, the record is partitioned by key as in the Java client, which joins and tables that read the topic rely on. f
 // may be called from any goroutine.
 func PartitionBy[K, V any](f func(key K, value V, partitions int32) int32) Option {
+	return partitionBy(adapt.Option(f, adapt.Chooser(f), untyped.TypeOf[K](), untyped.TypeOf[V]()))
+}
+
+func partitionBy(f untyped.Func) Option {
 	return option{build.PartitionBy, func(o *build.Options) { o.Partition = f }}
 }
 
 // PartitionForeignBy sets the partitioner that a foreign-key join uses to locate a key of the right table. It is needed
 // only if that table's topic is not partitioned as in the Java client.
 func PartitionForeignBy[K any](f func(key K, partitions int32) int32) Option {
-	return option{build.PartitionBy, func(o *build.Options) { o.Partition = f }}
+	return partitionBy(adapt.Option(f, adapt.KeyChooser(f), untyped.TypeOf[K]()))
 }

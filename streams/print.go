@@ -14,13 +14,17 @@ import (
 //	in     --(a,1)--(b,~)-->
 //	Print  ([in]: a, 1  [in]: b, null)
 func (s *Stream[K, V]) Print(w io.Writer, opts ...Option) {
-	sp := sameTypeSpec(s, "KSTREAM-PRINTER", w == nil, opts)
+	(*stream)(s).print(w, opts)
+}
+
+func (s *stream) print(w io.Writer, opts []Option) {
+	sp := spec{prefix: "KSTREAM-PRINTER", opts: opts, nilFunc: w == nil}
 	sp.allowed = build.Label
 	label := collect(opts).Label
 	if label == "" && !s.failed() {
 		label = s.out.Name
 	}
-	add(s, sp, func(e *op.Env, name string, _ op.Next[K, V]) op.Next[K, V] {
-		return op.Print[K, V](e, name, label, w)
+	s.add(sp, func(e *op.Env, name string, _ op.Next) op.Next {
+		return op.Print(e, name, label, s.key.Type, s.value.Type, w)
 	})
 }

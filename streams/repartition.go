@@ -1,8 +1,6 @@
 package streams
 
 import (
-	"reflect"
-
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
@@ -17,8 +15,13 @@ import (
 //	topic        --(a,1)--(b,2)--(a,3)-->
 //	Repartition  --(a,1)--(b,2)--(a,3)-->
 func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*stream)(s).Repartition(opts...))
+}
+
+// Repartition is exported for the same reason as [table.ToStream].
+func (s *stream) Repartition(opts ...Option) *stream {
 	if s.failed() {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	o := collect(opts)
 	st := &build.Step{Builder: s.b, Options: o, Name: o.Name}
@@ -33,34 +36,34 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 }
 
 // shared is a repartition topic that other operators on the same stream use too.
-type shared[K, V any] struct {
-	from *flow[K, V]
-	out  *Stream[K, V]
+type shared struct {
+	from *flow
+	out  *stream
 }
 
 // repartition adds a repartition topic downstream of s, or reuses the one with the same name.
-func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream[K, V] {
+func repartition(st *build.Step, s *stream, base string) *stream {
 	return repartitionBy(st, s, base, nil)
 }
 
 // repartitionBy is repartition with other bytes than those of the key to choose the partition, unless hashed is nil. See
 // [op.Partitioner.Hashed].
-func repartitionBy[K, V any](st *build.Step, s *Stream[K, V], base string, hashed func(*op.Env) func(Record[K, V]) ([]byte, error)) *Stream[K, V] {
+func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) func(op.Record) ([]byte, error)) *stream {
 	b, r := s.b, s.b.RepartitionNames(base)
-	if old, ok := b.Repartitions[r.Topic].(shared[K, V]); ok && old.from == s.out {
+	if old, ok := b.Repartitions[r.Topic].(shared); ok && old.from == s.out {
 		return old.out
 	}
-	partitioner := build.SinkPartitioner[K, V](st)
-	if st.AddRepartition(r, base, s.out.Name, reflect.TypeFor[V]()); st.Failed {
-		return failedStream[K, V]()
+	partitioner := st.Partitioner(s.key.Type, s.value.Type)
+	if st.AddRepartition(r, base, s.out.Name, s.value.Type.Reflect); st.Failed {
+		return failedStream()
 	}
-	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next[K, V], error) {
+	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next, error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		by := partitioner
 		if hashed != nil {
-			by = &op.Partitioner[K, V]{Hashed: hashed(a.Env)}
+			by = &op.Partitioner{Hashed: hashed(a.Env)}
 		}
-		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, by)
+		write := op.Sink(a.Env, r.Sink, topic, s.key, s.value, by)
 		if s.forTable {
 			write = s.nulls(a.Env).Resolve(write) // the serde may be unable to write a nil pointer
 		} else {
@@ -71,10 +74,10 @@ func repartitionBy[K, V any](st *build.Step, s *Stream[K, V], base string, hashe
 		}
 		return op.DropNullKeys(a.Env, r.Filter, write), nil
 	})
-	out := &flow[K, V]{Name: r.Source}
+	out := &flow{Name: r.Source}
 	wiring.Feed(b.Sources[r.Topic], out, s.key, s.value)
 	build.UseRepartitionSerdes(st, s.key, s.value, out)
-	stream := &Stream[K, V]{b: b, out: out, key: s.key, value: s.value, mapped: s.mapped, rekeyed: hashed != nil}
-	b.Repartitions[r.Topic] = shared[K, V]{from: s.out, out: stream}
+	stream := &stream{b: b, out: out, key: s.key, value: s.value, mapped: s.mapped, rekeyed: hashed != nil}
+	b.Repartitions[r.Topic] = shared{from: s.out, out: stream}
 	return stream
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -29,10 +31,14 @@ func (w SessionWindows) Grace(d time.Duration) SessionWindows {
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
 // SessionWindowed is a grouped stream with session windows.
-type SessionWindowed[K, V any] struct {
-	g    *Grouped[K, V]
+type SessionWindowed[K, V any] sessionWindowed
+
+// sessionWindowed is a [SessionWindowed] without its types.
+type sessionWindowed struct {
+	g    *grouped
 	w    SessionWindows
 	emit EmitStrategy
+	keys *op.WindowedKeys
 }
 
 // WindowedBySession groups the records of each key into sessions. Aggregations then produce one row per key and session,
@@ -42,27 +48,29 @@ type SessionWindowed[K, V any] struct {
 //	in                 --(a,x)@1---(a,y)@8----------------(a,z)@30----->
 //	Count, Sessions 10 --a[1,1]:1--a[1,1] gone--a[1,8]:2--a[30,30]:1-->
 func (g *Grouped[K, V]) WindowedBySession(w SessionWindows) *SessionWindowed[K, V] {
-	if g.failed() || g.s.b.RecordError("WindowedBySession of "+g.s.out.Name, w.check()) {
-		return &SessionWindowed[K, V]{}
-	}
-	return &SessionWindowed[K, V]{g: g, w: w}
+	return (*SessionWindowed[K, V])((*grouped)(g).windowedBySession(w, adapt.WindowedKeys[K]()))
 }
 
-func (t *SessionWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
+func (g *grouped) windowedBySession(w SessionWindows, keys *op.WindowedKeys) *sessionWindowed {
+	if g.failed() || g.s.b.RecordError("WindowedBySession of "+g.s.out.Name, w.check()) {
+		return &sessionWindowed{}
+	}
+	return &sessionWindowed{g: g, w: w, keys: keys}
+}
+
+func (t *sessionWindowed) failed() bool { return t == nil || t.g.failed() }
 
 // Count counts the records of each key in each session. Records with a null key are dropped, as are records that arrive
 // after the grace period. Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
-	return sessions(t, counter[K, V](), op.CountMerger[K], opts)
+	return (*Table[Windowed[K], int64])((*sessionWindowed)(t).reduce(counter(), op.Sum, opts))
 }
 
 // Reduce combines the values of each key in each session. combine also merges the aggregates of merged sessions.
 // Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...Option) *Table[Windowed[K], V] {
-	if t.failed() {
-		return &Table[Windowed[K], V]{}
-	}
-	return sessions(t, reducer[K](combine, t.g.s.value), op.ReduceMerger[K](combine), opts)
+	f := adapt.Func2(combine)
+	return (*Table[Windowed[K], V])((*sessionWindowed)(t).reduce(reducer(f), f, opts))
 }
 
 // AggregateSession is [Aggregate] for each key and session. For each record, initial creates an aggregate, merge folds in
@@ -72,36 +80,46 @@ func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts 
 //	in                --(a,x)@1-----(a,y)@8------------------>
 //	list, Sessions 10 --a[1,1]:[x]--a[1,1] gone--a[1,8]:[x y]->
 func AggregateSession[K, V, A any](t *SessionWindowed[K, V], initial func() A, add func(key K, value V, aggregate A) A, merge func(key K, a, b A) A, value serde.Serde[A], opts ...Option) *Table[Windowed[K], A] {
+	return (*Table[Windowed[K], A])((*sessionWindowed)(t).aggregate(
+		adapt.Func0(initial), adapt.Func3(add), adapt.Func3(merge), untyped.SerdeOrUnknown(value), opts))
+}
+
+// reduce aggregates the records of a key in each session, and merges sessions with combine.
+func (t *sessionWindowed) reduce(f aggregateSpec, combine op.Func2, opts []Option) *table {
+	if t.failed() {
+		return &table{}
+	}
+	return t.g.aggregate(f, t.kind(op.ReduceMerger(combine)), opts)
+}
+
+func (t *sessionWindowed) aggregate(initial op.Func0, add, merge op.Func3, value *untyped.Serde, opts []Option) *table {
+	if t.failed() {
+		return &table{}
+	}
 	f := aggregator(initial, add, value)
 	f.nilFunc = f.nilFunc || merge == nil
-	return sessions(t, f, op.AggregateMerger(initial, merge), opts)
+	return t.g.aggregate(f, t.kind(op.AggregateMerger(initial, merge)), opts)
 }
 
-// sessions aggregates the records of a key in each session.
-func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], join op.Merger[K, A], opts []Option) *Table[Windowed[K], A] {
-	if t.failed() {
-		return &Table[Windowed[K], A]{}
-	}
-	newProcessor := func(e *op.Env, name string, rows *op.SessionRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
-		return op.Session(e, name, rows, t.w.millis(), fold, join)
-	}
-	return aggregate(t.g, f, sessionKind[K, A](t.w, t.emit), newProcessor, opts)
-}
-
-// sessionKind keeps a row for each key and session.
-func sessionKind[K, A any](w SessionWindows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.SessionRows[K, A]] {
-	return storeKind[K, Windowed[K], A, *op.SessionRows[K, A]]{
+// kind keeps a row for each key and session.
+func (t *sessionWindowed) kind(merge op.Merger) storeKind {
+	return storeKind{
 		allowed: build.Retention | build.ForLate,
-		closes:  build.WindowClose{After: millis(saturatingSum(w.openFor(), time.Millisecond)), End: op.EndOfWindow[K]},
+		closes:  build.WindowClose{After: millis(saturatingSum(t.w.openFor(), time.Millisecond)), Key: t.keys.Type, End: t.keys.End},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
-			configureSessionStore(&s, emit)
-			st.Retain(&s, w.openFor(), true)
+			configureSessionStore(&s, t.emit)
+			st.Retain(&s, t.w.openFor(), true)
 			return s
 		},
-		key:  serde.SessionWindowed[K],
-		rows: op.OpenSessions[K, A],
-		view: op.OpenSessionRows[K, A],
+		key: func(key *untyped.Serde) *untyped.Serde { return t.keys.Serde(key, nil, 0) },
+		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
+			rows, err := op.OpenSessions(e, s, t.keys, next)
+			return aggregates{fold: func(operator string, f op.Fold) op.Next {
+				return op.Session(e, operator, rows, t.w.millis(), f, merge)
+			}}, err
+		},
+		view: func(e *op.Env, s op.State) (op.Lookup, error) { return op.OpenSessionRows(e, s, t.keys) },
 	}
 }
 

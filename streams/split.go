@@ -4,22 +4,26 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
 // Branches is a stream being split; see [Stream.Split].
-type Branches[K, V any] struct {
-	s     *Stream[K, V]
+type Branches[K, V any] branches
+
+// branches is a [Branches] without its types.
+type branches struct {
+	s     *stream
 	name  string
-	cases []branch[K, V]
+	cases []branch
 	last  bool // has a default
 }
 
-type branch[K, V any] struct {
-	test func(K, V) bool
-	out  *flow[K, V]
+type branch struct {
+	test op.Predicate
+	out  *flow
 }
 
 // Split sends each record to the first branch whose predicate matches, and drops it if none does. Options: [Named], which
@@ -30,7 +34,11 @@ type branch[K, V any] struct {
 //	Branch (over 2)   --------3----->
 //	Default           --1----------->
 func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
-	b := &Branches[K, V]{s: s}
+	return (*Branches[K, V])((*stream)(s).split(opts))
+}
+
+func (s *stream) split(opts []Option) *branches {
+	b := &branches{s: s}
 	if s.failed() {
 		return b
 	}
@@ -38,18 +46,18 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 	st.AddProcessor(s.out.Name)
 	st.SetRole(graph.Stateless)
 	if st.Failed {
-		b.s = failedStream[K, V]()
+		b.s = failedStream()
 		return b
 	}
 	b.name = st.Name
-	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
-		cases := make([]op.Case[K, V], len(b.cases))
+	s.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
+		cases := make([]op.Case, len(b.cases))
 		for i, c := range b.cases {
 			next, err := c.out.Build(a)
 			if err != nil {
 				return nil, err
 			}
-			cases[i] = op.Case[K, V]{Test: c.test, Next: next}
+			cases[i] = op.Case{Test: c.test, Next: next}
 		}
 		return op.Split(a.Env, st.Name, cases), nil
 	})
@@ -59,20 +67,28 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 // Branch returns the stream of records that satisfy predicate and match no earlier branch. Options: [Named], which is
 // appended to the name of the split.
 func (b *Branches[K, V]) Branch(predicate func(key K, value V) bool, opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*branches)(b).branch(adapt.Predicate(predicate), opts))
+}
+
+func (b *branches) branch(predicate op.Predicate, opts []Option) *stream {
 	return b.add(predicate, predicate == nil, strconv.Itoa(len(b.cases)+1), opts)
 }
 
 // Default returns the stream of records that match no branch. It must be called last. Options: [Named], which is appended
 // to the name of the split.
 func (b *Branches[K, V]) Default(opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*branches)(b).defaultBranch(opts))
+}
+
+func (b *branches) defaultBranch(opts []Option) *stream {
 	out := b.add(nil, false, "0", opts)
 	b.last = true
 	return out
 }
 
-func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix string, opts []Option) *Stream[K, V] {
+func (b *branches) add(predicate op.Predicate, nilFunc bool, suffix string, opts []Option) *stream {
 	if b.s.failed() {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	st := b.s.b.Next("KSTREAM-BRANCH", collect(opts), build.Named)
 	if st.Options.Has(build.Named) {
@@ -86,9 +102,9 @@ func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix str
 	st.AddProcessor(b.name)
 	st.SetRole(graph.Stateless)
 	if st.Failed {
-		return failedStream[K, V]()
+		return failedStream()
 	}
-	out := &flow[K, V]{Name: st.Name}
-	b.cases = append(b.cases, branch[K, V]{predicate, out})
-	return &Stream[K, V]{b: b.s.b, out: out, key: b.s.key, value: b.s.value, rekeyed: b.s.rekeyed, mapped: b.s.mapped}
+	out := &flow{Name: st.Name}
+	b.cases = append(b.cases, branch{predicate, out})
+	return &stream{b: b.s.b, out: out, key: b.s.key, value: b.s.value, rekeyed: b.s.rekeyed, mapped: b.s.mapped}
 }

@@ -1,13 +1,14 @@
 package streams
 
 import (
-	"errors"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -51,59 +52,68 @@ func (r ref[K, V]) Name() string { return r.name }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r StoreRef[K, V]) Open(ctx processor.Stores) (KV[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (KV[K, V], error) { return op.OpenKeyValue(ctx, r.name, r.key, r.value) })
+	return op.OpenOnce(ctx, r.name, func() (KV[K, V], error) { return adapt.OpenKeyValue(ctx, r.name, r.key, r.value) })
 }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r WindowStoreRef[K, V]) Open(ctx processor.Stores) (WindowStore[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (WindowStore[K, V], error) { return op.OpenWindow(ctx, r.name, r.key, r.value) })
+	return op.OpenOnce(ctx, r.name, func() (WindowStore[K, V], error) { return adapt.OpenWindow(ctx, r.name, r.key, r.value) })
 }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (SessionStore[K, V], error) { return op.OpenSession(ctx, r.name, r.key, r.value) })
+	return op.OpenOnce(ctx, r.name, func() (SessionStore[K, V], error) { return adapt.OpenSession(ctx, r.name, r.key, r.value) })
 }
 
 // NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.
 // Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig], [TTL], [Migrate].
 func NewStore[K, V any](b *Builder, name string, key serde.Serde[K], value serde.Serde[V], opts ...Option) StoreRef[K, V] {
-	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.TTL, func(*build.Step, *graph.Store) {})}
+	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, storeShape{kind: graph.KeyValue})}
 }
 
 // NewWindowStore declares a window store for processors, with one row per key and window start. A row expires when a row
 // is written whose window starts size (or [Retention]) later. Options: [Retention], and those of [NewStore] except [TTL].
 func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) WindowStoreRef[K, V] {
-	return WindowStoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.Retention, func(st *build.Step, s *graph.Store) {
-		st.Check(Tumbling(size).check())
-		st.Retain(s, Tumbling(size).configureStore(s, OnWindowUpdate), false)
-	})}
+	return WindowStoreRef[K, V]{newRef(b.inner, name, key, value, opts, storeShape{graph.Window, size})}
 }
 
 // NewSessionStore declares a session store for processors, with one row per key and session. A row expires when a session
 // is written that ends retention later. Options: those of [NewStore] except [TTL].
 func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) SessionStoreRef[K, V] {
-	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(st *build.Step, s *graph.Store) {
-		st.Require(retention > 0, "the retention %v is not positive", retention)
-		configureSessionStore(s, OnWindowUpdate)
-		st.Retain(s, retention, false)
-	})}
+	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, storeShape{graph.Session, retention})}
 }
 
-func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value serde.Serde[V], opts []Option, allowed build.Setting, shape func(*build.Step, *graph.Store)) ref[K, V] {
+func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value serde.Serde[V], opts []Option, shape storeShape) ref[K, V] {
+	shape.add(b, name, untyped.SerdeOf(key), untyped.SerdeOf(value), opts)
+	return ref[K, V]{b: b, name: name, key: key, value: value}
+}
+
+// storeShape is the kind of a store for processors, with the size of its windows or the retention of its sessions.
+type storeShape struct {
+	kind graph.StoreKind
+	span time.Duration
+}
+
+func (s storeShape) add(b *build.Builder, name string, key, value *untyped.Serde, opts []Option) {
 	o := collect(opts)
 	st := &build.Step{Builder: b, Name: name, Options: o}
-	st.Check(o.CheckAllowed(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | build.Migrate | allowed))
+	allowed := map[graph.StoreKind]build.Setting{graph.KeyValue: build.TTL, graph.Window: build.Retention}[s.kind]
+	st.Check(o.CheckAllowed(build.NoCache | build.ForStorage | build.Migrate | allowed))
 	st.Require(key != nil && value != nil, "a serde is nil")
-	if b.Built {
-		st.Check(errors.New("the topology is already built"))
-	}
+	st.Require(!b.Built, "the topology is already built")
 	desc := o.KeyValue(name)
-	desc.Timestamped = o.Has(build.TTL)
-	shape(st, &desc)
+	switch desc.Timestamped = o.Has(build.TTL); s.kind {
+	case graph.Window:
+		st.Check(Tumbling(s.span).check())
+		st.Retain(&desc, Tumbling(s.span).configureStore(&desc, OnWindowUpdate), false)
+	case graph.Session:
+		st.Require(s.span > 0, "the retention %v is not positive", s.span)
+		configureSessionStore(&desc, OnWindowUpdate)
+		st.Retain(&desc, s.span, false)
+	default:
+	}
 	b.RecordUserNames(name)
-	st.AddProcessorStore(desc)
-	if !st.Failed {
+	if st.AddProcessorStore(desc); !st.Failed {
 		build.RecordSerdes(b, name, key, value)
 	}
-	return ref[K, V]{b: b, name: name, key: key, value: value}
 }

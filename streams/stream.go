@@ -1,9 +1,12 @@
 package streams
 
 import (
+	"cmp"
+
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -30,68 +33,61 @@ type (
 
 // Stream is an unbounded sequence of records (KStream in Kafka Streams). Any number of operators may read a stream, and
 // each receives every record.
-type Stream[K, V any] struct {
-	b       *build.Builder
-	out     *flow[K, V]    // nil after an error
-	key     serde.Serde[K] // nil if not known
-	value   serde.Serde[V]
-	rekeyed bool // keys changed since the last partitioning
-	mapped  bool // it can have mapped tombstones; see [op.Nulls]
+type Stream[K, V any] stream
+
+// stream is a [Stream] without its types.
+type stream struct {
+	b          *build.Builder
+	out        *flow          // nil after an error
+	key, value *untyped.Serde // they may have only a type
+	rekeyed    bool           // keys changed since the last partitioning
+	mapped     bool           // it can have mapped tombstones; see [op.Nulls]
 
 	forTable bool // only ToTable reads it
 }
 
 // failed reports whether an upstream operator could not be added.
-func (s *Stream[K, V]) failed() bool { return s == nil || s.out == nil }
+func (s *stream) failed() bool { return s == nil || s.out == nil }
 
 // failedStream returns the result of an operator that could not be added.
-func failedStream[K, V any]() *Stream[K, V] { return &Stream[K, V]{} }
+func failedStream() *stream { return &stream{} }
 
 // operatorFactory creates a task's instance of an operator, which forwards to next.
-type operatorFactory[K, V, K2, V2 any] func(e *op.Env, name string, next op.Next[K2, V2]) op.Next[K, V]
+type operatorFactory func(e *op.Env, name string, next op.Next) op.Next
 
 // spec describes a stateless operator.
-type spec[K2, V2 any] struct {
-	prefix  string
-	opts    []Option
-	nilFunc bool          // the caller passed a nil function
-	allowed build.Setting // options allowed in addition to Named
-	key     serde.Serde[K2]
-	value   serde.Serde[V2]
-	rekeyed bool
-	mapped  bool
+type spec struct {
+	prefix     string
+	opts       []Option
+	nilFunc    bool           // the caller passed a nil function
+	allowed    build.Setting  // options allowed in addition to Named
+	key, value *untyped.Serde // nil if the operator keeps that of its input
+	mapped     bool           // the new values can be mapped tombstones
 }
 
 // add adds a stateless operator downstream of s.
-func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk operatorFactory[K, V, K2, V2]) *Stream[K2, V2] {
+func (s *stream) add(sp spec, mk operatorFactory) *stream {
 	if s.failed() {
-		return failedStream[K2, V2]()
+		return failedStream()
 	}
 	st := s.b.Next(sp.prefix, collect(sp.opts), build.Named|sp.allowed)
 	st.Require(!sp.nilFunc, "the function is nil")
 	st.AddProcessor(s.out.Name)
 	st.SetRole(graph.Stateless)
 	if st.Failed {
-		return failedStream[K2, V2]()
+		return failedStream()
 	}
-	out := &flow[K2, V2]{Name: st.Name}
-	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
+	out := &flow{Name: st.Name}
+	s.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
 		}
 		return mk(a.Env, st.Name, next), nil
 	})
-	return &Stream[K2, V2]{b: s.b, out: out, key: sp.key, value: sp.value, rekeyed: sp.rekeyed, mapped: sp.mapped}
-}
-
-// sameTypeSpec returns the spec of an operator that preserves the types and serdes of s.
-func sameTypeSpec[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts []Option) spec[K, V] {
-	if s.failed() {
-		return spec[K, V]{}
-	}
-	return spec[K, V]{
-		prefix: prefix, opts: opts, nilFunc: nilFunc, key: s.key, value: s.value, rekeyed: s.rekeyed, mapped: s.mapped,
+	return &stream{
+		b: s.b, out: out, key: cmp.Or(sp.key, s.key), value: cmp.Or(sp.value, s.value),
+		rekeyed: s.rekeyed || sp.key != nil, mapped: sp.mapped || s.mapped && sp.value == nil,
 	}
 }
 

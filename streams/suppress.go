@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -66,8 +67,12 @@ func UntilWindowCloses(b Buffer) Suppressed { return Suppressed{final: true, buf
 //	table                     --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12-->
 //	Suppress (until closed)   ----------------------------a[0,10):2@8---->
 func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
+	return (*Table[K, V])((*table)(t).suppress(s, opts))
+}
+
+func (t *table) suppress(s Suppressed, opts []Option) *table {
 	if t.failed() {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	b, o := t.b, collect(opts)
 	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.Store|build.NoChangelog|build.TopicConfig)
@@ -81,13 +86,11 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	if o.Has(build.Store) {
 		store = o.Store
 	}
-	by, err := suppression[K](b, t.out.Name, s)
+	by, err := suppression(b, t.out.Name, t.key.Type, s)
 	st.Check(err)
 	st.Require(!t.view.versioned, "a versioned table cannot be suppressed")
-	key, err := build.PickSerde(nil, t.key)
-	st.Check(err)
-	value, err := build.PickSerde(nil, t.value)
-	st.Check(err)
+	key := t.key.Default(false)
+	value := t.value.Default(false)
 	st.UseSerdes(key, value)
 	st.AddProcessor(t.out.Name)
 	if st.SetRole(graph.Suppression); s.final {
@@ -96,23 +99,23 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), TopicConfig: o.TopicConfig})
 	st.Connect(store)
 	if st.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	b.Graph.KeepKeys(st.Name)
-	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key)})
+	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key.Typed)})
 	b.Graph.MarkTimed(st.Name)
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
-	out := &flow[K, op.Change[V]]{Name: st.Name}
-	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}
-	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
+	out := &flow{Name: st.Name}
+	state := op.State{Operator: st.Name, Store: store, Key: key, Value: value}
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return op.Suppress(a.Env, state, by, next)
 	})
 	input := t.childView(key)
-	rows := view[K, V]{
+	rows := view{
 		materialize: func(reader *build.Step) []string {
 			return append(t.view.materialize(reader), store)
 		},
-		open: func(a *assembly) (op.Lookup[K, V], error) {
+		open: func(a *assembly) (op.Lookup, error) {
 			parent, err := input.open(a)
 			if err != nil {
 				return nil, err
@@ -122,13 +125,13 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		sendOldValues: t.view.sendOldValues,
 		trackEdges:    input.trackEdges,
 	}
-	return (&Table[K, V]{b: b, out: out, key: key, value: value, view: rows}).receiving()
+	return (&table{b: b, out: out, key: key, value: value, view: rows}).receiving()
 }
 
 // suppression validates s for the output of the given operator.
-func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Suppression[K], error) {
-	by := op.Suppression[K]{
-		Wait: millis(s.wait), Time: op.TimeOfRecord[K],
+func suppression(b *build.Builder, operator string, key *untyped.Type, s Suppressed) (op.Suppression, error) {
+	by := op.Suppression{
+		Wait:    millis(s.wait),
 		Records: s.buffer.records, Bytes: s.buffer.bytes, EmitEarly: !s.buffer.strict, Final: s.final,
 	}
 	switch {
@@ -145,9 +148,9 @@ func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Sup
 	if !ok {
 		return by, errors.New("UntilWindowCloses needs an upstream windowed aggregation")
 	}
-	if by.Time, ok = c.End.(func(K, int64) int64); !ok {
+	if c.Key != key {
 		return by, errors.New("the keys were changed after the windowed aggregation")
 	}
-	by.Wait, by.LastEnd = c.After, c.LastEnd
+	by.Wait, by.End, by.LastEnd = c.After, c.End, c.LastEnd
 	return by, nil
 }

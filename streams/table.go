@@ -6,24 +6,26 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Table holds the latest value of each key and emits its updates (KTable in Kafka Streams).
-type Table[K, V any] struct {
-	b     *build.Builder
-	out   *flow[K, op.Change[V]] // nil after an error
-	key   serde.Serde[K]         // nil if not known
-	value serde.Serde[V]
-	view  view[K, V]
+type Table[K, V any] table
+
+// table is a [Table] without its types.
+type table struct {
+	b          *build.Builder
+	out        *flow          // nil after an error
+	key, value *untyped.Serde // they may have only a type
+	view       view
 }
 
 // view is how other operators read the rows of a table.
-type view[K, V any] struct {
+type view struct {
 	// materialize ensures that the rows are stored, and returns the stores that the reader must be connected to.
 	materialize func(reader *build.Step) []string
-	open        func(a *assembly) (op.Lookup[K, V], error)
+	open        func(a *assembly) (op.Lookup, error)
 	// sendOldValues requests that changes include their old values, and reports whether they will. With force, the table is
 	// materialized if necessary.
 	sendOldValues func(reader *build.Step, force bool) bool
@@ -36,9 +38,9 @@ type view[K, V any] struct {
 }
 
 // childView returns the view of t for the operator that was last connected to it.
-func (t *Table[K, V]) childView(key serde.Serde[K]) view[K, V] {
+func (t *table) childView(key *untyped.Serde) view {
 	v, edge := t.view, wiring.LastEdge(t.out, key)
-	v.open = func(a *assembly) (op.Lookup[K, V], error) {
+	v.open = func(a *assembly) (op.Lookup, error) {
 		rows, err := t.view.open(a)
 		return edge.Lookup(a, rows), err
 	}
@@ -51,21 +53,21 @@ func (t *Table[K, V]) childView(key serde.Serde[K]) view[K, V] {
 }
 
 // upstream returns the nodes and stores that the changes of t pass through. Later operators can add stores.
-func (t *Table[K, V]) upstream() (u op.Upstream) {
+func (t *table) upstream() (u op.Upstream) {
 	u.Nodes, u.Stores = t.b.Graph.Lineage(t.out.Name)
 	return u
 }
 
 // materializedView returns the view of a table that always has a store. It sets *old when old values are requested.
-func materializedView[K, V any](store string, old *bool, open func(*assembly) (op.Lookup[K, V], error)) view[K, V] {
-	return view[K, V]{
+func materializedView(store string, old *bool, open func(*assembly) (op.Lookup, error)) view {
+	return view{
 		materialize:   func(*build.Step) []string { return []string{store} },
 		open:          open,
 		sendOldValues: func(*build.Step, bool) bool { *old = true; return true },
 	}
 }
 
-func (t *Table[K, V]) failed() bool { return t == nil || t.out == nil }
+func (t *table) failed() bool { return t == nil || t.out == nil }
 
 // ToStream returns the table's changelog stream: a record with the new value for each update, and a tombstone (null
 // value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named].
@@ -73,20 +75,25 @@ func (t *Table[K, V]) failed() bool { return t == nil || t.out == nil }
 //	table     --a:1----b:5----a:2----a gone-->
 //	ToStream  --(a,1)--(b,5)--(a,2)--(a,~)--->
 func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
+	return (*Stream[K, V])((*table)(t).ToStream(opts...))
+}
+
+// ToStream is exported because saved topologies have the name of the innermost exported function that has added a node.
+func (t *table) ToStream(opts ...Option) *stream {
 	if t.failed() {
-		return failedStream[K, V]()
+		return failedStream()
 	}
 	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named)
 	st.AddProcessor(t.out.Name)
 	st.SetRole(graph.Changes)
 	if st.Failed {
-		return failedStream[K, V]()
+		return failedStream()
 	}
-	out := &flow[K, V]{Name: st.Name}
-	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, V]) (op.Next[K, op.Change[V]], error) {
+	out := &flow{Name: st.Name}
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return op.ToStream(next), nil
 	})
-	return &Stream[K, V]{b: t.b, out: out, key: t.key, value: t.value}
+	return &stream{b: t.b, out: out, key: t.key, value: t.value}
 }
 
 // ToStreamBy is [Table.ToStream] followed by [SelectKey]. It marks the stream for repartitioning. Options: [Named], which

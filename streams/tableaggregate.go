@@ -1,9 +1,13 @@
 package streams
 
 import (
+	"cmp"
+
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -15,14 +19,7 @@ import (
 //	rows of groups  --x:+a--x:+b--x:-a--y:+a-->
 //	Count           --x:1---x:2---x:1---y:1--->
 func (g *GroupedTable[K, V]) Count(opts ...Option) *Table[K, int64] {
-	return aggregateTable(g, tableAggregateSpec[K, V, int64]{
-		prefix: "KTABLE-AGGREGATE", value: serde.Int64(),
-		sum: func(a, b int64) int64 { return a + b }, difference: func(a, b int64) int64 { return a - b },
-		funcs: op.TableAggregator[K, V, int64]{
-			Add:      func(_ K, _ V, old int64, _ bool) int64 { return old + 1 },
-			Subtract: func(_ K, _ V, old int64) int64 { return old - 1 },
-		},
-	}, opts)
+	return (*Table[K, int64])((*groupedTable)(g).count(opts))
 }
 
 // Reduce combines the rows of each group. add is called when a row enters the group, and subtract when one leaves it. The
@@ -31,21 +28,7 @@ func (g *GroupedTable[K, V]) Count(opts ...Option) *Table[K, int64] {
 //	rows of groups  --x:+5--x:+2--x:-5--y:+5-->
 //	Reduce (sum)    --x:5---x:7---x:2---y:5--->
 func (g *GroupedTable[K, V]) Reduce(add, subtract func(aggregate, value V) V, opts ...Option) *Table[K, V] {
-	if g.failed() {
-		return &Table[K, V]{}
-	}
-	return aggregateTable(g, tableAggregateSpec[K, V, V]{
-		prefix: "KTABLE-REDUCE", nilFunc: add == nil || subtract == nil, value: g.value, sum: add, difference: subtract,
-		funcs: op.TableAggregator[K, V, V]{
-			Add: func(_ K, value V, old V, has bool) V {
-				if !has {
-					return value
-				}
-				return add(old, value)
-			},
-			Subtract: func(_ K, value V, old V) V { return subtract(old, value) },
-		},
-	}, opts)
+	return (*Table[K, V])((*groupedTable)(g).reduce(adapt.Func2(add), adapt.Func2(subtract), opts))
 }
 
 // AggregateTable folds the rows of each group into a value of another type. initial returns the starting aggregate, add
@@ -55,50 +38,62 @@ func (g *GroupedTable[K, V]) Reduce(add, subtract func(aggregate, value V) V, op
 //	rows of groups         --x:+a--x:+b----x:-a--y:+a-->
 //	AggregateTable (list)  --x:[a]-x:[a b]-x:[b]-y:[a]->
 func AggregateTable[K, V, A any](g *GroupedTable[K, V], initial func() A, add, subtract func(key K, value V, aggregate A) A, value serde.Serde[A], opts ...Option) *Table[K, A] {
-	return aggregateTable(g, tableAggregateSpec[K, V, A]{
-		prefix: "KTABLE-AGGREGATE", nilFunc: initial == nil || add == nil || subtract == nil, value: value,
-		funcs: op.TableAggregator[K, V, A]{
-			Add: func(key K, value V, old A, has bool) A {
-				if !has {
-					old = initial()
-				}
-				return add(key, value, old)
-			},
-			Subtract: subtract,
-			Initial:  initial,
+	return (*Table[K, A])((*groupedTable)(g).fold(
+		adapt.Func0(initial), adapt.Func3(add), adapt.Func3(subtract), untyped.SerdeOrUnknown(value), opts))
+}
+
+func (g *groupedTable) count(opts []Option) *table {
+	adding := func(n int64) op.Func3 {
+		return func(a *op.Arena, _, _, old op.Value) op.Value { return op.Int64(a, untyped.Get[int64](old)+n) }
+	}
+	return g.aggregate(tableAggregateSpec{
+		prefix: "KTABLE-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), sum: op.Sum, difference: op.Difference,
+		funcs: op.TableAggregator{Add: adding(1), Subtract: adding(-1), Initial: func(*op.Arena) op.Value { return op.Value{} }},
+	}, opts)
+}
+
+func (g *groupedTable) reduce(add, subtract op.Func2, opts []Option) *table {
+	return g.aggregate(tableAggregateSpec{
+		prefix: "KTABLE-REDUCE", nilFunc: add == nil || subtract == nil, sum: add, difference: subtract,
+		funcs: op.TableAggregator{
+			Add:      func(a *op.Arena, _, value, old op.Value) op.Value { return add(a, old, value) },
+			Subtract: func(a *op.Arena, _, value, old op.Value) op.Value { return subtract(a, old, value) },
 		},
 	}, opts)
 }
 
-// tableAggregateSpec describes an aggregation of a grouped table.
-type tableAggregateSpec[K, V, A any] struct {
-	prefix  string
-	nilFunc bool
-	value   serde.Serde[A]
-	funcs   op.TableAggregator[K, V, A]
-
-	sum, difference func(a, b A) A // for Combine; nil if only the user knows how
+func (g *groupedTable) fold(initial op.Func0, add, subtract op.Func3, value *untyped.Serde, opts []Option) *table {
+	return g.aggregate(tableAggregateSpec{
+		prefix: "KTABLE-AGGREGATE", nilFunc: initial == nil || add == nil || subtract == nil, value: value,
+		funcs: op.TableAggregator{Add: add, Subtract: subtract, Initial: initial},
+	}, opts)
 }
 
-// aggregateTable adds an aggregation downstream of g.
-func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, V, A], opts []Option) *Table[K, A] {
+// tableAggregateSpec describes an aggregation of a grouped table.
+type tableAggregateSpec struct {
+	prefix  string
+	nilFunc bool
+	value   *untyped.Serde // nil for that of the rows
+	funcs   op.TableAggregator
+
+	sum, difference op.Func2 // for Combine; nil if only the user knows how
+}
+
+// aggregate adds an aggregation downstream of g.
+func (g *groupedTable) aggregate(r tableAggregateSpec, opts []Option) *table {
 	if g.failed() {
-		return &Table[K, A]{}
+		return &table{}
 	}
 	x := g.begin(r.prefix, build.ForTable|build.DeleteWhen|build.Combine, opts)
-	r.funcs.Gone = build.Gone[A](x.Step, x.store)
+	r.value = cmp.Or(r.value, g.value)
+	r.funcs.Gone = build.Gone(x.Step, x.store, r.value.Type)
 	x.Require(!r.nilFunc, "the function is nil")
 	value, err := build.PickValue(g.b, x.Options.Value, r.value)
 	x.Check(err)
-	var own func(K, A, A) A
-	if r.sum != nil {
-		own = func(_ K, a, b A) A { return r.sum(a, b) }
-	}
-	switch merge := build.Merger(x.Step, own, closesWindows|build.Versioned); {
+	own := r.sum.IgnoringKey()
+	switch merge := build.Merger(x.Step, g.key.Type, value.Type, own, closesWindows|build.Versioned); {
 	case merge == nil:
-		return aggregateSwaps(x, g, g.partitioned(x), value, func(*op.Env, op.State[K, A]) (op.Step[K, op.Swap[V], A], error) {
-			return r.funcs.Step, nil
-		})
+		return aggregateSwaps(x, g, g.partitioned(x), value, r.funcs.Step)
 	case own != nil:
 		return combineSwaps(x, g, value, r.funcs.Sums(r.sum, r.difference))
 	default:
@@ -107,19 +102,19 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 }
 
 // combineSwaps adds a combiner downstream of g, a repartition topic, and the aggregation of its results.
-func combineSwaps[K, V, A any](
-	x *tableAggregation, g *GroupedTable[K, V], value serde.Serde[A], f op.Aggregation[K, op.Swap[V], op.Swap[A], A],
-) *Table[K, A] {
-	out := &flow[K, op.Swap[A]]{Name: x.Name + "-combine"}
+func combineSwaps(
+	x *tableAggregation, g *groupedTable, value *untyped.Serde, f op.Aggregation,
+) *table {
+	out := &flow{Name: x.Name + "-combine"}
 	if x.AddNode(out.Name, g.out.Name); x.Failed {
-		return &Table[K, A]{}
+		return &table{}
 	}
 	g.b.Graph.SetRole(out.Name, graph.Regrouping)
-	whole := op.State[K, A]{Operator: out.Name, Store: x.store.Name, Key: g.key, Value: value}
-	wiring.Connect(g.out, out, func(a *assembly, next op.Next[K, op.Swap[A]]) (op.Next[K, op.Swap[V]], error) {
+	whole := op.State{Operator: out.Name, Store: x.store.Name, Key: g.key, Value: value}
+	wiring.Connect(g.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return f.Combiner(a.Env, whole, op.Combining{Off: g.b.Graph.FeedsDropLate(x.Name)}, next), nil
 	})
-	in := sendSwaps(x, g, out, x.store.Name+build.CombinedSuffix, x.partialContent(), f.Partial(value))
+	in := sendSwaps(x, g, out, x.store.Name+build.CombinedSuffix, x.partialContent(), value.Type, f.Partial(value))
 	x.store.Content = "combined" // a new topic is filled with all rows, so a store cannot continue with the other one
 	return aggregateSwaps(x, g, in, value, f.Merge)
 }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
 )
@@ -13,7 +14,7 @@ import (
 //	table   --a:1----a:2----b:4----a:3----->
 //	Filter  ---------a:2----b:4----a gone-->   (even)
 func (t *Table[K, V]) Filter(keep func(key K, value V) bool, opts ...Option) *Table[K, V] {
-	return filterTable(t, keep, true, opts)
+	return (*Table[K, V])((*table)(t).filter(adapt.Predicate(keep), true, opts))
 }
 
 // FilterNot keeps the rows for which drop is false. Options: those of
@@ -22,16 +23,13 @@ func (t *Table[K, V]) Filter(keep func(key K, value V) bool, opts ...Option) *Ta
 //	table      --a:1----a:2----b:4----a:3-->
 //	FilterNot  --a:1----a gone--------a:3-->   (even)
 func (t *Table[K, V]) FilterNot(drop func(key K, value V) bool, opts ...Option) *Table[K, V] {
-	return filterTable(t, drop, false, opts)
+	return (*Table[K, V])((*table)(t).filter(adapt.Predicate(drop), false, opts))
 }
 
-func filterTable[K, V any](t *Table[K, V], test func(K, V) bool, want bool, opts []Option) *Table[K, V] {
-	if t.failed() {
-		return &Table[K, V]{}
-	}
-	return derive(t, derivedSpec[K, V, V]{
-		prefix: "KTABLE-FILTER", opts: opts, nilFunc: test == nil, value: t.value, skipRedundant: true,
-		each: func(st *build.Step, a *assembly) op.RowFunc[K, V, V] {
+func (t *table) filter(test op.Predicate, want bool, opts []Option) *table {
+	return t.derive(derivedSpec{
+		prefix: "KTABLE-FILTER", opts: opts, nilFunc: test == nil, skipRedundant: true,
+		each: func(st *build.Step, a *assembly) op.RowFunc {
 			return op.FilterRows(a.Env, st.Name, test, want)
 		},
 	})

@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -17,12 +19,16 @@ type RowTransformer[K, V, V2 any] = processor.RowTransformer[K, V, V2]
 //	table                 --a:1--b:2--a gone-->
 //	TransformTableValues  --a:?--b:?--a:?----->
 func TransformTableValues[K, V, V2 any](t *Table[K, V], supplier func() RowTransformer[K, V, V2], opts ...Option) *Table[K, V2] {
-	return derive(t, derivedSpec[K, V, V2]{
-		prefix: "KTABLE-TRANSFORMVALUES", opts: opts, allowed: build.StoreRef, nilFunc: supplier == nil,
-		each: func(st *build.Step, a *assembly) op.RowFunc[K, V, V2] {
-			r := op.NewTransform(a.Env, st.Name, st.Options.Refs, supplier())
-			a.AddLifecycle(st.Name, r.Init, r.Close)
-			return r.Apply
+	return (*Table[K, V2])((*table)(t).transform(adapt.Transformer(supplier), untyped.Unknown[V2](), opts))
+}
+
+func (t *table) transform(supplier func(*op.Context) op.Transformer, value *untyped.Serde, opts []Option) *table {
+	return t.derive(derivedSpec{
+		prefix: "KTABLE-TRANSFORMVALUES", opts: opts, allowed: build.StoreRef, nilFunc: supplier == nil, value: value,
+		each: func(st *build.Step, a *assembly) op.RowFunc {
+			r := op.NewTransformer(a.Env, st.Name, st.Options.Refs, supplier)
+			a.AddLifecycle(st.Name, r.Lifecycle)
+			return r.Transform
 		},
 	})
 }

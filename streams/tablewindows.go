@@ -3,8 +3,10 @@ package streams
 import (
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -21,19 +23,27 @@ import (
 func GroupTableByWindow[K, V, K2, V2 any](
 	t *Table[K, V], w Windows, f func(key K, value V) (K2, V2, time.Time), key serde.Serde[K2], value serde.Serde[V2], opts ...Option,
 ) *GroupedTable[Windowed[K2], V2] {
+	return (*GroupedTable[Windowed[K2], V2])((*table)(t).groupByWindow(
+		w, adapt.WindowGrouper(f), untyped.SerdeOf(key), untyped.SerdeOf(value), adapt.WindowedKeys[K2](), opts))
+}
+
+func (t *table) groupByWindow(w Windows, f op.Grouper, key, value *untyped.Serde, windowed *op.WindowedKeys, opts []Option) *groupedTable {
 	if t.failed() {
-		return &GroupedTable[Windowed[K2], V2]{}
+		return &groupedTable{}
 	}
 	st := t.b.Next("KTABLE-SELECT", collect(opts), build.Named)
 	st.Require(f != nil, "the function is nil")
 	st.Require(key != nil && value != nil, "a serde is nil")
 	st.Check(w.check())
 	st.Require(w.shape == aligned, "%w: a table has no sliding or unlimited windows", ErrWindow)
-	g := regroup(st, t, WindowedSerde(key, w), value, func(e *op.Env, next op.Next[Windowed[K2], op.Swap[V2]]) op.Next[K, op.Change[V]] {
-		return op.RegroupWindows(e, st.Name, f, op.Retrying(e, key), w.grid(), t.view.versioned, next)
+	if st.Failed {
+		return &groupedTable{}
+	}
+	g := regroup(st, t, windowed.Serde(key, new(w.grid()), w.size), value, func(e *op.Env, next op.Next) op.Next {
+		return op.RegroupWindows(e, st.Name, f, key, windowed, w.grid(), t.view.versioned, next)
 	})
 	if !g.failed() {
-		g.windows, g.windowEnd = &w, op.EndOfWindow[K2]
+		g.windows, g.windowed = &w, windowed
 	}
 	return g
 }
@@ -50,25 +60,24 @@ func DropLate() Option { return option{build.DropLate, func(*build.Options) {}} 
 const closesWindows = build.DropLate | build.ForLate
 
 // closeWindows declares when the windows of an aggregation of g close. It returns what keeps late changes from its processor.
-func closeWindows[P, K, V any](x *aggregation, g *GroupedTable[K, V], parent string) func(*assembly, op.Next[K, op.Swap[P]]) (op.Next[K, op.Swap[P]], error) {
+func closeWindows(x *aggregation, g *groupedTable, parent string) func(*assembly, op.Next) (op.Next, error) {
 	closes := x.Options.Has(closesWindows)
 	if g.windows != nil {
 		x.Builder.WindowCloses[x.Name] = build.WindowClose{
-			After: millis(g.windows.grace), End: g.windowEnd,
+			After: millis(g.windows.grace), Key: g.key.Type, End: g.windowed.End,
 			LastEnd: func(at int64) int64 { return x.store.Grid.Last(max(at, 0)).End },
 		}
 	}
 	if !closes {
-		return func(_ *assembly, process op.Next[K, op.Swap[P]]) (op.Next[K, op.Swap[P]], error) { return process, nil }
+		return func(_ *assembly, process op.Next) (op.Next, error) { return process, nil }
 	}
 	x.Builder.Graph.MarkTimed(x.Name)
 	x.Builder.Graph.MarkDropsLate(x.Name)
 	exact := x.Builder.Graph.IsCopyOfTopic(g.out.Name)
-	values, _ := g.value.(serde.Serde[P]) // P is V, since these options exclude Combine
-	late := newLateRecords(x.Step, &Stream[K, P]{b: g.b, out: &flow[K, P]{Name: parent}, key: g.key, value: values}, x.Name)
+	late := newLateRecords(x.Step, &stream{b: g.b, out: &flow{Name: parent}, key: g.key, value: g.value}, x.Name) // these options exclude Combine
 	x.CheckLate()
-	closing := op.ClosingWindows[K]{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(), End: g.windowEnd, Exact: exact}
-	return func(a *assembly, process op.Next[K, op.Swap[P]]) (op.Next[K, op.Swap[P]], error) {
+	closing := op.ClosingWindows{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(), End: g.windowed.End, Exact: exact}
+	return func(a *assembly, process op.Next) (op.Next, error) {
 		divert, err := late.open(a)
 		return op.DropLateChanges(a.Env, closing, process, divert), err
 	}

@@ -2,13 +2,14 @@ package streams
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -33,12 +34,12 @@ type Timers[K, V any] interface {
 type TimersRef[K, V any] struct {
 	ref[K, V]
 
-	shared *timerStore[K, V]
+	shared *timerStore
 }
 
 // timerStore is what the operators of one [NewTimers] have in common.
-type timerStore[K, V any] struct {
-	op.TimerStore[K, V]
+type timerStore struct {
+	op.TimerStore
 
 	owners  []string // the nodes with OnTimer
 	setters []string // the nodes whose watermarks the timers wait for
@@ -55,6 +56,11 @@ type timerStore[K, V any] struct {
 //	in      --set a for 15@0--set b for 16@1--cancel a@9--x@20---->
 //	timers  ---------------------------------------------b fires-->
 func NewTimers[K, V any](b *Builder, name string, clock processor.PunctuationType, key serde.Serde[K], value serde.Serde[V], opts ...Option) TimersRef[K, V] {
+	shared := b.addTimers(name, clock, untyped.SerdeOf(key), untyped.SerdeOf(value), opts)
+	return TimersRef[K, V]{ref[K, V]{b: b.inner, name: name, key: key, value: value}, shared}
+}
+
+func (b *Builder) addTimers(name string, clock processor.PunctuationType, key, value *untyped.Serde, opts []Option) *timerStore {
 	o := collect(opts)
 	st := &build.Step{Builder: b.inner, Name: name, Options: o}
 	st.Check(o.CheckAllowed(build.ForStorage | build.Grace))
@@ -70,18 +76,18 @@ func NewTimers[K, V any](b *Builder, name string, clock processor.PunctuationTyp
 	}
 	b.inner.RecordUserNames(name)
 	st.AddProcessorStore(desc)
-	t := &timerStore[K, V]{TimerStore: op.TimerStore[K, V]{
-		State: op.State[K, V]{Store: name, Key: key, Value: value}, WallClock: clock == WallClock, Grace: o.Grace.Milliseconds(),
+	t := &timerStore{TimerStore: op.TimerStore{
+		State: op.State{Store: name, Key: key, Value: value}, WallClock: clock == WallClock, Grace: o.Grace.Milliseconds(),
 	}}
 	if !st.Failed {
-		b.inner.Graph.SetKeys(name, graph.Keys{Layout: graph.TimerKeys, Key: graph.EncodingOf(key)})
+		b.inner.Graph.SetKeys(name, graph.Keys{Layout: graph.TimerKeys, Key: graph.EncodingOf(key.Typed)})
 		st.AtEnd(func() error { return t.connect(st) })
 	}
-	return TimersRef[K, V]{ref[K, V]{b: b.inner, name: name, key: key, value: value}, t}
+	return t
 }
 
 // connect relates the processors of the timers to each other, once all have been added.
-func (t *timerStore[K, V]) connect(st *build.Step) error {
+func (t *timerStore) connect(st *build.Step) error {
 	g := st.Builder.Graph
 	users := g.Users(t.Store)
 	if len(users) == 0 {
@@ -105,37 +111,38 @@ func (t *timerStore[K, V]) connect(st *build.Step) error {
 
 // Open returns the task's instance of the timers. Call it in the processor's Init, or in the function of [ProcessFunc] or [OnTimer].
 func (r TimersRef[K, V]) Open(ctx processor.Stores) (Timers[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (Timers[K, V], error) { return r.shared.Open(ctx) })
+	return op.OpenOnce(ctx, r.name, func() (Timers[K, V], error) { return adapt.OpenTimers[K, V](ctx, &r.shared.TimerStore) })
 }
 
 // OnTimer makes [Process] or [ProcessFunc] call f for each timer that fires, and lets that processor open the timers. The record has the
 // timer's key and value, and its time as the timestamp. f may forward records, use the processor's stores and set timers. An error goes
 // to [Config.OnError]. All tasks call f, concurrently.
 func OnTimer[K, V, K2, V2 any](timers TimersRef[K, V], f func(ctx Context[K2, V2], timer Record[K, V]) error) Option {
-	var handler timerHandler[K2, V2]
-	if t := timers.shared; t != nil && f != nil {
-		handler.own = func(node string) { t.owners = append(t.owners, node) }
-		handler.fire = func(ctx Context[K2, V2]) error { return op.Fire(ctx, &t.TimerStore, t.setters, f) }
-	}
+	handler := timerHandler{timers.shared, adapt.TimerFunc(f)}
+	return onTimer(timers, adapt.Option(f, handler, untyped.TypeOf[K2](), untyped.TypeOf[V2]()))
+}
+
+func onTimer(timers Option, handler untyped.Func) Option {
 	return option{build.OnTimer, func(o *build.Options) {
 		timers.apply(o)
 		o.Timers = append(o.Timers, handler)
 	}}
 }
 
-// timerHandler is one [OnTimer], without the types of its timers.
-type timerHandler[K, V any] struct {
-	own  func(node string)
-	fire func(Context[K, V]) error
+// timerHandler is one [OnTimer].
+type timerHandler struct {
+	store *timerStore
+	fire  func(*op.Context, op.Record) error
 }
 
-// timerHandlers returns the OnTimer options of a processor that forwards K and V.
-func timerHandlers[K, V any](st *build.Step) (handlers []timerHandler[K, V]) {
+// timerHandlers returns the OnTimer options of a processor that forwards the given types.
+func timerHandlers(st *build.Step, key, value *untyped.Type) (handlers []timerHandler) {
 	for _, given := range st.Options.Timers {
-		h, _ := given.(timerHandler[K, V])
-		st.Require(h.fire != nil, "%w: the function of OnTimer is nil, or its context is not the processor's %v", ErrOption, reflect.TypeFor[Context[K, V]]())
-		if h.fire != nil {
-			h.own(st.Name)
+		h, _ := untyped.Adapted[timerHandler](given, key, value)
+		fits := h.store != nil && h.fire != nil
+		st.Require(fits, "%w: the function of OnTimer is nil, or its context is not the processor's processor.Context[%v,%v]", ErrOption, key, value)
+		if fits {
+			h.store.owners = append(h.store.owners, st.Name)
 			handlers = append(handlers, h)
 		}
 	}

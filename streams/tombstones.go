@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // MapNullable is [MapValues] for a function that tests for tombstones or makes them. f receives ok false for each record that
@@ -12,11 +14,12 @@ import (
 //	in           --(a,1)--(b,~)--(c,-1)-->
 //	MapNullable  --(a,1)--(b,0)--(c,~)--->   (0 for a tombstone, a tombstone if negative)
 func MapNullable[K, V, V2 any](s *Stream[K, V], f func(key K, value V, ok bool) (V2, bool), opts ...Option) *Stream[K, V2] {
-	sp := spec[K, V2]{prefix: "KSTREAM-MAPVALUES", opts: opts, nilFunc: f == nil}
-	if !s.failed() {
-		sp.key, sp.rekeyed = s.key, s.rekeyed
-	}
-	return add(s, sp, func(e *op.Env, name string, next op.Next[K, V2]) op.Next[K, V] {
+	return (*Stream[K, V2])((*stream)(s).mapNullable(adapt.NullableMapper(f), untyped.Unknown[V2](), opts))
+}
+
+func (s *stream) mapNullable(f op.NullableMapper, value *untyped.Serde, opts []Option) *stream {
+	sp := spec{prefix: "KSTREAM-MAPVALUES", opts: opts, nilFunc: f == nil, value: value}
+	return s.add(sp, func(e *op.Env, name string, next op.Next) op.Next {
 		return op.MapNullable(s.nulls(e), name, f, next)
 	})
 }
@@ -26,7 +29,11 @@ func MapNullable[K, V, V2 any](s *Stream[K, V], f func(key K, value V, ok bool) 
 //	in              --(a,1)--(a,~)--(b,0)-->
 //	DropTombstones  --(a,1)---------(b,0)-->
 func (s *Stream[K, V]) DropTombstones(opts ...Option) *Stream[K, V] {
-	return add(s, sameTypeSpec(s, "KSTREAM-FILTER", false, opts), func(e *op.Env, _ string, next op.Next[K, V]) op.Next[K, V] {
+	return (*Stream[K, V])((*stream)(s).dropTombstones(opts))
+}
+
+func (s *stream) dropTombstones(opts []Option) *stream {
+	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts}, func(e *op.Env, _ string, next op.Next) op.Next {
 		return s.nulls(e).Drop(next)
 	})
 }
@@ -42,6 +49,10 @@ func (s *Stream[K, V]) DropTombstones(opts ...Option) *Stream[K, V] {
 //	rows of groups             --x:+a--x:-a----x:+b-->
 //	Count, DeleteWhen (n == 0) --x:1---x gone--x:1--->
 func DeleteWhen[A any](gone func(aggregate A) bool) Option {
+	return deleteWhen(adapt.Option(gone, adapt.Property(gone), untyped.TypeOf[A]()))
+}
+
+func deleteWhen(gone untyped.Func) Option {
 	return option{build.DeleteWhen, func(o *build.Options) { o.Gone = gone }}
 }
 
@@ -49,12 +60,12 @@ func DeleteWhen[A any](gone func(aggregate A) bool) Option {
 func keepNilRows() Option { return option{0, func(o *build.Options) { o.KeepNil = true }} }
 
 // nulls returns what finds the tombstones of s in a task.
-func (s *Stream[K, V]) nulls(e *op.Env) op.Nulls[K, V] { return op.NewNulls[K, V](e, s.mapped) }
+func (s *stream) nulls(e *op.Env) op.Nulls { return op.NewNulls(e, s.value.Type, s.mapped) }
 
 // resolveTombstones returns the records of s for an operator, with a null value in each tombstone. It adds no node.
-func (s *Stream[K, V]) resolveTombstones(operator string) *flow[K, V] {
-	out := &flow[K, V]{Name: s.out.Name}
-	s.out.ThenNode(operator, func(a *assembly) (op.Next[K, V], error) {
+func (s *stream) resolveTombstones(operator string) *flow {
+	out := &flow{Name: s.out.Name}
+	s.out.ThenNode(operator, func(a *assembly) (op.Next, error) {
 		next, err := out.Build(a)
 		return s.nulls(a.Env).Resolve(next), err
 	})

@@ -3,10 +3,12 @@ package streams
 import (
 	"fmt"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/ranking"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -27,10 +29,7 @@ const maxRanks = 1000
 //	in     --(a,5)---(a,7)----------(a,1)--(a,6)-->
 //	Top 2  --a#1:5---a#1:7--a#2:5----------a#2:6-->
 func Top[K, V any](g *Grouped[K, V], n int, compare func(a, b V) int, opts ...Option) *Table[Ranked[K], V] {
-	if g.failed() {
-		return &Table[Ranked[K], V]{}
-	}
-	return top(g, plainKind[K, ranking.Ranking](), ranking.Order[V]{N: n, Compare: compare, Value: g.s.value}, opts)
+	return (*Table[Ranked[K], V])((*grouped)(g).top(plainKind(), n, adapt.Comparison(compare), adapt.RankedKeys[K](), opts))
 }
 
 // TopWindow is [Top] for each key and window, except [Sliding] ones. It also takes [Retention], [OnLate] and [DeadLetterLate].
@@ -38,19 +37,31 @@ func Top[K, V any](g *Grouped[K, V], n int, compare func(a, b V) int, opts ...Op
 //	in                  --(a,5)@1------(a,7)@8------(a,1)@12------>
 //	Top 1, Tumbling 10  --a[0,10)#1:5--a[0,10)#1:7--a[10,20)#1:1-->
 func TopWindow[K, V any](t *TimeWindowed[K, V], n int, compare func(a, b V) int, opts ...Option) *Table[Ranked[Windowed[K]], V] {
+	return (*Table[Ranked[Windowed[K]], V])((*timeWindowed)(t).top(n, adapt.Comparison(compare), adapt.RankedKeys[Windowed[K]](), opts))
+}
+
+// comparison orders values.
+type comparison = func(a, b op.Value) int
+
+func (t *timeWindowed) top(n int, compare comparison, keys *op.RankedKeys, opts []Option) *table {
 	if t.failed() {
-		return &Table[Ranked[Windowed[K]], V]{}
+		return &table{}
 	}
-	return top(t.g, windowKind[K, ranking.Ranking](t.w, t.emit), ranking.Order[V]{N: n, Compare: compare, Value: t.g.s.value}, opts)
+	return t.g.top(t.kind(), n, compare, keys, opts)
 }
 
-func top[K, V, KR, R any](g *Grouped[K, V], k storeKind[K, KR, ranking.Ranking, R], o ranking.Order[V], opts []Option) *Table[Ranked[KR], V] {
-	x := k.beginSteps(g.s.b, "KSTREAM-AGGREGATE", fmt.Sprint("top ", o.N), opts)
+func (g *grouped) top(k storeKind, n int, compare comparison, keys *op.RankedKeys, opts []Option) *table {
+	if g.failed() {
+		return &table{}
+	}
+	x, o := k.beginSteps(g.s.b, "KSTREAM-AGGREGATE", fmt.Sprint("top ", n), opts), ranking.Order{N: n, Compare: compare, Value: g.s.value}
 	checkOrder(x, o)
-	return allRanks(x, aggregateSteps(x, g, k, ranking.Serde{}, ranking.OfStream[K](o)), o, false)
+	return ranks(x, aggregateSteps(x, g, k, rankingSerde(), ranking.OfStream(o)), o, &ranking.Ranks{Keys: keys})
 }
 
-func checkOrder[V any](x *aggregation, o ranking.Order[V]) {
+func rankingSerde() *untyped.Serde { return untyped.SerdeOf[ranking.Ranking](ranking.Serde{}) }
+
+func checkOrder(x *aggregation, o ranking.Order) {
 	x.Require(o.Compare != nil, "the function is nil")
 	x.Require(o.N >= 1 && o.N <= maxRanks, "n is %d, and must be from 1 to %d", o.N, maxRanks)
 	x.UseSerdes(o.Value)
@@ -66,12 +77,7 @@ func checkOrder[V any](x *aggregation, o ranking.Order[V]) {
 //	rows of groups  --x:+5---x:+7-----------x:+1--x:-7----------->
 //	Top 2           --x#1:5--x#1:7--x#2:5---------x#1:5--x#2:1--->
 func TopTable[K, V any](g *GroupedTable[K, V], n int, compare func(a, b V) int, opts ...Option) *Table[Ranked[K], V] {
-	if g.failed() {
-		return &Table[Ranked[K], V]{}
-	}
-	o := ranking.Order[V]{N: n, Compare: compare, Value: g.value}
-	x, rankings := rankRows(g, o, fmt.Sprint("top ", n), opts)
-	return allRanks(x, rankings, o, true)
+	return (*Table[Ranked[K], V])((*groupedTable)(g).top(n, adapt.Comparison(compare), adapt.RankedKeys[K](), fmt.Sprint("top ", n), opts))
 }
 
 // MaxTable keeps the greatest row of each group. It is [TopTable] for one row, without a rank in the key.
@@ -79,7 +85,7 @@ func TopTable[K, V any](g *GroupedTable[K, V], n int, compare func(a, b V) int, 
 //	rows of groups  --x:+5--x:+7--x:-7--x:-5---->
 //	MaxTable        --x:5---x:7---x:5---x gone-->
 func MaxTable[K, V any](g *GroupedTable[K, V], compare func(a, b V) int, opts ...Option) *Table[K, V] {
-	return best(g, compare, "maximum", opts)
+	return (*Table[K, V])((*groupedTable)(g).top(1, adapt.Comparison(compare), groupKeys(), "maximum", opts))
 }
 
 // MinTable is like [MaxTable] for the least row.
@@ -87,71 +93,71 @@ func MaxTable[K, V any](g *GroupedTable[K, V], compare func(a, b V) int, opts ..
 //	rows of groups  --x:+7--x:+5--x:-5--x:-7---->
 //	MinTable        --x:7---x:5---x:7---x gone-->
 func MinTable[K, V any](g *GroupedTable[K, V], compare func(a, b V) int, opts ...Option) *Table[K, V] {
+	return (*Table[K, V])((*groupedTable)(g).least(adapt.Comparison(compare), opts))
+}
+
+func (g *groupedTable) least(compare comparison, opts []Option) *table {
+	reversed := func(a, b op.Value) int { return compare(b, a) }
 	if compare == nil {
-		return best(g, nil, "minimum", opts)
+		reversed = nil
 	}
-	return best(g, func(a, b V) int { return compare(b, a) }, "minimum", opts)
+	return g.top(1, reversed, groupKeys(), "minimum", opts)
 }
 
-func best[K, V any](g *GroupedTable[K, V], compare func(a, b V) int, content string, opts []Option) *Table[K, V] {
+// groupKeys returns the keys of a table that has only the first rank, which are those of the groups.
+//
+//go:noinline
+func groupKeys() *op.RankedKeys {
+	return &op.RankedKeys{
+		Join:  func(_ *op.Arena, group op.Value, _ int32) op.Value { return group },
+		Split: func(_ *op.Arena, group op.Value) (op.Value, int32) { return group, 1 },
+		Serde: func(group *untyped.Serde) *untyped.Serde { return group },
+	}
+}
+
+// top adds the aggregation that keeps the best rows of each group. It needs to know which row a change is for, so it has its own topic.
+func (g *groupedTable) top(n int, compare comparison, keys *op.RankedKeys, content string, opts []Option) *table {
 	if g.failed() {
-		return &Table[K, V]{}
+		return &table{}
 	}
-	o := ranking.Order[V]{N: 1, Compare: compare, Value: g.value}
-	x, rankings := rankRows(g, o, content, opts)
-	return ranks(x, rankings, o, &ranking.Ranks[K, K, V]{
-		State: op.State[K, V]{Key: g.key}, Shrinks: true,
-		Join: func(key K, _ int32) K { return key }, Split: func(key K) (K, int32) { return key, 1 },
-	})
-}
-
-// rankRows adds the aggregation that keeps the best rows of each group. It needs to know which row a change is for, so it has its own topic.
-func rankRows[K, V any](g *GroupedTable[K, V], o ranking.Order[V], content string, opts []Option) (*aggregation, *Table[K, ranking.Ranking]) {
+	o := ranking.Order{N: n, Compare: compare, Value: g.value}
 	x := g.begin("KTABLE-AGGREGATE", build.Store|build.NoCache|build.ForStorage, opts)
 	checkOrder(x.aggregation, o)
 	x.store.Content = content + " of rows"
 	x.groups = build.GroupStore(x.store, ranking.RowsSuffix, "ranked rows")
-	openRows := g.identifyRows(x.Step, x.groups.Name)
-	in := sendSwaps(x, g, g.out, x.store.Name, "rows with their keys", op.RowSerde(g.value))
-	return x.aggregation, aggregateSwaps(x, g, in, ranking.Serde{}, func(e *op.Env, s op.State[K, ranking.Ranking]) (op.Step[K, op.Swap[V], ranking.Ranking], error) {
+	openRows := g.identifyRows(x.groups.Name)
+	in := sendSwaps(x, g, g.out, x.store.Name, "rows with their keys", g.value.Type, op.RowSerde(g.value))
+	rankings := aggregateSwaps(x, g, in, rankingSerde(), func(e *op.Env, s op.State) (op.Step, error) {
 		rows, err := openRows(e)
 		return ranking.OfTable(e, s.Store, o, rows), err
 	})
-}
-
-// allRanks returns the table with a row for each rank in a table of rankings.
-func allRanks[K, V any](x *aggregation, rankings *Table[K, ranking.Ranking], o ranking.Order[V], shrinks bool) *Table[Ranked[K], V] {
-	return ranks(x, rankings, o, &ranking.Ranks[K, Ranked[K], V]{
-		State: op.State[Ranked[K], V]{Key: serde.WithRank(rankings.key)}, Shrinks: shrinks,
-		Join:  func(key K, rank int32) Ranked[K] { return Ranked[K]{Key: key, Rank: rank} },
-		Split: func(r Ranked[K]) (K, int32) { return r.Key, r.Rank },
-	})
+	return ranks(x.aggregation, rankings, o, &ranking.Ranks{Keys: keys, Shrinks: true})
 }
 
 // ranks adds the operator r, which needs only its keys to be described, downstream of the rankings.
-func ranks[K, KR, V any](x *aggregation, rankings *Table[K, ranking.Ranking], o ranking.Order[V], r *ranking.Ranks[K, KR, V]) *Table[KR, V] {
-	b, out := x.Builder, &flow[KR, op.Change[V]]{Name: x.Name + "-ranks"}
+func ranks(x *aggregation, rankings *table, o ranking.Order, r *ranking.Ranks) *table {
+	b, out := x.Builder, &flow{Name: x.Name + "-ranks"}
 	if x.AddNode(out.Name, x.Name); x.Failed {
-		return &Table[KR, V]{}
+		return &table{}
 	}
 	b.Graph.SetRole(out.Name, graph.Derivation)
-	r.Operator, r.Store, r.Value, r.N = out.Name, x.store.Name, o.Value, o.N
+	r.Operator, r.Store, r.Key, r.Value, r.N = out.Name, x.store.Name, r.Keys.Serde(rankings.key), o.Value, o.N
 	rankings.view.sendOldValues(x.Step, true)
-	b.Codecs[r.Store] = op.Codecs{Key: b.Codecs[r.Store].Key, Value: op.ShownAs(b.Codecs[r.Store].Value, o.Decode)}
+	b.Codecs[r.Store].Value.Show = o.Decode
 	if c, ok := b.WindowCloses[x.Name]; ok {
-		end, _ := c.End.(func(K, int64) int64)
-		c.End = func(key KR, at int64) int64 {
-			group, _ := r.Split(key)
-			return end(group, at)
+		end := c.End
+		c.Key, c.End = r.Key.Type, func(a *op.Arena, key op.Value) int64 {
+			group, _ := r.Keys.Split(a, key)
+			return end(a, group)
 		}
 		b.WindowCloses[out.Name] = c
 	}
-	wiring.Connect(rankings.out, out, func(a *assembly, next op.Next[KR, op.Change[V]]) (op.Next[K, op.Change[ranking.Ranking]], error) {
+	wiring.Connect(rankings.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		return r.Open(a.Env, next), nil
 	})
-	rows := materializedView(r.Store, &r.Old, func(a *assembly) (op.Lookup[KR, V], error) {
+	rows := materializedView(r.Store, &r.Old, func(a *assembly) (op.Lookup, error) {
 		lookup, err := rankings.view.open(a)
 		return r.Lookup(a.Env, lookup), err
 	})
-	return (&Table[KR, V]{b: b, out: out, key: r.Key, value: o.Value, view: rows}).receiving()
+	return (&table{b: b, out: out, key: r.Key, value: o.Value, view: rows}).receiving()
 }

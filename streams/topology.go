@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -13,7 +13,7 @@ import (
 type Topology struct {
 	graph   *graph.Topology
 	sources map[string]*wiring.Source // by node
-	codecs  map[string]op.Codecs      // by store
+	codecs  map[string]untyped.Serdes // by store
 }
 
 // Describe returns the topology in the text format of Kafka Streams, without
@@ -43,6 +43,6 @@ func (t *Topology) NewTask(sub int, h processor.Host) (processor.Task, error) {
 
 // Short names for the building blocks in package wiring.
 type (
-	flow[K, V any] = wiring.Flow[K, V]
-	assembly       = wiring.Assembly
+	flow     = wiring.Flow
+	assembly = wiring.Assembly
 )

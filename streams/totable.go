@@ -14,8 +14,13 @@ import (
 //	in       --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	ToTable  --k:1----l:5----k:2----k gone-->
 func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
+	return (*Table[K, V])((*stream)(s).ToTable(opts...))
+}
+
+// ToTable is exported for the same reason as [table.ToStream].
+func (s *stream) ToTable(opts ...Option) *table {
 	if s.failed() {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	o := collect(opts)
 	st := s.b.Next("KSTREAM-TOTABLE", o, build.Named|build.ForTable|build.KeySerde|build.TTL)
@@ -30,22 +35,22 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 		in = repartition(st, in, st.Name)
 	}
 	if st.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	st.AddProcessor(in.out.Name)
 	st.Materialize(o.Store)
 	if st.Failed {
-		return &Table[K, V]{}
+		return &table{}
 	}
 	rows := in.out
 	if !o.KeepNil {
 		rows = in.resolveTombstones(st.Name)
 	}
-	return tableOf(st, rows, &op.State[K, V]{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)
+	return tableOf(st, rows, &op.State{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)
 }
 
 // withSerdes returns a copy of s with both serdes set: from the options, else from s, else the default for the type.
-func (s *Stream[K, V]) withSerdes(st *build.Step) *Stream[K, V] {
+func (s *stream) withSerdes(st *build.Step) *stream {
 	in := *s
 	in.pickKey(st)
 	var err error

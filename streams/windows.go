@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // Windows defines time windows. Create one with [Tumbling], [Hopping], [Days], [Weeks], [Months], [Sliding] or [Unlimited].
@@ -56,10 +57,14 @@ func Tumbling(size time.Duration) Windows { return Hopping(size, size) }
 func Hopping(size, advance time.Duration) Windows { return Windows{size: size, advance: advance} }
 
 // TimeWindowed is a grouped stream with time windows.
-type TimeWindowed[K, V any] struct {
-	g    *Grouped[K, V]
+type TimeWindowed[K, V any] timeWindowed
+
+// timeWindowed is a [TimeWindowed] without its types.
+type timeWindowed struct {
+	g    *grouped
 	w    Windows
 	emit EmitStrategy
+	keys *op.WindowedKeys
 }
 
 // WindowedBy groups records into windows by timestamp. Aggregations then produce one row per key and window.
@@ -67,33 +72,51 @@ type TimeWindowed[K, V any] struct {
 //	in                       --(a,1)@1--(a,2)@8--(a,3)@12-->
 //	WindowedBy(Tumbling 10)  [0,10): 1 2          [10,20): 3
 func (g *Grouped[K, V]) WindowedBy(w Windows) *TimeWindowed[K, V] {
-	if g.failed() {
-		return &TimeWindowed[K, V]{}
-	}
-	if g.s.b.RecordError("WindowedBy of "+g.s.out.Name, w.check()) {
-		return &TimeWindowed[K, V]{}
-	}
-	return &TimeWindowed[K, V]{g: g, w: w}
+	return (*TimeWindowed[K, V])((*grouped)(g).windowedBy(w, adapt.WindowedKeys[K]()))
 }
 
-func (t *TimeWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
+func (g *grouped) windowedBy(w Windows, keys *op.WindowedKeys) *timeWindowed {
+	if g.failed() {
+		return &timeWindowed{}
+	}
+	if g.s.b.RecordError("WindowedBy of "+g.s.out.Name, w.check()) {
+		return &timeWindowed{}
+	}
+	return &timeWindowed{g: g, w: w, keys: keys}
+}
 
-// windowKind keeps a row for each key and window.
-func windowKind[K, A any](w Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
-	return storeKind[K, Windowed[K], A, *op.WindowRows[K, A]]{
+func (t *timeWindowed) failed() bool { return t == nil || t.g.failed() }
+
+func (t *timeWindowed) aggregate(f aggregateSpec, opts []Option) *table {
+	if t.failed() {
+		return &table{}
+	}
+	return t.g.aggregate(f, t.kind(), opts)
+}
+
+// kind keeps a row for each key and window.
+func (t *timeWindowed) kind() storeKind {
+	w := t.w
+	return storeKind{
 		allowed: build.Retention | build.ForLate | build.Combine,
 		windows: &w,
-		closes:  build.WindowClose{After: millis(w.openAfterEnd()), End: op.EndOfWindow[K]},
+		closes:  build.WindowClose{After: millis(w.openAfterEnd()), Key: t.keys.Type, End: t.keys.End},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
-			st.Retain(&s, w.configureStore(&s, emit), w.shape == sliding)
+			st.Retain(&s, w.configureStore(&s, t.emit), w.shape == sliding)
 			return s
 		},
-		key: func(key serde.Serde[K]) serde.Serde[Windowed[K]] { return WindowedSerde(key, w) },
-		rows: func(e *op.Env, s op.State[K, A], next op.Next[Windowed[K], op.Change[A]]) (*op.WindowRows[K, A], error) {
-			return op.OpenWindows(e, s, w.grid(), w.shape == sliding, next)
+		key: func(key *untyped.Serde) *untyped.Serde { return t.keys.Serde(key, new(w.grid()), w.size) },
+		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
+			rows, err := op.OpenWindows(e, s, t.keys, w.grid(), w.shape == sliding, next)
+			if w.shape == sliding {
+				return aggregates{fold: func(operator string, f op.Fold) op.Next {
+					return op.Slide(e, operator, rows, millis(w.size), millis(w.grace), f)
+				}}, err
+			}
+			return stepped(e, func(operator string, step op.Step) op.Next { return op.Window(e, operator, rows, w.millis(), step) }), err
 		},
-		view: op.OpenWindowRows[K, A],
+		view: func(e *op.Env, s op.State) (op.Lookup, error) { return op.OpenWindowRows(e, s, t.keys) },
 	}
 }
 
@@ -143,14 +166,6 @@ func (w Windows) configureStore(s *graph.Store, emit EmitStrategy) (minimum time
 		}
 	}
 	return saturatingSum(minimum, w.grace)
-}
-
-// foldWindows returns the processor that folds records into windows.
-func foldWindows[K, V, A any](w Windows, e *op.Env, name string, rows *op.WindowRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
-	if w.shape == sliding {
-		return op.Slide(e, name, rows, millis(w.size), millis(w.grace), fold)
-	}
-	return op.Window(e, name, rows, w.millis(), fold.Step())
 }
 
 // millis returns windows that are not sliding in milliseconds.

@@ -2,7 +2,7 @@ package query
 
 import (
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -13,7 +13,7 @@ type KeyValue[K, V any] struct {
 
 // NewKeyValue returns a reader for the key-value store of a table, a non-windowed aggregation or a processor.
 func NewKeyValue[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *KeyValue[K, V] {
-	return &KeyValue[K, V]{store[K, V, statestore.KeyValue[K, V]]{app, name, key, value, op.OpenKeyValue[K, V]}}
+	return &KeyValue[K, V]{store[K, V, statestore.KeyValue[K, V]]{app, name, key, value, adapt.OpenKeyValue[K, V]}}
 }
 
 // Get returns the row of a key. If it is not found while a task that may have it
@@ -47,7 +47,7 @@ type Window[K, V any] struct {
 
 // NewWindow returns a reader for the window store of a windowed aggregation.
 func NewWindow[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *Window[K, V] {
-	return &Window[K, V]{store[K, V, statestore.Window[K, V]]{app, name, key, value, op.OpenWindow[K, V]}}
+	return &Window[K, V]{store[K, V, statestore.Window[K, V]]{app, name, key, value, adapt.OpenWindow[K, V]}}
 }
 
 // Get returns the row of key in the window that begins at start.
@@ -77,7 +77,7 @@ type Session[K, V any] struct {
 
 // NewSession returns a reader of a session store.
 func NewSession[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *Session[K, V] {
-	return &Session[K, V]{store[K, V, statestore.Session[K, V]]{app, name, key, value, op.OpenSession[K, V]}}
+	return &Session[K, V]{store[K, V, statestore.Session[K, V]]{app, name, key, value, adapt.OpenSession[K, V]}}
 }
 
 // Get returns the session of a key with this start and end.
@@ -108,7 +108,7 @@ type Versioned[K, V any] struct {
 
 // NewVersioned returns a reader for the store of a table with the streams.Versioned option.
 func NewVersioned[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *Versioned[K, V] {
-	return &Versioned[K, V]{store[K, V, statestore.Versioned[K, V]]{app, name, key, value, op.OpenVersioned[K, V]}}
+	return &Versioned[K, V]{store[K, V, statestore.Versioned[K, V]]{app, name, key, value, adapt.OpenVersioned[K, V]}}
 }
 
 // Get returns the latest version of a key.

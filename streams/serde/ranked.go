@@ -1,6 +1,10 @@
 package serde
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/weirstream/weir/streams/internal/capability"
+)
 
 // Ranked is the key of a group together with a rank in it. The best row has the rank 1.
 type Ranked[K any] struct {
@@ -40,7 +44,7 @@ func (s ranked[K]) DecodeWithHeaders(topic string, b []byte, header func(string)
 
 // PartitionKey returns the bytes of an encoded key that determine the partition of its group.
 func (s ranked[K]) PartitionKey(encoded []byte) []byte {
-	if inner, ok := s.inner.(interface{ PartitionKey(encoded []byte) []byte }); ok {
+	if inner, ok := s.inner.(capability.Partitioned); ok {
 		return inner.PartitionKey(trimSuffix(encoded, rankTail))
 	}
 	return trimSuffix(encoded, rankTail)

@@ -17,9 +17,11 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -461,8 +463,10 @@ type OutputTopic[K, V any] struct {
 // Output returns a reader of a topic.
 func Output[K, V any](d *Driver, topic string, key serde.Serde[K], value serde.Serde[V]) *OutputTopic[K, V] {
 	out := &OutputTopic[K, V]{d: d, topic: topic}
-	out.read = op.Source(topic, key, value, func(r processor.Record[K, V]) error {
-		out.got = append(out.got, r)
+	values := new(untyped.Arena)
+	out.read = op.Source(topic, op.NewDecoder(values, untyped.SerdeOf(key)), op.NewDecoder(values, untyped.SerdeOf(value)), func(r op.Record) error {
+		out.got = append(out.got, adapt.Record[K, V](&r))
+		values.Release(0)
 		return nil
 	})
 	return out
@@ -492,7 +496,7 @@ func KeyValue[K, V any](d *Driver, name string, key serde.Serde[K], value serde.
 	if err != nil {
 		return nil, err
 	}
-	return op.OpenKeyValue(t, name, key, value)
+	return adapt.OpenKeyValue(t, name, key, value)
 }
 
 // Window opens a window store of the topology for inspection.
@@ -501,7 +505,7 @@ func Window[K, V any](d *Driver, name string, key serde.Serde[K], value serde.Se
 	if err != nil {
 		return nil, err
 	}
-	return op.OpenWindow(t, name, key, value)
+	return adapt.OpenWindow(t, name, key, value)
 }
 
 // Session opens a session store of the topology for inspection.
@@ -510,7 +514,7 @@ func Session[K, V any](d *Driver, name string, key serde.Serde[K], value serde.S
 	if err != nil {
 		return nil, err
 	}
-	return op.OpenSession(t, name, key, value)
+	return adapt.OpenSession(t, name, key, value)
 }
 
 // Query calls f for the task that has the store, if there is one. It lets package query read from a driver.

@@ -8,14 +8,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/remote"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // queries is the state of queries across instances.
 type queries struct {
 	router     *remote.Router
-	codecs     map[string]op.Codecs
+	codecs     map[string]untyped.Serdes
 	advertised string // the URL, or ""; set before the workers are created
 }
 
@@ -29,7 +29,7 @@ func (a *App) newRouter() *remote.Router {
 func Router(a *App) *remote.Router { return a.queries.router }
 
 // SetCodecs sets the serdes with which stores are shown as text. Call it before Run.
-func SetCodecs(a *App, byStore map[string]op.Codecs) { a.queries.codecs = byStore }
+func SetCodecs(a *App, byStore map[string]untyped.Serdes) { a.queries.codecs = byStore }
 
 func (a *App) local() (remote.Local, error) {
 	setup, admin, err := a.setupAndAdmin()

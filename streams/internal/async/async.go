@@ -7,7 +7,6 @@
 package async
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"time"
@@ -29,10 +28,17 @@ func NewPreparer(e *op.Env) *Preparer { return &Preparer{e: e} }
 // Prepared is what remains to be done for a message.
 type Prepared struct {
 	e      *op.Env
-	steps  []func() error
+	steps  []step
 	calls  []*call
 	err    error // of the operators that ran ahead, after the steps
 	failed *call // the one whose error Process has returned
+}
+
+// step is a record for an operator that does not run ahead of time.
+type step struct {
+	op.Postponed
+	next op.Next
+	call *call // gives the record its value; may be nil
 }
 
 // Prepare calls run, which passes a message to the operators, and returns what those have postponed.
@@ -94,8 +100,12 @@ func (m *Prepared) Process() (err error) {
 		m.failed = m.calls[i]
 		return m.failed.failure()
 	}
-	for _, step := range m.steps {
-		if err := step(); err != nil {
+	defer m.e.Values.Release(m.e.Values.Len())
+	for _, s := range m.steps {
+		if s.call != nil {
+			s.Record.Value = s.call.value
+		}
+		if err := s.Forward(m.e, s.next); err != nil {
 			return err
 		}
 	}
@@ -106,45 +116,44 @@ func (m *Prepared) Process() (err error) {
 }
 
 // Postponed returns next as an operator that does not run ahead of time.
-func Postponed[K, V any](p *Preparer, next op.Next[K, V]) op.Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+func Postponed(p *Preparer, next op.Next) op.Next {
+	return func(r op.Record) error {
 		if p.current == nil {
 			return next(r)
 		}
-		p.current.steps = append(p.current.steps, op.Postpone(p.e, next, r))
+		p.current.steps = append(p.current.steps, step{Postponed: p.e.Postpone(r), next: next})
 		return nil
 	}
 }
 
 // Map is an operator that replaces values by the results of calls.
-type Map[K, V, V2 any] struct {
+type Map struct {
 	Operator string
-	Call     func(context.Context, K, V) (V2, error)
+	Call     op.Caller
 	Limit    int // on the calls in flight
 	Timeout  time.Duration
 }
 
 // Open instantiates the operator, which forwards to next. A tombstone passes without a call.
-func (m *Map[K, V, V2]) Open(p *Preparer, in op.Nulls[K, V], next op.Next[K, V2]) (op.Next[K, V], *Pool) {
+func (m *Map) Open(p *Preparer, in op.Nulls, next op.Next) (op.Next, *Pool) {
 	pool, tombstones := newPool(m.Limit, m.Timeout, p.e.Waker()), Postponed(p, next)
-	return func(r processor.Record[K, V]) error {
-		out := op.WithValue(r, *new(V2))
-		if out.NullValue = in.IsTombstone(r); out.NullValue {
+	return func(r op.Record) error {
+		out := r.WithValue(op.Value{})
+		if out.NullValue = in.IsTombstone(&r); out.NullValue {
 			return tombstones(out)
 		}
-		c := &call{pool: pool, operator: m.Operator, f: func(ctx context.Context) (any, error) { return m.Call(ctx, r.Key, r.Value) }}
+		c := &call{pool: pool, operator: m.Operator, f: m.Call(r.Key, r.Value)}
 		pool.submit(c)
-		finish := func(out processor.Record[K, V2]) error {
-			if <-c.done; c.err != nil {
-				return c.failure()
-			}
-			out.Value, _ = c.value.(V2)
-			return next(out)
+		if ahead := p.current; ahead != nil {
+			c.step, ahead.calls = len(ahead.steps), append(ahead.calls, c)
+			ahead.steps = append(ahead.steps, step{p.e.Postpone(out), next, c})
+			return nil
 		}
-		if p.current != nil {
-			c.step, p.current.calls = len(p.current.steps), append(p.current.calls, c)
+		if <-c.done; c.err != nil {
+			return c.failure()
 		}
-		return Postponed(p, finish)(out)
+		out.Value = c.value
+		return next(out)
 	}, pool
 }
 

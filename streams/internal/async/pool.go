@@ -29,9 +29,9 @@ type call struct {
 	pool     *Pool
 	operator string
 	step     int // the index of the step that forwards its result
-	f        func(context.Context) (any, error)
+	f        func(context.Context) (op.Value, error)
 	done     chan struct{}
-	value    any
+	value    op.Value
 	err      error
 	stack    []byte // of a panic
 	repeated bool
@@ -75,7 +75,7 @@ func (p *Pool) submit(c *call) {
 // run makes a call. It ends at its timeout even if the function ignores the context, or a few such calls would stop the task for good.
 func (p *Pool) run(c *call) {
 	var once sync.Once
-	finish := func(value any, err error, stack []byte) {
+	finish := func(value op.Value, err error, stack []byte) {
 		once.Do(func() {
 			c.value, c.err, c.stack = value, err, stack
 			close(c.done)
@@ -84,17 +84,17 @@ func (p *Pool) run(c *call) {
 	}
 	ctx, cancel := context.WithTimeoutCause(p.ctx, p.timeout, p.timedOut)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { finish(nil, context.Cause(ctx), nil) })
+	stop := context.AfterFunc(ctx, func() { finish(op.Value{}, context.Cause(ctx), nil) })
 	defer func() {
 		if v := recover(); v != nil {
-			finish(nil, op.PanicError(v), debug.Stack())
+			finish(op.Value{}, op.PanicError(v), debug.Stack())
 		}
 	}()
 	value, err := c.f(ctx)
 	// After the timeout, that is the error, whatever the function has made of it. The result of stop does not show this, because a
 	// context closes Done before it starts its AfterFunc.
 	if stop(); ctx.Err() != nil {
-		value, err = nil, context.Cause(ctx)
+		value, err = op.Value{}, context.Cause(ctx)
 	}
 	finish(value, err, nil)
 }

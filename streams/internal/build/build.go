@@ -9,10 +9,9 @@ package build
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -22,7 +21,7 @@ type Builder struct {
 	Sources      map[string]*wiring.Source // by topic
 	Repartitions map[string]any            // repartitioned streams by topic, for reuse
 	WindowCloses map[string]WindowClose    // by windowing operator
-	Codecs       map[string]op.Codecs      // by store; see [RecordSerdes]
+	Codecs       map[string]untyped.Serdes // by store; see [RecordSerdes]
 	Index        int                       // number of the next generated name
 	RequireNames bool                      // reject generated names for stores and repartition topics
 	Built        bool
@@ -35,7 +34,7 @@ type Builder struct {
 	checks    []func() // see [Step.AtEnd]
 	declared  int      // number of stores and repartition topics
 
-	rows map[reflect.Type]any // the lossless serdes of the sources, by value type
+	rows map[*untyped.Type]*untyped.Serde // the lossless serdes of the sources, by value type
 	uses []serdeUse
 }
 
@@ -49,8 +48,8 @@ func New(newError func(operator, call, pos string, cause error) error) *Builder 
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},
 		Repartitions: map[string]any{},
-		Codecs:       map[string]op.Codecs{},
-		rows:         map[reflect.Type]any{},
+		Codecs:       map[string]untyped.Serdes{},
+		rows:         map[*untyped.Type]*untyped.Serde{},
 		WindowCloses: map[string]WindowClose{},
 	}
 }

@@ -1,20 +1,25 @@
 package build
 
+import (
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
+)
+
 // CombinedSuffix follows the name of a store in that of the topic for its partial aggregates.
 const CombinedSuffix = "-combined"
 
 // Merger returns the function that merges the partial aggregates of a step, or nil if it has no Combine option. own is the function
 // that the aggregation has by itself, and may be nil. excluded are the options that need to see each record.
-func Merger[K, A any](st *Step, own func(K, A, A) A, excluded Setting) func(K, A, A) A {
+func Merger(st *Step, key, aggregate *untyped.Type, own op.Func3, excluded Setting) op.Func3 {
 	if !st.Combines(excluded) {
 		return nil
 	}
 	if own != nil {
-		st.Require(st.Options.Merge == nil, "%w: CombineWith is for Aggregate, AggregateWindow and AggregateTable; use Combine", ErrOption)
+		st.Require(st.Options.Merge.Typed == nil, "%w: CombineWith is for Aggregate, AggregateWindow and AggregateTable; use Combine", ErrOption)
 		return own
 	}
-	merge, _ := st.Options.Merge.(func(K, A, A) A)
-	st.Require(merge != nil, "%w: to combine these aggregates, pass CombineWith a %T that is not nil", ErrOption, merge)
+	merge, _ := untyped.Adapted[op.Func3](st.Options.Merge, key, aggregate)
+	st.Require(merge != nil, "%w: to combine these aggregates, pass CombineWith a func(%v, %v, %[3]v) %[3]v that is not nil", ErrOption, key, aggregate)
 	return merge
 }
 

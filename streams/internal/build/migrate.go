@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -71,11 +71,11 @@ func (s *Step) addMigrations(st *graph.Store) {
 		}
 		var bound []graph.Migration
 		for i, m := range list {
-			to := op.SerdeOf(codecs.Value)
+			to := codecs.Value.Typed
 			if i+1 < len(list) {
 				to = list[i+1].from
 			}
-			b, err := m.bind(op.SerdeOf(codecs.Key), to)
+			b, err := m.bind(codecs.Key.Typed, to)
 			if err != nil {
 				s.Builder.errs = append(s.Builder.errs, s.Builder.newError(s.Name, call, pos, fmt.Errorf("Migrate to version %d: %w", m.version, err))) //nolint:staticcheck // a name
 			}
@@ -91,7 +91,7 @@ func (s *Step) addMigrations(st *graph.Store) {
 // storesWith returns the stores that have a value serde, except one.
 func (b *Builder) storesWith(value any, except string) (stores []string) {
 	for name, codecs := range b.Codecs {
-		if name != except && codecs.Value != nil && reflect.DeepEqual(op.SerdeOf(codecs.Value), value) {
+		if name != except && codecs.Value != nil && reflect.DeepEqual(codecs.Value.Typed, value) {
 			stores = append(stores, name)
 		}
 	}
@@ -99,21 +99,13 @@ func (b *Builder) storesWith(value any, except string) (stores []string) {
 }
 
 // FormerSerdes returns the serdes with which a removed buffer after an operator was written. It may be called after Finish.
-func FormerSerdes[K, V any](b *Builder, o *Options, key serde.Serde[K], value serde.Serde[V]) (serde.Serde[K], serde.Serde[V]) {
-	if given, ok := o.Key.(serde.Serde[K]); ok {
-		key = given
+func FormerSerdes(b *Builder, o *Options, key, value *untyped.Serde) (_, _ *untyped.Serde) {
+	if o.Key != nil && o.Key.Type == key.Type {
+		key = o.Key
 	}
-	if given, ok := o.Value.(serde.Serde[V]); ok {
-		value = given
+	if o.Value != nil && o.Value.Type == value.Type {
+		value = o.Value
 	}
-	if value == nil {
-		value, _ = b.rows[reflect.TypeFor[V]()].(serde.Serde[V])
-	}
-	if key == nil {
-		key = defaultSerde[K]()
-	}
-	if value == nil {
-		value = defaultSerde[V]()
-	}
-	return key, value
+	value, _ = PickValue(b, nil, value)
+	return key.Default(false), value
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -74,8 +75,8 @@ type Options struct {
 	Name        string
 	Store       string
 	Stores      []string // all store names passed; Store is the last
-	Key, Value  any      // serdes
-	Other       any      // value serde of the right side
+	Key, Value  *untyped.Serde
+	Other       *untyped.Serde // value serde of the right side
 	Retention   time.Duration
 	TopicConfig map[string]string
 	Partitions  int32
@@ -85,13 +86,13 @@ type Options struct {
 	Label       string
 	Timestamps  wiring.Timestamps
 	Reset       graph.Reset
-	Partition   any // func(K, V, int32) int32, or func(K, int32) int32
-	Gone        any // func(A) bool
-	Merge       any // func(K, A, A) A; nil for Combine
+	Partition   untyped.Func // func(K, V, int32) int32, or func(K, int32) int32
+	Gone        untyped.Func // func(A) bool
+	Merge       untyped.Func // func(K, A, A) A; zero for Combine
 	MaxInFlight int
 	CallTimeout time.Duration
-	Timers      []any // the arguments of each OnTimer
-	KeepNil     bool  // a nil pointer is a row
+	Timers      []untyped.Func // the arguments of each OnTimer
+	KeepNil     bool           // a nil pointer is a row
 	Late        []LateHandler
 	Migrations  []Migration
 	Refs        []string   // store names
@@ -100,14 +101,14 @@ type Options struct {
 
 // LateHandler is the argument of one OnLate.
 type LateHandler struct {
-	Func any  // func(*Stream[K, V])
-	Used bool // an input has those types
+	Func untyped.Func // func(*Stream[K, V])
+	Used bool         // an input has those types
 }
 
 // CheckLate fails the step if an OnLate fits none of its inputs.
 func (st *Step) CheckLate() {
 	for _, h := range st.Options.Late {
-		st.Require(h.Used, "%w: the function of OnLate is nil, or no input has its types: %T", ErrOption, h.Func)
+		st.Require(h.Used, "%w: the function of OnLate is nil, or no input has its types: %T", ErrOption, h.Func.Typed)
 	}
 }
 

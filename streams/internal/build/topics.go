@@ -7,8 +7,8 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // RepartitionNames names a repartition topic and its nodes: a null-key filter, a sink, and the source in the next
@@ -60,17 +60,17 @@ func generated(name string) bool {
 }
 
 // Hop describes a pass through an internal topic: its nodes, its serdes, and an optional partitioner.
-type Hop[K, V any] struct {
+type Hop struct {
 	Topic, Sink, Source string
 	Parents             []string
-	Key                 serde.Serde[K]
-	Value               serde.Serde[V]
-	Partition           *op.Partitioner[K, V]
+	Key                 *untyped.Serde
+	Value               *untyped.Serde
+	Partition           *op.Partitioner
 	Row                 reflect.Type // see [graph.Repartition.Value]
 }
 
 // Through sends a flow through an internal topic.
-func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.Flow[K, V] {
+func Through(st *Step, from *wiring.Flow, h Hop) *wiring.Flow {
 	if st.Failed {
 		return nil
 	}
@@ -87,30 +87,30 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 			return nil
 		}
 	}
-	from.ThenNode(h.Sink, func(a *wiring.Assembly) (op.Next[K, V], error) {
+	from.ThenNode(h.Sink, func(a *wiring.Assembly) (op.Next, error) {
 		name := graph.RepartitionTopic(a.Env.ApplicationID(), h.Topic)
-		return op.SinkAt(a.Env, h.Sink, name, h.Key, h.Value, h.Partition), nil
+		return op.Sink(a.Env, h.Sink, name, h.Key, h.Value, h.Partition), nil
 	})
 	b.Sources[h.Topic] = &wiring.Source{Name: h.Source, Topics: []string{h.Topic}, Internal: true}
-	out := &wiring.Flow[K, V]{Name: h.Source}
+	out := &wiring.Flow{Name: h.Source}
 	wiring.Feed(b.Sources[h.Topic], out, h.Key, h.Value)
 	return out
 }
 
-// SinkPartitioner returns the partitioner from the options, or nil if there is none.
-func SinkPartitioner[K, V any](st *Step) *op.Partitioner[K, V] {
-	if f := Partitioner[func(K, V, int32) int32](st); f != nil {
-		return &op.Partitioner[K, V]{Choose: f}
+// Partitioner returns the partitioner from the options, or nil if the key decides the partition. params are the types that its function
+// must take before the partition count.
+func (s *Step) Partitioner(params ...*untyped.Type) *op.Partitioner {
+	if !s.Options.Has(PartitionBy) {
+		return nil
 	}
-	return nil
-}
-
-// Partitioner returns the function passed to PartitionBy, or nil if the key decides the partition.
-func Partitioner[F any](st *Step) (f F) {
-	if st.Options.Has(PartitionBy) {
-		var ok bool
-		f, ok = st.Options.Partition.(F)
-		st.Require(ok, "%T does not choose partitions here, where %T does", st.Options.Partition, f)
+	choose, ok := untyped.Adapted[op.Chooser](s.Options.Partition, params...)
+	var wanted strings.Builder
+	for _, t := range params {
+		fmt.Fprint(&wanted, t, ", ")
 	}
-	return f
+	s.Require(ok, "%T does not choose partitions here, where func(%sint32) int32 does", s.Options.Partition.Typed, &wanted)
+	if choose == nil {
+		return nil
+	}
+	return &op.Partitioner{Choose: choose}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // Forever is an infinite grace period, retention or window size.
@@ -13,7 +15,8 @@ const Forever time.Duration = math.MaxInt64
 // WindowClose describes when an operator's windows close, for a downstream suppression.
 type WindowClose struct {
 	After int64 // event time from the end of a window until it closes
-	End   any   // func(K, int64) int64; returns the window end of a key
+	Key   *untyped.Type
+	End   func(a *op.Arena, key op.Value) int64 // returns the window end of a key
 
 	LastEnd func(at int64) int64 // see op.Suppression
 }
@@ -30,7 +33,7 @@ func (b *Builder) FindWindowClose(operator string) (found WindowClose, ok bool) 
 			return c, false
 		}
 		if found.End == nil || c.After > found.After {
-			found.After, found.End = c.After, c.End
+			found.After, found.Key, found.End = c.After, c.Key, c.End
 		}
 		if c.LastEnd != nil {
 			found.LastEnd = c.LastEnd

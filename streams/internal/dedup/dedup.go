@@ -9,27 +9,27 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Deduplication drops a record if one with the same id has passed whose timestamp is at most Within away.
 //
 // Its window store divides time into intervals of Within+1, so that at most one record of an id passes in each. The row has that record's
 // timestamp. Keeping only the latest would not do: after a repartition, a backlog brings the records of an id in any order.
-type Deduplication[K, V, ID any] struct {
+type Deduplication struct {
 	Operator, Store string
 	Within          int64
-	ID              func(K, V) ID
-	IDSerde         serde.Serde[ID]
-	Key             serde.Serde[K] // nil unless ids are compared only within a key
+	ID              op.Func2
+	IDSerde         *untyped.Serde
+	Key             *untyped.Serde // nil unless ids are compared only within a key
 }
 
 // Encoder returns a function that returns the store key for a record, or nil for a tombstone. That is valid until the next call.
-func (d *Deduplication[K, V, ID]) Encoder(e *op.Env, in op.Nulls[K, V]) func(processor.Record[K, V]) ([]byte, error) {
-	buf, ids, keys := []byte{}, op.StoreCodec(e, d.IDSerde, d.Store), op.StoreCodec(e, d.Key, d.Store)
-	return func(r processor.Record[K, V]) (_ []byte, err error) {
-		if in.IsTombstone(r) {
+func (d *Deduplication) Encoder(e *op.Env, in op.Nulls) func(op.Record) ([]byte, error) {
+	buf, ids, keys := []byte{}, e.StoreCodec(d.IDSerde, d.Store), e.StoreCodec(d.Key, d.Store)
+	return func(r op.Record) (_ []byte, err error) {
+		if in.IsTombstone(&r) {
 			return nil, nil
 		}
 		e.Enter(d.Operator)
@@ -37,21 +37,21 @@ func (d *Deduplication[K, V, ID]) Encoder(e *op.Env, in op.Nulls[K, V]) func(pro
 			buf, err = op.AppendGroupKey(buf, keys, r.Key)
 		}
 		if err == nil {
-			buf, err = ids.Append(buf, d.ID(r.Key, r.Value))
+			buf, err = ids.Append(buf, d.ID(e.Values, r.Key, r.Value))
 		}
 		return buf, op.Fail(d.Operator, processor.Serialize, err)
 	}
 }
 
 // Open instantiates the operator, which forwards to next.
-func (d *Deduplication[K, V, ID]) Open(e *op.Env, in op.Nulls[K, V], next op.Next[K, V]) (op.Next[K, V], error) {
+func (d *Deduplication) Open(e *op.Env, in op.Nulls, next op.Next) (op.Next, error) {
 	encode := d.Encoder(e, in)
 	seen, err := d.openStore(e)
 	if err != nil {
 		return nil, op.Fail(d.Operator, processor.Process, err)
 	}
 	warned := false
-	process := func(r processor.Record[K, V]) error {
+	process := func(r op.Record) error {
 		id, err := encode(r)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (d *Deduplication[K, V, ID]) Open(e *op.Env, in op.Nulls[K, V], next op.Nex
 	return process, nil
 }
 
-func (d *Deduplication[K, V, ID]) openStore(e *op.Env) (s seenIDs, _ error) {
+func (d *Deduplication) openStore(e *op.Env) (s seenIDs, _ error) {
 	raw, err := e.Store(d.Store)
 	if err != nil {
 		return s, err
@@ -126,20 +126,20 @@ func (s seenIDs) has(id []byte, at int64) (bool, error) {
 
 // SkipUnchanged drops the changes of a table that leave a row's encoding as it was. In a replay the old row says nothing about what is
 // downstream, so all changes pass.
-func SkipUnchanged[K, V any](e *op.Env, s op.State[K, V], next op.Next[K, op.Change[V]]) op.Next[K, op.Change[V]] {
+func SkipUnchanged(e *op.Env, s op.State, next op.Next) op.Next {
 	var now, old []byte
-	values := op.StoreCodec(e, s.Value, s.Operator)
-	return func(r processor.Record[K, op.Change[V]]) error {
+	values := e.StoreCodec(s.Value, s.Operator)
+	return func(r op.Record) error {
 		switch {
-		case e.Replaying(), r.NullValue == r.Value.HasOld:
+		case e.Replaying(), r.NullValue == r.HasOld:
 			return next(r)
 		case r.NullValue:
 			return nil
 		}
 		e.Enter(s.Operator)
 		var nowErr, oldErr error
-		now, nowErr = values.Append(now[:0], r.Value.New)
-		old, oldErr = values.Append(old[:0], r.Value.Old)
+		now, nowErr = values.Append(now[:0], r.Value)
+		old, oldErr = values.Append(old[:0], r.Old)
 		if err := cmp.Or(nowErr, oldErr); err != nil || bytes.Equal(now, old) {
 			return op.Fail(s.Operator, processor.Serialize, err)
 		}

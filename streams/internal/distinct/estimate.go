@@ -8,7 +8,7 @@ import (
 	"github.com/axiomhq/hyperloglog"
 
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -19,33 +19,41 @@ type Estimate struct {
 	sketch []byte
 }
 
+//nolint:gochecknoglobals // constants
+var estimateType, sketchType, setType = untyped.TypeOf[Estimate](), untyped.TypeOf[*hyperloglog.Sketch](), untyped.TypeOf[Set]()
+
+// CountOf returns the count of an estimate.
+func CountOf(a *op.Arena, _, estimate op.Value) op.Value {
+	return op.Int64(a, untyped.Get[Estimate](estimate).Count)
+}
+
 // Estimated returns the aggregation that estimates the number of members, with 2^14 registers. It always combines its records,
 // because decoding a sketch takes a thousand times as long as adding a value.
-func (m Members[K, V, M]) Estimated() op.Aggregation[K, V, *hyperloglog.Sketch, Estimate] {
-	return op.Aggregation[K, V, *hyperloglog.Sketch, Estimate]{
-		Collect: func(e *op.Env, s op.State[K, Estimate]) op.Step[K, V, *hyperloglog.Sketch] {
+func (m Members) Estimated() op.Aggregation {
+	return op.Aggregation{
+		Collect: func(e *op.Env, s op.State) op.Step {
 			encode, null := m.encoder(e, s.Store), m.null()
-			return func(r processor.Record[K, V], _ int64, sketch *hyperloglog.Sketch, has bool) (*hyperloglog.Sketch, bool, error) {
+			return func(r op.Record, _ int64, partial op.Value, has bool) (op.Value, bool, error) {
 				member, err := encode(r.Key, r.Value)
 				if err != nil {
-					return nil, false, err
+					return partial, false, err
 				}
 				if !has {
-					sketch = hyperloglog.New14()
+					partial = untyped.Set(e.Values.New(sketchType), hyperloglog.New14())
 				}
 				if !isNull(member, null) {
-					sketch.Insert(member)
+					untyped.Get[*hyperloglog.Sketch](partial).Insert(member)
 				}
-				return sketch, true, nil
+				return partial, true, nil
 			}
 		},
-		Merge: func(*op.Env, op.State[K, Estimate]) (op.Step[K, *hyperloglog.Sketch, Estimate], error) {
-			return func(r processor.Record[K, *hyperloglog.Sketch], _ int64, old Estimate, has bool) (Estimate, bool, error) {
-				now, err := old.merge(r.Value, has)
-				return now, true, err
+		Merge: func(e *op.Env, _ op.State) (op.Step, error) {
+			return func(r op.Record, _ int64, old op.Value, has bool) (op.Value, bool, error) {
+				now, err := untyped.Get[Estimate](old).merge(untyped.Get[*hyperloglog.Sketch](r.Value), has)
+				return untyped.Set(e.Values.New(estimateType), now), true, err
 			}, nil
 		},
-		Partial: func(serde.Serde[Estimate]) serde.Serde[*hyperloglog.Sketch] { return sketchSerde{} },
+		Partial: func(*untyped.Serde) *untyped.Serde { return untyped.SerdeOf[*hyperloglog.Sketch](sketchSerde{}) },
 	}
 }
 

@@ -11,8 +11,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // MembersSuffix follows the name of the store of the counts in that of the members. The value of a member is a varint of the number
@@ -20,15 +19,15 @@ import (
 const MembersSuffix = "-members"
 
 // Members says what is counted.
-type Members[K, V, M any] struct {
-	Of    func(K, V) M
-	Serde serde.Serde[M]
+type Members struct {
+	Of    op.Func2
+	Serde *untyped.Serde
 }
 
 // null returns the bytes of a member that does not count, as NULL does not in SQL, or nil if there is none. The default serde writes JSON
 // for the types that can be nil.
-func (Members[K, V, M]) null() []byte {
-	if kind := reflect.TypeFor[M]().Kind(); kind == reflect.Pointer || kind == reflect.Interface {
+func (m Members) null() []byte {
+	if kind := m.Serde.Type.Reflect.Kind(); kind == reflect.Pointer || kind == reflect.Interface {
 		return []byte("null")
 	}
 	return nil
@@ -37,31 +36,31 @@ func (Members[K, V, M]) null() []byte {
 func isNull(member, null []byte) bool { return null != nil && bytes.Equal(member, null) }
 
 // encoder returns a function that returns the bytes of a record's member. They are valid until the next call.
-func (m Members[K, V, M]) encoder(e *op.Env, store string) func(K, V) ([]byte, error) {
-	codec := op.StoreCodec(e, m.Serde, store)
+func (m Members) encoder(e *op.Env, store string) func(key, value op.Value) ([]byte, error) {
+	codec := e.StoreCodec(m.Serde, store)
 	var member []byte
-	return func(key K, value V) (_ []byte, err error) {
-		member, err = codec.Append(member[:0], m.Of(key, value))
+	return func(key, value op.Value) (_ []byte, err error) {
+		member, err = codec.Append(member[:0], m.Of(e.Values, key, value))
 		return member, err
 	}
 }
 
 // counter changes the members of groups.
-type counter[K, V any] struct {
-	members *op.GroupStore[K]
-	encode  func(K, V) ([]byte, error)
+type counter struct {
+	members *op.GroupStore
+	encode  func(key, value op.Value) ([]byte, error)
 	null    []byte
 	old     []byte
 	rows    []byte
 }
 
-func (m Members[K, V, M]) open(e *op.Env, s op.State[K, int64]) (*counter[K, V], error) {
+func (m Members) open(e *op.Env, s op.State) (*counter, error) {
 	members, err := op.OpenGroupStore(e, s.Store+MembersSuffix, s.Key, m.Serde)
-	return &counter[K, V]{members: members, encode: m.encoder(e, s.Store), null: m.null()}, err
+	return &counter{members: members, encode: m.encoder(e, s.Store), null: m.null()}, err
 }
 
 // begin selects a group, and returns its number of members, given the stored one.
-func (c *counter[K, V]) begin(key K, start, count int64) (int64, error) {
+func (c *counter) begin(key op.Value, start, count int64) (int64, error) {
 	if err := c.members.Select(key, start); err != nil || !c.members.MustVerify() {
 		return count, err
 	}
@@ -74,7 +73,7 @@ func (c *counter[K, V]) begin(key K, start, count int64) (int64, error) {
 }
 
 // weight returns what a member adds to the count. A null one is stored too, since it shows that a group has rows.
-func (c *counter[K, V]) weight(member []byte) int64 {
+func (c *counter) weight(member []byte) int64 {
 	if isNull(member, c.null) {
 		return 0
 	}
@@ -82,7 +81,7 @@ func (c *counter[K, V]) weight(member []byte) int64 {
 }
 
 // insert adds a member unless the group has it, and returns the new count.
-func (c *counter[K, V]) insert(member []byte, at, count int64) (int64, error) {
+func (c *counter) insert(member []byte, at, count int64) (int64, error) {
 	if _, found, err := c.members.Get(member); found || err != nil {
 		return count, err
 	}
@@ -95,7 +94,7 @@ func (c *counter[K, V]) insert(member []byte, at, count int64) (int64, error) {
 }
 
 // change adds to the number of rows that have a member, and returns the new count.
-func (c *counter[K, V]) change(member []byte, by, at, count int64) (int64, error) {
+func (c *counter) change(member []byte, by, at, count int64) (int64, error) {
 	stored, found, err := c.members.Get(member)
 	rows, _ := binary.Varint(stored)
 	switch rows += by; {
@@ -112,32 +111,41 @@ func (c *counter[K, V]) change(member []byte, by, at, count int64) (int64, error
 }
 
 // OfStream returns the aggregation that counts the members in a stream.
-func (m Members[K, V, M]) OfStream() op.Aggregation[K, V, Set, int64] {
-	return op.Aggregation[K, V, Set, int64]{
-		Add: func(e *op.Env, s op.State[K, int64]) (op.Step[K, V, int64], error) {
+func (m Members) OfStream() op.Aggregation {
+	return op.Aggregation{
+		Add: func(e *op.Env, s op.State) (op.Step, error) {
 			c, err := m.open(e, s)
-			return c.addValue, err
+			return counting(e, c.addValue), err
 		},
-		Collect: func(e *op.Env, s op.State[K, int64]) op.Step[K, V, Set] {
+		Collect: func(e *op.Env, s op.State) op.Step {
 			encode, limit := m.encoder(e, s.Store), e.PartialLimit(s.Store)
-			return func(r processor.Record[K, V], _ int64, set Set, _ bool) (Set, bool, error) {
+			return func(r op.Record, _ int64, partial op.Value, _ bool) (op.Value, bool, error) {
+				set := untyped.Get[Set](partial)
 				member, err := encode(r.Key, r.Value)
 				if err = cmp.Or(err, op.CheckPartial(len(set.encoded)+len(member), limit)); err == nil {
 					set.add(member)
 				}
-				return set, true, err
+				return untyped.Set(e.Values.New(setType), set), true, err
 			}
 		},
-		Merge: func(e *op.Env, s op.State[K, int64]) (op.Step[K, Set, int64], error) {
+		Merge: func(e *op.Env, s op.State) (op.Step, error) {
 			c, err := m.open(e, s)
-			return c.addSet, err
+			return counting(e, c.addSet), err
 		},
-		Partial: func(serde.Serde[int64]) serde.Serde[Set] { return setSerde{} },
-		Full:    func(s Set) bool { return len(s.encoded) >= maxSetBytes },
+		Partial: func(*untyped.Serde) *untyped.Serde { return untyped.SerdeOf[Set](setSerde{}) },
+		Full:    func(set op.Value) bool { return len(untyped.Get[Set](set).encoded) >= maxSetBytes },
 	}
 }
 
-func (c *counter[K, V]) addValue(r processor.Record[K, V], start, count int64, _ bool) (int64, bool, error) {
+// counting returns the step for a function that changes a count.
+func counting(e *op.Env, f func(r op.Record, start, count int64) (int64, bool, error)) op.Step {
+	return func(r op.Record, start int64, old op.Value, _ bool) (op.Value, bool, error) {
+		count, ok, err := f(r, start, untyped.Get[int64](old))
+		return op.Int64(e.Values, count), ok, err
+	}
+}
+
+func (c *counter) addValue(r op.Record, start, count int64) (int64, bool, error) {
 	member, err := c.encode(r.Key, r.Value)
 	if err == nil {
 		count, err = c.begin(r.Key, start, count)
@@ -148,9 +156,9 @@ func (c *counter[K, V]) addValue(r processor.Record[K, V], start, count int64, _
 	return count, true, err
 }
 
-func (c *counter[K, V]) addSet(r processor.Record[K, Set], start, count int64, _ bool) (_ int64, _ bool, err error) {
+func (c *counter) addSet(r op.Record, start, count int64) (_ int64, _ bool, err error) {
 	count, err = c.begin(r.Key, start, count)
-	for rest := r.Value.encoded; len(rest) > 0 && err == nil; {
+	for rest := untyped.Get[Set](r.Value).encoded; len(rest) > 0 && err == nil; {
 		var member []byte
 		if member, rest, err = cutMember(rest); err == nil {
 			count, err = c.insert(member, r.Timestamp, count)
@@ -160,27 +168,28 @@ func (c *counter[K, V]) addSet(r processor.Record[K, Set], start, count int64, _
 }
 
 // OfTable opens the step that counts the members among the rows of a group. A group without rows has no count.
-func (m Members[K, V, M]) OfTable(e *op.Env, s op.State[K, int64]) (op.Step[K, op.Swap[V], int64], error) {
+func (m Members) OfTable(e *op.Env, s op.State) (op.Step, error) {
 	c, err := m.open(e, s)
-	return c.swap, err
+	return counting(e, c.swap), err
 }
 
-func (c *counter[K, V]) swap(r processor.Record[K, op.Swap[V]], _, count int64, _ bool) (_ int64, _ bool, err error) {
+func (c *counter) swap(r op.Record, _, count int64) (_ int64, _ bool, err error) {
+	swap := op.SwapOf(r.Value)
 	var member []byte // both come before the first write, since the user's function may panic
-	if r.Value.HasOld {
-		member, err = c.encode(r.Key, r.Value.Old)
+	if swap.HasOld {
+		member, err = c.encode(r.Key, swap.Old)
 		c.old = append(c.old[:0], member...)
 	}
-	if err == nil && r.Value.HasNew {
-		member, err = c.encode(r.Key, r.Value.New)
+	if err == nil && swap.HasNew {
+		member, err = c.encode(r.Key, swap.New)
 	}
 	if err == nil {
 		count, err = c.begin(r.Key, 0, count)
 	}
-	if err == nil && r.Value.HasNew {
+	if err == nil && swap.HasNew {
 		count, err = c.change(member, 1, r.Timestamp, count)
 	}
-	if err == nil && r.Value.HasOld {
+	if err == nil && swap.HasOld {
 		count, err = c.change(c.old, -1, r.Timestamp, count)
 	}
 	hasRows := count > 0

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+
+	"github.com/weirstream/weir/streams/internal/capability"
 )
 
 // Keys says where the changelog keys of a store have the bytes by which its records were partitioned.
@@ -38,21 +40,17 @@ type Encoding struct {
 
 // EncodingOf describes a key serde.
 func EncodingOf(key any) (e Encoding) {
-	type windowed interface {
-		PartitionKey(encoded []byte) []byte
-		PartitionSerde() any
-	}
-	if w, ok := key.(windowed); ok {
+	if w, ok := key.(capability.Wrapping); ok {
 		var sample [64]byte
 		e.Tail = len(sample) - len(w.PartitionKey(sample[:]))
 	}
-	for w, ok := key.(windowed); ok; w, ok = key.(windowed) {
+	for w, ok := key.(capability.Wrapping); ok; w, ok = key.(capability.Wrapping) {
 		key = w.PartitionSerde()
 	}
-	if checked, ok := key.(interface{ Unchecked() any }); ok { // a default serde, which writes the same bytes
+	if checked, ok := key.(capability.Checked); ok { // a default serde, which writes the same bytes
 		key = checked.Unchecked()
 	}
-	many, ok := key.(interface{ ManyEncodings() bool })
+	many, ok := key.(capability.ManyEncodings)
 	e.Serde, e.Many = fmt.Sprintf("%T", key), ok && many.ManyEncodings()
 	return e
 }

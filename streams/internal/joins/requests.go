@@ -5,7 +5,6 @@ import (
 	"maps"
 
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // A response whose hash differs from that of the left row does not prove that a newer response is due:
@@ -45,9 +44,8 @@ type request struct {
 //
 // A row whose encoding differs each time would subscribe forever, since only its request shows that a response is current. Repeated
 // subscriptions are therefore pinned, as long as they fill at most half of the table.
-type Requests[K any] struct {
-	key    serde.Serde[K]
-	topic  string
+type Requests struct {
+	key    *op.Codec
 	buf    []byte
 	byRow  map[hash128]request
 	pinned int
@@ -57,23 +55,23 @@ type Requests[K any] struct {
 }
 
 // NewRequests returns the state that [Subscribe] and [Resolve] share in a task.
-func (f *Foreign[K, L, KF, R]) NewRequests(e *op.Env) *Requests[K] {
-	return &Requests[K]{
-		key: op.Retrying(e, apart(f.Key, "pk")), topic: op.Changelog(e.ApplicationID(), f.Store), byRow: map[hash128]request{},
+func (f *Foreign) NewRequests(e *op.Env) *Requests {
+	return &Requests{
+		key: e.StoreCodec(apart(f.Key, "pk"), f.Store), byRow: map[hash128]request{},
 		overtaken: e.Continues(),
 	}
 }
 
 // rowID returns the hash of a row's key.
-func (t *Requests[K]) rowID(key K) (id hash128, err error) {
-	if t.buf, err = t.key.Append(t.buf[:0], t.topic, key); err != nil {
+func (t *Requests) rowID(key op.Value) (id hash128, err error) {
+	if t.buf, err = t.key.Append(t.buf[:0], key); err != nil {
 		return id, fmt.Errorf("subscription key: %w", err)
 	}
 	return murmur3(t.buf), nil
 }
 
 // remove forgets the request of a row and returns it, or the zero value.
-func (t *Requests[K]) remove(row hash128) request {
+func (t *Requests) remove(row hash128) request {
 	r, ok := t.byRow[row]
 	if ok {
 		delete(t.byRow, row)
@@ -85,7 +83,7 @@ func (t *Requests[K]) remove(row hash128) request {
 }
 
 // add records the request of a row that has none.
-func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated, quiet bool) {
+func (t *Requests) add(row hash128, s *Subscription, repeated, quiet bool) {
 	if len(t.byRow) >= maxRequests {
 		maps.DeleteFunc(t.byRow, isUnpinned)
 	}
@@ -98,14 +96,14 @@ func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated, quiet bool)
 	}
 }
 
-func (t *Requests[K]) setDeletedAt(row hash128, at int64) {
+func (t *Requests) setDeletedAt(row hash128, at int64) {
 	r := t.byRow[row]
 	r.deletedAt = at
 	t.byRow[row] = r
 }
 
 // noteResult takes account of a result for an earlier version of a row, which a response without a right row has to retract.
-func (t *Requests[K]) noteResult(row hash128) {
+func (t *Requests) noteResult(row hash128) {
 	if r, ok := t.byRow[row]; ok {
 		r.quiet = false
 		t.byRow[row] = r
@@ -113,14 +111,14 @@ func (t *Requests[K]) noteResult(row hash128) {
 }
 
 // noteChange takes account of a row that may have left its foreign key, and may have another.
-func (t *Requests[K]) noteChange(moved, hasKey bool) { t.overtaken = t.overtaken || moved && hasKey }
+func (t *Requests) noteChange(moved, hasKey bool) { t.overtaken = t.overtaken || moved && hasKey }
 
 // isQuiet reports whether a row without a result requires a response, only to ignore it if it has no right row.
 //
 // A new row of an inner join needs no such response for itself. But if it was deleted a moment ago with the same bytes, a response to
 // that row may still come, and would give a result that nothing retracts. In a backlog of new rows the table fills up, and each row
 // without a match causes a tombstone once its request is forgotten. So those do without, as long as no such response can be on its way.
-func (t *Requests[K]) isQuiet(last request, isNew bool) bool {
+func (t *Requests) isQuiet(last request, isNew bool) bool {
 	return last.quiet || isNew && !last.required && (t.overtaken || len(t.byRow) < maxRequests/2)
 }
 
@@ -137,13 +135,13 @@ const (
 )
 
 // isCurrent reports whether a response is for a row as it is now.
-func (t *Requests[K]) isCurrent(id hash128, row, response rowHash) bool {
+func (t *Requests) isCurrent(id hash128, row, response rowHash) bool {
 	last, awaited := t.byRow[id]
 	return row == response || awaited && last.rowHash == response && row.exists == response.exists
 }
 
 // classify compares a response with its row and the row's request, which it removes if the response answers it.
-func (t *Requests[K]) classify(id hash128, row, response rowHash, matched bool) verdict {
+func (t *Requests) classify(id hash128, row, response rowHash, matched bool) verdict {
 	last, awaited := t.byRow[id]
 	answers, isCurrent := awaited && last.rowHash == response, t.isCurrent(id, row, response)
 	if answers {

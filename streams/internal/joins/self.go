@@ -3,40 +3,40 @@ package joins
 import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Self joins a stream with itself, using one store for both sides. Results have the same order as with two stores:
 // first the new record joined with stored records, then stored records joined with the new one. The record's join with
 // itself is placed among the latter by timestamp.
-type Self[K, V, O any] struct {
-	Side                     Side[K, V]
-	Key                      serde.Serde[K]
+type Self struct {
+	Side                     Side
+	Key                      *untyped.Serde
 	Before, After, Retention int64 // milliseconds; see [Streams]
-	Both                     func(K, V, V) O
+	Join                     op.Joiner
 }
 
 // Open instantiates the operator, which forwards to next.
-func (j Self[K, V, O]) Open(e *op.Env, next op.Next[K, O]) (op.Next[K, V], error) {
-	rows, err := op.OpenWindow(e, j.Side.Store, j.Key, j.Side.Value)
+func (j Self) Open(e *op.Env, next op.Next) (op.Next, error) {
+	rows, err := j.Side.open(e, j.Key)
 	if err != nil {
-		return nil, op.Fail(j.Side.Window, processor.Process, err)
+		return nil, err
 	}
-	s := &selfJoin[K, V, O]{Self: j, env: e, rows: rows, clock: op.OpenClock(e, op.ClockMark(j.Side.Store), j.Side.Join), next: next}
+	s := &selfJoin{Self: j, env: e, rows: rows, clock: op.OpenClock(e, op.ClockMark(j.Side.Store), j.Side.Join), next: next}
 	return s.process, nil
 }
 
-type selfJoin[K, V, O any] struct {
-	Self[K, V, O]
+type selfJoin struct {
+	Self
 
 	env   *op.Env
-	rows  statestore.Window[K, V]
+	rows  op.WindowStore
 	clock *op.Clock
-	next  op.Next[K, O]
+	next  op.Next
 }
 
-func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
+func (s *selfJoin) process(r op.Record) error {
 	switch {
 	case r.NullKey:
 		s.env.Drop(s.Side.Join, op.NullKey)
@@ -60,15 +60,15 @@ func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 	return op.Fail(s.Side.Window, processor.Process, err)
 }
 
-func (s *selfJoin[K, V, O]) join(r *processor.Record[K, V]) error {
-	err := s.each(r, s.Before, s.After, func(v V, at int64) error { return s.send(r, r.Value, v, at) })
+func (s *selfJoin) join(r *op.Record) error {
+	err := s.each(r, s.Before, s.After, func(v op.Value, at int64) error { return s.send(r, r.Value, v, at) })
 	if err != nil {
 		return err
 	}
 	// A record does not join with itself if it is too old to be stored, or if the window requires the right record to be
 	// strictly earlier or later.
 	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.clock.Now()-s.Retention
-	err = s.each(r, s.After, s.Before, func(v V, at int64) error {
+	err = s.each(r, s.After, s.Before, func(v op.Value, at int64) error {
 		if selfPending && at > r.Timestamp {
 			selfPending = false
 			if err := s.send(r, r.Value, r.Value, r.Timestamp); err != nil {
@@ -84,22 +84,23 @@ func (s *selfJoin[K, V, O]) join(r *processor.Record[K, V]) error {
 }
 
 // each calls f for the stored records in the window around r.
-func (s *selfJoin[K, V, O]) each(r *processor.Record[K, V], before, after int64, f func(v V, at int64) error) error {
+func (s *selfJoin) each(r *op.Record, before, after int64, f func(v op.Value, at int64) error) error {
 	s.env.Enter(s.Side.Join)
+	values := s.env.Values.Len()
 	for row, err := range s.rows.Fetch(r.Key, max(0, r.Timestamp-before), max(0, r.Timestamp+after), statestore.Ascending) {
 		if err == nil {
 			err = f(row.Value, row.Start)
 		}
-		if err != nil {
+		if s.env.Values.Release(values); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *selfJoin[K, V, O]) send(r *processor.Record[K, V], left, right V, at int64) error {
+func (s *selfJoin) send(r *op.Record, left, right op.Value, at int64) error {
 	s.env.Enter(s.Side.Join)
-	out := op.WithValue(*r, s.Both(r.Key, left, right))
+	out := r.WithValue(s.Join(s.env.Values, r.Key, left, true, right, true))
 	out.Timestamp = max(r.Timestamp, at)
 	return s.next(out)
 }

@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // instruction tells the right table how to handle a subscription. The values are those of Kafka Streams.
@@ -19,21 +20,35 @@ const (
 )
 
 // Subscription is a left row's request for the right row that its foreign key refers to.
-type Subscription[K any] struct {
+type Subscription struct {
 	hash        hash128 // hash of the left row, unless it was deleted
 	hasHash     bool
 	instruction instruction
-	key         K
+	key         op.Value
 	partition   int32 // destination partition of the response
 }
 
 // Response carries the right row for a subscription, if the row exists.
-type Response[V any] struct {
+type Response struct {
 	hash      hash128
 	hasHash   bool
-	value     V
+	value     op.Value
 	hasValue  bool
 	partition int32 // destination partition; not serialized
+}
+
+//nolint:gochecknoglobals // constants
+var subscriptionType, responseType = untyped.TypeOf[Subscription](), untyped.TypeOf[Response]()
+
+func (s *Subscription) in(a *op.Arena) op.Value { return untyped.Set(a.New(subscriptionType), *s) }
+
+func (r *Response) in(a *op.Arena) op.Value { return untyped.Set(a.New(responseType), *r) }
+
+// Assign implements untyped.Composite.
+func (s *Subscription) Assign(src op.Value) {
+	other := untyped.Get[Subscription](src)
+	other.key = untyped.Assign(s.key, other.key)
+	*s = other
 }
 
 var errSubscription = errors.New("invalid foreign-key join message")
@@ -72,14 +87,15 @@ func readHash(b []byte, version byte, between int) (h hash128, has bool, rest []
 
 // SubscriptionSerde returns the serde for subscriptions, in the format of Kafka Streams: version (with bit 0x80 set if
 // there is no hash), instruction, hash, key, partition.
-func SubscriptionSerde[K any](key serde.Serde[K]) serde.Serde[Subscription[K]] {
-	return subscriptionSerde[K]{apart(key, "pk")}
+func SubscriptionSerde(key *untyped.Serde) *untyped.Serde {
+	return &untyped.Serde{Type: subscriptionType, Coder: subscriptionSerde{apart(key, "pk")}}
 }
 
-type subscriptionSerde[K any] struct{ key serde.Serde[K] }
+type subscriptionSerde struct{ key *untyped.Serde }
 
-// Append implements serde.Serde.
-func (s subscriptionSerde[K]) Append(dst []byte, topic string, v Subscription[K]) ([]byte, error) {
+// Append implements untyped.Coder.
+func (s subscriptionSerde) Append(dst []byte, topic string, value op.Value) ([]byte, error) {
+	v := untyped.Get[Subscription](value)
 	out, err := s.key.Append(appendHash(dst, subscriptionVersion, v.hash, v.hasHash, byte(v.instruction)), topic, v.key)
 	if err != nil {
 		return dst, err
@@ -87,32 +103,34 @@ func (s subscriptionSerde[K]) Append(dst []byte, topic string, v Subscription[K]
 	return binary.BigEndian.AppendUint32(out, uint32(v.partition)), nil
 }
 
-// Decode implements serde.Serde.
-func (s subscriptionSerde[K]) Decode(topic string, b []byte) (v Subscription[K], err error) {
+// Decode implements untyped.Coder.
+func (s subscriptionSerde) Decode(a *op.Arena, topic string, b []byte, _ func(string) []byte) (_ op.Value, err error) {
+	var v Subscription
 	var rest []byte
 	if v.hash, v.hasHash, rest, err = readHash(b, subscriptionVersion, 1); err != nil {
-		return v, err
+		return v.in(a), err
 	}
 	v.instruction = instruction(b[1])
 	if v.instruction > respondIfPresent || len(rest) < partitionLen {
-		return v, fmt.Errorf("%w: instruction %d, %d bytes of key and partition", errSubscription, b[1], len(rest))
+		return op.Value{}, fmt.Errorf("%w: instruction %d, %d bytes of key and partition", errSubscription, b[1], len(rest))
 	}
 	n := len(rest) - partitionLen
 	v.partition = int32(binary.BigEndian.Uint32(rest[n:]))
-	v.key, err = s.key.Decode(topic, rest[:n])
-	return v, err
+	v.key, err = s.key.Decode(a, topic, rest[:n], nil)
+	return v.in(a), err
 }
 
 // ResponseSerde returns the serde for responses, in the format of Kafka Streams: version (with bit 0x80 set if there
 // is no hash), hash, value. An empty value means null.
-func ResponseSerde[V any](value serde.Serde[V]) serde.Serde[Response[V]] {
-	return responseSerde[V]{value}
+func ResponseSerde(value *untyped.Serde) *untyped.Serde {
+	return &untyped.Serde{Type: responseType, Coder: responseSerde{value}}
 }
 
-type responseSerde[V any] struct{ value serde.Serde[V] }
+type responseSerde struct{ value *untyped.Serde }
 
-// Append implements serde.Serde.
-func (s responseSerde[V]) Append(dst []byte, topic string, v Response[V]) ([]byte, error) {
+// Append implements untyped.Coder.
+func (s responseSerde) Append(dst []byte, topic string, value op.Value) ([]byte, error) {
+	v := untyped.Get[Response](value)
 	out := appendHash(dst, responseVersion, v.hash, v.hasHash)
 	if !v.hasValue {
 		return out, nil
@@ -124,13 +142,14 @@ func (s responseSerde[V]) Append(dst []byte, topic string, v Response[V]) ([]byt
 	return out, nil
 }
 
-// Decode implements serde.Serde.
-func (s responseSerde[V]) Decode(topic string, b []byte) (v Response[V], err error) {
+// Decode implements untyped.Coder.
+func (s responseSerde) Decode(a *op.Arena, topic string, b []byte, _ func(string) []byte) (_ op.Value, err error) {
+	var v Response
 	var rest []byte
 	if v.hash, v.hasHash, rest, err = readHash(b, responseVersion, 0); err != nil || len(rest) == 0 {
-		return v, err
+		return v.in(a), err
 	}
 	v.hasValue = true
-	v.value, err = s.value.Decode(topic, rest)
-	return v, err
+	v.value, err = s.value.Decode(a, topic, rest, nil)
+	return v.in(a), err
 }

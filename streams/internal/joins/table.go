@@ -7,43 +7,42 @@ import (
 
 // Table joins each record of a stream with a row of a table. The result has the record's timestamp. Changes to the
 // table produce no results.
-type Table[K, V, KT, VT, O any] struct {
-	Operator  string
-	Key       func(r *processor.Record[K, V]) (KT, bool) // returns the lookup key, or false if the record has none
-	Rows      op.Lookup[KT, VT]
-	Both      func(K, V, VT) O
-	Unmatched func(K, V) O // for records without a row; nil drops them
+type Table struct {
+	Operator string
+	Key      op.Extractor // returns the key to look up; nil for the record's own
+	Rows     op.Lookup
+	Join     op.Joiner
+	Outer    bool // a record without a row has a result
 }
 
 // Open instantiates the operator, which forwards to next.
-func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+func (j Table) Open(e *op.Env, next op.Next) op.Next {
+	return func(r op.Record) error {
 		e.Enter(j.Operator)
 		if r.NullValue {
 			e.Drop(j.Operator, op.NullValue)
 			return nil
 		}
-		key, ok := j.Key(&r)
-		if !ok && j.Unmatched == nil {
+		key, ok := r.Key, !r.NullKey
+		if j.Key != nil {
+			key, ok = j.Key(e.Values, r.Key, r.Value)
+		}
+		if !ok && !j.Outer {
 			e.Drop(j.Operator, op.NullKey)
 			return nil
 		}
-		var row VT
+		var row op.Value
 		if ok {
 			var err error
 			if row, _, ok, err = j.Rows(key, r.Timestamp); err != nil {
 				return op.Fail(j.Operator, processor.Process, err)
 			}
 		}
-		if ok {
-			return next(op.WithValue(r, j.Both(r.Key, r.Value, row)))
+		if !ok {
+			if e.Miss(j.Operator, op.NoRow); !j.Outer {
+				return nil
+			}
 		}
-		if e.Miss(j.Operator, op.NoRow); j.Unmatched == nil {
-			return nil
-		}
-		return next(op.WithValue(r, j.Unmatched(r.Key, r.Value)))
+		return next(r.WithValue(j.Join(e.Values, r.Key, r.Value, true, row, ok)))
 	}
 }
-
-// SameKey is the [Table.Key] that looks up the record's own key.
-func SameKey[K, V any](r *processor.Record[K, V]) (K, bool) { return r.Key, !r.NullKey }

@@ -5,13 +5,10 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Joiner computes a result from the rows of two tables, one of which may be missing.
-type Joiner[K, L, R, VR any] func(key K, left L, hasLeft bool, right R, hasRight bool) VR
-
 // flip returns f with its sides swapped.
-func flip[K, L, R, VR any](f Joiner[K, L, R, VR]) Joiner[K, R, L, VR] {
-	return func(key K, right R, hasRight bool, left L, hasLeft bool) VR {
-		return f(key, left, hasLeft, right, hasRight)
+func flip(f op.Joiner) op.Joiner {
+	return func(a *op.Arena, key, right op.Value, hasRight bool, left op.Value, hasLeft bool) op.Value {
+		return f(a, key, left, hasLeft, right, hasRight)
 	}
 }
 
@@ -26,22 +23,22 @@ type TableSide struct {
 }
 
 // NewResults returns the queue in which the results of a join wait for the changes of its tables.
-func NewResults[K, VR any](e *op.Env, s op.State[K, VR]) *op.DeferredChanges[K, VR] {
-	keys := op.Retrying(e, s.Key)
+func NewResults(e *op.Env, s op.State) *op.DeferredChanges {
+	keys := e.Codec(s.Key, "")
 	var buf []byte
-	return op.NewDeferredChanges(s, func(key K) (_ [2]uint64, err error) {
-		buf, err = keys.Append(buf[:0], "", key)
+	return op.NewDeferredChanges(s, func(key op.Value) (_ [2]uint64, err error) {
+		buf, err = keys.Append(buf[:0], key)
 		return murmur3(buf), err
 	})
 }
 
 // Left joins the changes of the left table with the rows of the right one.
-func Left[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, R], f Joiner[K, L, R, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[L]] {
+func Left(e *op.Env, s TableSide, kind Kind, rows op.Lookup, f op.Joiner, next op.Next) op.Next {
 	join := joinTable(e, s, kind.Left, kind.Right, rows, f, next)
 	if !e.HasRouter() || !kind.Right {
 		return join
 	}
-	return func(r processor.Record[K, op.Change[L]]) error {
+	return func(r op.Record) error {
 		if !e.Filling() || !r.NullValue {
 			return join(r)
 		}
@@ -54,12 +51,12 @@ func Left[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, 
 }
 
 // Right joins the changes of the right table with the rows of the left one.
-func Right[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, L], f Joiner[K, L, R, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[R]] {
+func Right(e *op.Env, s TableSide, kind Kind, rows op.Lookup, f op.Joiner, next op.Next) op.Next {
 	join := joinTable(e, s, kind.Right, kind.Left, rows, flip(f), next)
 	if !e.HasRouter() {
 		return join
 	}
-	return func(r processor.Record[K, op.Change[R]]) error {
+	return func(r op.Record) error {
 		if !e.Filling() {
 			return join(r)
 		}
@@ -76,9 +73,9 @@ func Right[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K,
 //
 // A change is joined with the row that the other table last forwarded, not with a newer one in its cache. So each old result
 // equals the result before it, and if both rows are deleted, the first deletion still finds a match.
-func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter bool, rows op.Lookup[K, VO], f Joiner[K, V, VO, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[V]] {
-	return func(r processor.Record[K, op.Change[V]]) error {
-		if s.Latest && r.Value.Late {
+func joinTable(e *op.Env, s TableSide, thisOuter, otherOuter bool, rows op.Lookup, f op.Joiner, next op.Next) op.Next {
+	return func(r op.Record) error {
+		if s.Latest && r.Late {
 			e.Drop(s.Operator, op.Outdated)
 			return nil
 		}
@@ -89,31 +86,29 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter b
 			return err
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
-		case !thisOuter, r.NullValue && !r.Value.HasOld:
+		case !thisOuter, r.NullValue && !r.HasOld:
 			if (r.NullValue || e.Filling()) && e.Replaying() {
-				return next(op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false))
+				return next(r.WithChange(op.Value{}, false))
 			}
 			return nil
 		}
 		e.Enter(s.Operator)
-		result := func(value V, ok bool) (vr VR, _ bool) {
+		result := func(value op.Value, ok bool) (vr op.Value, _ bool) {
 			if !ok && (!has || !otherOuter) {
 				return vr, false
 			}
-			return f(r.Key, value, ok, other, has), true
+			return f(e.Values, r.Key, value, ok, other, has), true
 		}
-		c := op.Change[VR]{Late: r.Value.Late}
-		var ok bool
-		c.New, ok = result(r.Value.New, !r.NullValue)
+		c := r.WithChange(result(r.Value, !r.NullValue))
 		if s.Old && !e.Filling() { // in an outer join, the other row alone would be an old result that the fill has never sent
-			c.Old, c.HasOld = result(r.Value.Old, r.Value.HasOld)
+			c.Old, c.HasOld = result(r.Old, r.HasOld)
 		}
-		return next(op.WithChange(r, c, ok))
+		return next(c)
 	}
 }
 
 // lookupOther returns the other table's row for a change, and counts a miss if a new row has no match.
-func lookupOther[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V]) (VO, int64, bool, error) {
+func lookupOther(e *op.Env, name string, rows op.Lookup, r *op.Record) (op.Value, int64, bool, error) {
 	other, at, has, err := rows(r.Key, op.LastForwarded)
 	if err == nil && !has && !r.NullValue {
 		e.Miss(name, op.NoRowYet)
@@ -123,8 +118,8 @@ func lookupOther[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r 
 
 // Joined returns the lookup of an unmaterialized join, which is computed on each read. As in Kafka Streams, the result
 // is not versioned even if the input tables are.
-func Joined[K, L, R, VR any](kind Kind, left op.Lookup[K, L], right op.Lookup[K, R], f Joiner[K, L, R, VR]) op.Lookup[K, VR] {
-	return func(key K, asOf int64) (vr VR, at int64, ok bool, err error) {
+func Joined(e *op.Env, kind Kind, left, right op.Lookup, f op.Joiner) op.Lookup {
+	return func(key op.Value, asOf int64) (vr op.Value, at int64, ok bool, err error) {
 		if asOf != op.LastForwarded {
 			asOf = op.Now
 		}
@@ -142,6 +137,6 @@ func Joined[K, L, R, VR any](kind Kind, left op.Lookup[K, L], right op.Lookup[K,
 		case hasRight:
 			at = max(at, atRight)
 		}
-		return f(key, l, hasLeft, r, hasRight), at, true, nil
+		return f(e.Values, key, l, hasLeft, r, hasRight), at, true, nil
 	}
 }

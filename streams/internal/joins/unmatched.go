@@ -1,19 +1,19 @@
 package joins
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
-	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // unmatched is the state shared by both sides of a join: its time, and the records that have no match yet. Arrays are
 // indexed by [sideOf].
-type unmatched[K any] struct {
+type unmatched struct {
 	env      *op.Env
 	operator string
 	span     [2]int64 // how long after its timestamp a record can be matched
@@ -23,26 +23,30 @@ type unmatched[K any] struct {
 	stale    bool      // the oldest record has found a match since the last scan
 	throttle op.Throttle
 
-	topic string                                         // passed to the serdes
-	rows  statestore.KeyValue[unmatchedKey[K], [][]byte] // nil if unmatched records are not buffered
-	hold  *watermark.Hold
-	emit  [2]func(w unmatchedKey[K], value []byte) error
+	rows statestore.KeyValue[unmatchedKey, [][]byte] // nil if unmatched records are not buffered
+	hold *watermark.Hold
+	emit [2]func(w unmatchedKey, value []byte) error
 }
 
 // unmatchedKey is the store key of unmatched records. The store value is a list of their values.
-type unmatchedKey[K any] struct {
+type unmatchedKey struct {
 	at    int64
 	left  bool
-	key   K
+	key   op.Value
 	bound bool // only at is set, as the bound of a scan
 }
 
 // open opens the store and finds the oldest unmatched record.
-func (u *unmatched[K]) open(store string, key serde.Serde[K]) error {
-	var err error
-	if u.rows, err = op.OpenKeyValue(u.env, store, serde.Serde[unmatchedKey[K]](unmatchedKeySerde[K]{key}), serde.Serde[[][]byte](listSerde{})); err != nil {
+func (u *unmatched) open(store string, key *untyped.Serde) error {
+	raw, err := u.env.Store(store)
+	if err != nil {
 		return err
 	}
+	u.rows, err = statestore.AsKeyValue(raw, unmatchedKeyCodec{u.env.StoreCodec(key, store)}, listCodec{})
+	if err := cmp.Or(err, op.CheckStoredKeys(u.env, raw, key, op.KeyPart{Cut: func(b []byte) []byte { return b[min(len(b), unmatchedPrefix):] }})); err != nil {
+		return err
+	}
+	defer u.env.Values.Release(u.env.Values.Len())
 	u.hold = u.env.Hold(u.operator)
 	defer u.updateHold()
 	for row, err := range u.rows.All(statestore.Ascending) {
@@ -54,14 +58,14 @@ func (u *unmatched[K]) open(store string, key serde.Serde[K]) error {
 	return nil
 }
 
-func (u *unmatched[K]) updateHold() {
+func (u *unmatched) updateHold() {
 	if u.grace != op.NoEnd {
 		u.hold.Set(min(u.oldest[0], u.oldest[1]))
 	}
 }
 
 // add buffers an unmatched value, which encode appends to dst.
-func (u *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, error)) error {
+func (u *unmatched) add(w unmatchedKey, encode func(dst []byte) ([]byte, error)) error {
 	list, _, err := u.rows.Get(w)
 	if err != nil {
 		return err
@@ -76,7 +80,7 @@ func (u *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, e
 }
 
 // remove deletes all values under a key, because they have been matched.
-func (u *unmatched[K]) remove(w unmatchedKey[K]) error {
+func (u *unmatched) remove(w unmatchedKey) error {
 	if u.rows == nil {
 		return nil
 	}
@@ -88,7 +92,7 @@ func (u *unmatched[K]) remove(w unmatchedKey[K]) error {
 }
 
 // replace replaces the values under a key.
-func (u *unmatched[K]) replace(w unmatchedKey[K], values [][]byte) error {
+func (u *unmatched) replace(w unmatchedKey, values [][]byte) error {
 	if len(values) == 0 {
 		return u.rows.DeleteAt(w, w.at)
 	}
@@ -96,28 +100,28 @@ func (u *unmatched[K]) replace(w unmatchedKey[K], values [][]byte) error {
 }
 
 // late reports whether a record arrived after the grace period.
-func (u *unmatched[K]) late(at int64) bool { return u.grace != op.NoEnd && at+u.grace < u.clock.Now() }
+func (u *unmatched) late(at int64) bool { return u.grace != op.NoEnd && at+u.grace < u.clock.Now() }
 
 // closesAt returns the time from which any record that could match one with timestamp at is late, or op.NoEnd.
-func (u *unmatched[K]) closesAt(at, span int64) int64 {
+func (u *unmatched) closesAt(at, span int64) int64 {
 	if u.grace == op.NoEnd || at >= op.NoEnd-max(span, 0)-u.grace-1 {
 		return op.NoEnd
 	}
 	return max(0, at+span) + u.grace + 1
 }
 
-func (u *unmatched[K]) closed(at, span int64) bool {
+func (u *unmatched) closed(at, span int64) bool {
 	closes := u.closesAt(at, span)
 	return closes != op.NoEnd && closes <= u.clock.Now()
 }
 
 // due returns the time at which the window of the next unmatched record closes.
-func (u *unmatched[K]) due() int64 {
+func (u *unmatched) due() int64 {
 	return min(u.closesAt(u.oldest[0], u.span[0]), u.closesAt(u.oldest[1], u.span[1]))
 }
 
 // tick emits what has closed. It also finds the oldest record again, so that one that was matched holds nothing back.
-func (u *unmatched[K]) tick() (watermark.Due, error) {
+func (u *unmatched) tick() (watermark.Due, error) {
 	u.clock.Tick(u.closesAt(u.clock.Seen(), max(u.span[0], u.span[1])))
 	if u.stale && u.grace != op.NoEnd {
 		return u.scan()
@@ -126,7 +130,7 @@ func (u *unmatched[K]) tick() (watermark.Due, error) {
 }
 
 // release emits the unmatched records whose windows have closed.
-func (u *unmatched[K]) release() (watermark.Due, error) {
+func (u *unmatched) release() (watermark.Due, error) {
 	if due := u.due(); due == op.NoEnd || due > u.clock.Now() {
 		return watermark.NotDue, nil
 	}
@@ -134,7 +138,7 @@ func (u *unmatched[K]) release() (watermark.Due, error) {
 }
 
 // scan emits records ordered by time, then right before left, then by key, until the windows of both sides are open.
-func (u *unmatched[K]) scan() (watermark.Due, error) {
+func (u *unmatched) scan() (watermark.Due, error) {
 	if !u.throttle.Open(u.env) {
 		return watermark.DueLater, nil
 	}
@@ -147,7 +151,8 @@ func (u *unmatched[K]) scan() (watermark.Due, error) {
 		u.updateHold()
 	}()
 	u.stale = false
-	for row, err := range u.rows.Range(unmatchedKey[K]{at: next, bound: true}, unmatchedKey[K]{at: op.NoEnd, bound: true}, statestore.Ascending) {
+	values := u.env.Values.Len()
+	for row, err := range u.rows.Range(unmatchedKey{at: next, bound: true}, unmatchedKey{at: op.NoEnd, bound: true}, statestore.Ascending) {
 		if err != nil {
 			return watermark.DueLater, err
 		}
@@ -166,19 +171,20 @@ func (u *unmatched[K]) scan() (watermark.Due, error) {
 				return watermark.DueLater, err
 			}
 		}
+		u.env.Values.Release(values)
 	}
 	next = op.NoEnd
 	return watermark.NotDue, nil
 }
 
 // mayHaveClosed reports whether a side may have a record from a time on whose window has closed.
-func (u *unmatched[K]) mayHaveClosed(side byte, from int64) bool {
+func (u *unmatched) mayHaveClosed(side byte, from int64) bool {
 	return u.closed(max(from, u.oldest[side]), u.span[side])
 }
 
 // releaseRow emits the values under one key. Each value is removed before it is emitted; otherwise a value that fails would
 // fail again with every input record.
-func (u *unmatched[K]) releaseRow(w unmatchedKey[K], values [][]byte) error {
+func (u *unmatched) releaseRow(w unmatchedKey, values [][]byte) error {
 	for i, value := range values {
 		if err := u.replace(w, values[i+1:]); err != nil {
 			return err
@@ -191,28 +197,6 @@ func (u *unmatched[K]) releaseRow(w unmatchedKey[K], values [][]byte) error {
 	return nil
 }
 
-// unmatchedEmitter returns a function that emits a buffered value as an unmatched result.
-func unmatchedEmitter[K, V, O any](
-	e *op.Env, side Side[K, V], key serde.Serde[K], topic string, joinUnmatched func(K, V) O, next op.Next[K, O],
-) func(w unmatchedKey[K], value []byte) error {
-	result := &op.Result[K, V]{Operator: side.Join, Topic: topic, Key: key, Value: apart(side.Value, side.Join)}
-	values := op.Retrying(e, apart(side.Value, side.Join))
-	return func(w unmatchedKey[K], value []byte) error {
-		if joinUnmatched == nil || len(value) == 0 || value[0] != sideOf(w.left) {
-			return fmt.Errorf("value of an unmatched join record: %w", statestore.ErrCorrupt)
-		}
-		v, err := values.Decode(topic, value[1:])
-		if err != nil {
-			return err
-		}
-		result.Record = processor.Record[K, V]{Key: w.key, Value: v, Timestamp: w.at}
-		return result.Emit(e, func() error {
-			e.Miss(side.Join, op.NoMatch)
-			return next(processor.Record[K, O]{Key: w.key, Value: joinUnmatched(w.key, v), Timestamp: w.at})
-		})
-	}
-}
-
 func sideOf(left bool) byte {
 	if left {
 		return 1
@@ -220,35 +204,38 @@ func sideOf(left bool) byte {
 	return 0
 }
 
-// unmatchedKeySerde encodes a key in the format of Kafka Streams: timestamp, side, record key. Byte order is emit order.
-type unmatchedKeySerde[K any] struct{ key serde.Serde[K] }
+// unmatchedKeyCodec encodes a key in the format of Kafka Streams: timestamp, side, record key. Byte order is emit order.
+type unmatchedKeyCodec struct{ key *op.Codec }
 
-// Append implements serde.Serde.
-func (s unmatchedKeySerde[K]) Append(dst []byte, topic string, w unmatchedKey[K]) ([]byte, error) {
+// unmatchedPrefix is the size of the timestamp and the side.
+const unmatchedPrefix = 9
+
+// Append implements statestore.Codec.
+func (s unmatchedKeyCodec) Append(dst []byte, w unmatchedKey) ([]byte, error) {
 	if dst = binary.BigEndian.AppendUint64(dst, uint64(w.at)); w.bound {
 		return dst, nil
 	}
-	return s.key.Append(append(dst, sideOf(w.left)), topic, w.key)
+	return s.key.Append(append(dst, sideOf(w.left)), w.key)
 }
 
-// Decode implements serde.Serde.
-func (s unmatchedKeySerde[K]) Decode(topic string, b []byte) (w unmatchedKey[K], err error) {
-	if len(b) < 9 || b[8] > 1 {
+// Decode implements statestore.Codec.
+func (s unmatchedKeyCodec) Decode(b []byte) (w unmatchedKey, err error) {
+	if len(b) < unmatchedPrefix || b[8] > 1 {
 		return w, fmt.Errorf("key of an unmatched join record: %w", statestore.ErrCorrupt)
 	}
 	w.at, w.left = int64(binary.BigEndian.Uint64(b)), b[8] == 1
-	w.key, err = s.key.Decode(topic, b[9:])
+	w.key, err = s.key.Decode(b[unmatchedPrefix:])
 	return w, err
 }
 
-// listSerde encodes a list of byte strings in the format of Kafka Streams: a flag for variable-size elements, the count,
+// listCodec encodes a list of byte strings in the format of Kafka Streams: a flag for variable-size elements, the count,
 // and each element prefixed with its length.
-type listSerde struct{}
+type listCodec struct{}
 
 const variableSize = 1
 
-// Append implements serde.Serde.
-func (listSerde) Append(dst []byte, _ string, list [][]byte) ([]byte, error) {
+// Append implements statestore.Codec.
+func (listCodec) Append(dst []byte, list [][]byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint32(append(dst, variableSize), uint32(len(list)))
 	for _, b := range list {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(b))), b...)
@@ -258,8 +245,8 @@ func (listSerde) Append(dst []byte, _ string, list [][]byte) ([]byte, error) {
 
 func badList() error { return fmt.Errorf("list of values: %w", statestore.ErrCorrupt) }
 
-// Decode implements serde.Serde.
-func (listSerde) Decode(_ string, b []byte) ([][]byte, error) {
+// Decode implements statestore.Codec.
+func (listCodec) Decode(b []byte) ([][]byte, error) {
 	if len(b) < 5 || b[0] != variableSize {
 		return nil, badList()
 	}

@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -21,20 +21,11 @@ import (
 //
 // A replay without transactions can give a number to another version, and the left table's changelog may be ahead of this one or behind
 // it. So a version is stored when it is sent, and a response is for it only if the hash agrees too.
-type Versions[K, L any] struct {
-	rows  groupStore[K]
-	left  serde.Serde[L]
-	topic string
-	name  [8]byte
-	buf   []byte
-}
-
-// groupStore is the part of [op.GroupStore] that [Versions] uses.
-type groupStore[K any] interface {
-	Select(key K, start int64) error
-	Get(name []byte) (value []byte, ok bool, err error)
-	Put(name, value []byte, at int64) (stored bool, err error)
-	Delete(name []byte, at int64) error
+type Versions struct {
+	rows *op.GroupStore
+	left *op.Codec
+	name [8]byte
+	buf  []byte
 }
 
 // span is the range of a row's versions that may still get a result, as three big-endian numbers.
@@ -54,16 +45,16 @@ const spanSize = 24
 var errSpan = errors.New("invalid row in the versions of a foreign-key join")
 
 // OpenVersions opens the store of a join's versions.
-func OpenVersions[K, L any](e *op.Env, store string, key serde.Serde[K], left serde.Serde[L]) (*Versions[K, L], error) {
-	rows, err := op.OpenGroupStore(e, store, key, serde.Bytes())
-	return &Versions[K, L]{rows: rows, left: op.Retrying(e, left), topic: op.Changelog(e.ApplicationID(), store)}, err
+func OpenVersions(e *op.Env, store string, key, left *untyped.Serde) (*Versions, error) {
+	rows, err := op.OpenGroupStore(e, store, key, untyped.SerdeOf(serde.Bytes()))
+	return &Versions{rows: rows, left: e.StoreCodec(left, store)}, err
 }
 
 // unnumbered returns the hash of the row that a response is for.
 func unnumbered(h hash128) rowHash { return rowHash{hash128{h[0]}, h[0] != 0} }
 
 // span selects a row and returns its span. ok is false if its last subscription has a response.
-func (v *Versions[K, L]) span(key K) (s span, ok bool, err error) {
+func (v *Versions) span(key op.Value) (s span, ok bool, err error) {
 	if err := v.rows.Select(key, 0); err != nil {
 		return s, false, err
 	}
@@ -77,7 +68,7 @@ func (v *Versions[K, L]) span(key K) (s span, ok bool, err error) {
 	return span{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint64(b[16:])}, true, nil
 }
 
-func (v *Versions[K, L]) putSpan(s span, at int64) error {
+func (v *Versions) putSpan(s span, at int64) error {
 	v.buf = v.buf[:0]
 	for _, n := range [...]uint64{s.first, s.last, s.firstHash} {
 		v.buf = binary.BigEndian.AppendUint64(v.buf, n)
@@ -87,9 +78,9 @@ func (v *Versions[K, L]) putSpan(s span, at int64) error {
 }
 
 // put stores the entry of a version.
-func (v *Versions[K, L]) put(number uint64, h hash128, value L, exists bool, at int64) (err error) {
+func (v *Versions) put(number uint64, h hash128, value op.Value, exists bool, at int64) (err error) {
 	if v.buf = binary.BigEndian.AppendUint64(v.buf[:0], h[0]); exists {
-		v.buf, err = v.left.Append(v.buf, v.topic, value)
+		v.buf, err = v.left.Append(v.buf, value)
 	}
 	if err == nil {
 		_, err = v.rows.Put(v.nameOf(number), v.buf, at)
@@ -97,18 +88,18 @@ func (v *Versions[K, L]) put(number uint64, h hash128, value L, exists bool, at 
 	return err
 }
 
-func (v *Versions[K, L]) nameOf(number uint64) []byte {
+func (v *Versions) nameOf(number uint64) []byte {
 	return binary.BigEndian.AppendUint64(v.name[:0], number)
 }
 
 // keep stores the new version of a changed row, which has the hash h, and returns its number.
-func (v *Versions[K, L]) keep(r *processor.Record[K, op.Change[L]], h hash128, hash func(L, bool) (hash128, bool, error)) (uint64, error) {
+func (v *Versions) keep(r *op.Record, h hash128, hash func(op.Value, bool) (hash128, bool, error)) (uint64, error) {
 	s, ok, err := v.span(r.Key)
 	if !ok && err == nil {
 		s, err = v.begin(r, hash)
 	}
 	if s.last++; err == nil {
-		err = v.put(s.last, h, r.Value.New, !r.NullValue, r.Timestamp)
+		err = v.put(s.last, h, r.Value, !r.NullValue, r.Timestamp)
 	}
 	if err != nil {
 		return 0, err
@@ -117,14 +108,14 @@ func (v *Versions[K, L]) keep(r *processor.Record[K, op.Change[L]], h hash128, h
 }
 
 // begin returns a span with the old value of a row. Responses to an earlier span may still come, so this one gets other numbers.
-func (v *Versions[K, L]) begin(r *processor.Record[K, op.Change[L]], hash func(L, bool) (hash128, bool, error)) (s span, err error) {
+func (v *Versions) begin(r *op.Record, hash func(op.Value, bool) (hash128, bool, error)) (s span, err error) {
 	s.first = rand.Uint64() //nolint:gosec // it need not be secret
-	if s.last = s.first; !r.Value.HasOld {
+	if s.last = s.first; !r.HasOld {
 		return s, nil
 	}
-	h, _, err := hash(r.Value.Old, true)
+	h, _, err := hash(r.Old, true)
 	if s.firstHash = h[0]; err == nil {
-		err = v.put(s.first, h, r.Value.Old, true, r.Timestamp)
+		err = v.put(s.first, h, r.Old, true, r.Timestamp)
 	}
 	return s, err
 }
@@ -158,7 +149,7 @@ func (s *span) find(response hash128) (uint64, age) {
 }
 
 // take returns the version of a row that a response is for. If that is an earlier one, it forgets those before it.
-func (v *Versions[K, L]) take(key K, response hash128, at int64) (age, entry, error) {
+func (v *Versions) take(key op.Value, response hash128, at int64) (age, entry, error) {
 	s, ok, err := v.span(key)
 	if !ok {
 		return settled, nil, err
@@ -179,16 +170,16 @@ func (v *Versions[K, L]) take(key K, response hash128, at int64) (age, entry, er
 }
 
 // decode returns the value of an entry. exists is false for a deletion.
-func (v *Versions[K, L]) decode(e entry) (value L, exists bool, err error) {
+func (v *Versions) decode(e entry) (value op.Value, exists bool, err error) {
 	if e.hasHash(0) {
 		return value, false, nil
 	}
-	value, err = v.left.Decode(v.topic, e[8:])
+	value, err = v.left.Decode(e[8:])
 	return value, true, err
 }
 
 // settle forgets the versions of a row.
-func (v *Versions[K, L]) settle(key K, at int64) error {
+func (v *Versions) settle(key op.Value, at int64) error {
 	s, ok, err := v.span(key)
 	if !ok {
 		return err
@@ -197,7 +188,7 @@ func (v *Versions[K, L]) settle(key K, at int64) error {
 }
 
 // forget deletes the versions from one number up to another.
-func (v *Versions[K, L]) forget(from, until uint64, at int64) error {
+func (v *Versions) forget(from, until uint64, at int64) error {
 	for n := from; n != until; n++ {
 		if err := v.rows.Delete(v.nameOf(n), at); err != nil {
 			return err

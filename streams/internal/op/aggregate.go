@@ -3,8 +3,8 @@ package op
 import "github.com/weirstream/weir/streams/processor"
 
 // Aggregate folds the records of each key into that key's row. The row's timestamp is the largest record timestamp.
-func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], step Step[K, V, A]) Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+func Aggregate(e *Env, operator string, table *Rows, step Step) Next {
+	return func(r Record) error {
 		switch {
 		case r.NullKey:
 			e.Drop(operator, NullKey)
@@ -19,7 +19,7 @@ func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], step Ste
 			return err
 		}
 		if old.ok && table.expired(old.at, r.Timestamp) {
-			old = row[A]{}
+			old = row{}
 		}
 		agg, ok, err := step(r, 0, old.value, old.ok)
 		if err != nil {
@@ -32,29 +32,26 @@ func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], step Ste
 		if old, err = table.oldRow(r.Key); err != nil {
 			return err
 		}
-		return table.put(r.Key, row[A]{value: agg, ok: ok, at: at}, old, r.Headers)
+		return table.put(r.Key, row{value: agg, ok: ok, at: at}, old, r.Headers)
 	}
 }
 
 // Table stores the latest value of each key. Without a store it only forwards records, with no old values.
-func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V], error) {
+func Table(e *Env, s State, next Next) (Next, error) {
 	if s.Store == "" {
-		return func(r processor.Record[K, V]) error {
+		return func(r Record) error {
 			if r.NullKey {
 				e.Drop(s.Operator, NullKey)
 				return nil
 			}
-			return next(processor.Record[K, Change[V]]{
-				Key: r.Key, Value: Change[V]{New: r.Value}, NullValue: r.NullValue,
-				Timestamp: r.Timestamp, Headers: r.Headers,
-			})
+			return next(r)
 		}, nil
 	}
 	table, err := OpenTable(e, s, next)
 	if err != nil {
 		return nil, err
 	}
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		if r.NullKey {
 			e.Drop(s.Operator, NullKey)
 			return nil
@@ -64,6 +61,6 @@ func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V]
 		if err != nil {
 			return err
 		}
-		return table.put(r.Key, row[V]{value: r.Value, ok: !r.NullValue, at: r.Timestamp}, old, r.Headers)
+		return table.put(r.Key, row{value: r.Value, ok: !r.NullValue, at: r.Timestamp}, old, r.Headers)
 	}, nil
 }

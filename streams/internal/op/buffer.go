@@ -16,7 +16,7 @@ import (
 var ErrBufferFull = errors.New("buffer is full")
 
 // buffer is a suppression buffer: a store of rows and an in-memory index of their emit order, which is rebuilt from
-// the store when the task starts. It holds encoded rows, so that one type serves all tables.
+// the store when the task starts.
 type buffer struct {
 	rows  statestore.KeyValue[string, bufferedRow] // by encoded key
 	order tree

@@ -7,49 +7,49 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
-// Aggregation is an aggregation whose records can be combined into partial aggregates of type P, before a repartition topic. Each
+// Aggregation is an aggregation whose records can be combined into partial aggregates, before a repartition topic. Each
 // function opens a step for one task. s is the state of the whole aggregation, whose store only Add and Merge can use.
-type Aggregation[K, V, P, A any] struct {
-	Add     func(e *Env, s State[K, A]) (Step[K, V, A], error) // nil if records are always combined
-	Collect func(e *Env, s State[K, A]) Step[K, V, P]
-	Merge   func(e *Env, s State[K, A]) (Step[K, P, A], error)
-	Partial func(value serde.Serde[A]) serde.Serde[P]
-	Full    func(P) bool // reports whether a partial aggregate must be sent before it grows further; may be nil
+type Aggregation struct {
+	Add     func(e *Env, s State) (Step, error) // nil if records are always combined
+	Collect func(e *Env, s State) Step
+	Merge   func(e *Env, s State) (Step, error)
+	Partial func(value *untyped.Serde) *untyped.Serde
+	Full    func(Value) bool // reports whether a partial aggregate must be sent before it grows further; may be nil
 }
 
 // Merging returns the aggregation of a fold, whose partial aggregates are aggregates.
-func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggregation[K, V, A, A] {
-	return Aggregation[K, V, A, A]{
-		Add: func(*Env, State[K, A]) (Step[K, V, A], error) { return fold.Step(), nil },
-		Collect: func(e *Env, s State[K, A]) Step[K, V, A] {
+func Merging(fold Fold, merge Func3) Aggregation {
+	return Aggregation{
+		Add: func(e *Env, _ State) (Step, error) { return fold.Step(e), nil },
+		Collect: func(e *Env, s State) Step {
 			x := isolate(e, s)
-			return func(r processor.Record[K, V], _ int64, old A, has bool) (agg A, ok bool, err error) {
-				agg, err = x.apply(old, has, func(old A) A {
-					old, ok = fold(r.Key, r.Value, r.NullValue, old, has)
+			return func(r Record, _ int64, old Value, has bool) (agg Value, ok bool, err error) {
+				agg, err = x.apply(old, has, func(old Value) Value {
+					old, ok = fold(e.Values, r.Key, r.Value, r.NullValue, old, has)
 					return old
 				})
 				return agg, ok, err
 			}
 		},
-		Merge: func(e *Env, s State[K, A]) (Step[K, A, A], error) {
+		Merge: func(e *Env, s State) (Step, error) {
 			raw, err := e.Store(s.Store)
 			x, shared := isolate(e, s), err == nil && raw.Spec().Kind == statestore.KindWindow // a partial aggregate goes to each of its windows
-			return func(r processor.Record[K, A], _ int64, old A, has bool) (_ A, _ bool, err error) {
+			return func(r Record, _ int64, old Value, has bool) (_ Value, _ bool, err error) {
 				if shared {
 					r.Value, err = x.copy(r.Value)
 				}
 				if !has || err != nil {
 					return r.Value, true, err
 				}
-				return merge(r.Key, old, r.Value), true, nil
+				return merge(e.Values, r.Key, old, r.Value), true, nil
 			}, err
 		},
-		Partial: func(value serde.Serde[A]) serde.Serde[A] { return value },
+		Partial: func(value *untyped.Serde) *untyped.Serde { return value },
 	}
 }
 
@@ -69,7 +69,7 @@ type Combining struct {
 	Off     bool     // each record is forwarded at once, because an operator downstream would notice a delay
 }
 
-type combiner[K, V, P any] struct {
+type combiner struct {
 	Combining
 
 	seen      int64           // the highest timestamp
@@ -77,34 +77,36 @@ type combiner[K, V, P any] struct {
 	limit     int             // of partials
 	e         *Env
 	operator  string
-	collect   Step[K, V, P]
-	full      func(P) bool
-	key       codec[K]
+	collect   Step
+	full      func(Value) bool
+	key       *Codec
+	copyKeys  bool        // a key may share memory with a value that changes, or be large
 	panes     *grid.Panes // nil without windows
-	partials  []partial[K, P]
+	partials  []partial
 	index     map[string]int // into partials, by key and pane
 	buf       []byte
 	latest    int64 // a later timestamp was not plausible when the clock was last read
 	scheduled bool
 	hold      *watermark.Hold
-	result    *Result[K, P]
-	next      Next[K, P]
+	result    *Result
+	next      Next
 }
 
-type partial[K, P any] struct {
-	row[P]
+type partial struct {
+	row
 
-	key K
+	key Value
 }
 
 // Combiner returns the operator that merges the records of each key and pane in memory, and forwards the partial aggregates before each
 // commit. They are thus never part of a commit, and need no store. A partial aggregate has the highest timestamp of its records, which
 // all have the same windows.
-func (f Aggregation[K, V, P, A]) Combiner(e *Env, s State[K, A], how Combining, next Next[K, P]) Next[K, V] {
-	result := newResult(e, State[K, P]{Operator: s.Operator, Store: s.Store, Key: s.Key, Value: f.Partial(s.Value)})
-	c := &combiner[K, V, P]{
+func (f Aggregation) Combiner(e *Env, s State, how Combining, next Next) Next {
+	result := newResult(e, State{Operator: s.Operator, Store: s.Store, Key: s.Key, Value: f.Partial(s.Value)})
+	c := &combiner{
 		Combining: how, e: e, operator: s.Operator, collect: f.Collect(e, s), full: f.Full,
-		key: newCodec(e, s.Key, result.Topic), index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next,
+		key: e.Codec(s.Key, result.Topic), copyKeys: !isInteger(s.Key.Type),
+		index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next,
 	}
 	if c.limit = maxPartials; how.Windows != nil {
 		c.panes = &grid.Panes{Grid: how.Windows.Grid}
@@ -119,6 +121,7 @@ func (f Aggregation[K, V, P, A]) Combiner(e *Env, s State[K, A], how Combining, 
 
 // Flush makes all combiners forward what they hold, upstream first, and reports whether any held something.
 func (e *Env) Flush() (flushed bool, _ error) {
+	defer e.Values.Clear()
 	for _, flush := range slices.Backward(e.combiners) {
 		held, err := flush()
 		if flushed = flushed || held; err != nil {
@@ -128,7 +131,7 @@ func (e *Env) Flush() (flushed bool, _ error) {
 	return flushed, nil
 }
 
-func (c *combiner[K, V, P]) process(r processor.Record[K, V]) error {
+func (c *combiner) process(r Record) error {
 	if !c.mayBeLate(r.Timestamp) {
 		// The rows of a fill must be the same records each time, and a host that is not a task does not flush.
 		return c.add(&r, c.Off || c.e.Filling() || c.e.tracker == nil)
@@ -140,7 +143,7 @@ func (c *combiner[K, V, P]) process(r processor.Record[K, V]) error {
 }
 
 // mayBeLate takes note of a timestamp, and reports whether one of its windows would have closed in this task if no record were held.
-func (c *combiner[K, V, P]) mayBeLate(at int64) bool {
+func (c *combiner) mayBeLate(at int64) bool {
 	if c.seen = max(c.seen, at); c.gate == nil || at == c.seen {
 		return false
 	}
@@ -148,7 +151,7 @@ func (c *combiner[K, V, P]) mayBeLate(at int64) bool {
 	return at < closed && c.Windows.First(max(at, 0)).End <= closed
 }
 
-func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error {
+func (c *combiner) add(r *Record, thenFlush bool) error {
 	c.e.Enter(c.operator)
 	p, err := c.find(r.Key, r.Timestamp)
 	if err != nil {
@@ -164,7 +167,7 @@ func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error
 	if !p.ok { // the record that has added it may have failed
 		p.at = r.Timestamp
 	}
-	p.value, p.ok, p.at = value, ok, max(p.at, r.Timestamp)
+	p.value, p.ok, p.at = untyped.Assign(p.value, value), ok, max(p.at, r.Timestamp)
 	if !thenFlush || len(c.partials) > 1 { // a record that passes on its own must find the time that it would without a combiner
 		c.hold.Lower(r.Timestamp)
 	}
@@ -177,24 +180,26 @@ func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error
 }
 
 // find returns the partial aggregate for a record.
-func (c *combiner[K, V, P]) find(key K, at int64) (_ *partial[K, P], err error) {
+func (c *combiner) find(key Value, at int64) (_ *partial, err error) {
 	if c.buf, err = c.key.Append(binary.BigEndian.AppendUint64(c.buf[:0], uint64(c.pane(at))), key); err != nil {
 		return nil, err
 	}
 	i, ok := c.index[string(c.buf)]
 	if !ok {
-		if !isInteger[K]() { // the key may share memory with a value that changes, or is large
+		if c.copyKeys {
 			if key, err = c.key.Decode(c.buf[8:]); err != nil {
 				return nil, err
 			}
 		}
-		i, c.partials = len(c.partials), append(c.partials, partial[K, P]{row[P]{at: at}, key})
+		i = len(c.partials)
+		p := extend(&c.partials)
+		p.key, p.at = untyped.Assign(p.key, key), at
 		c.index[string(c.buf)] = i
 	}
 	return &c.partials[i], nil
 }
 
-func (c *combiner[K, V, P]) pane(at int64) int64 {
+func (c *combiner) pane(at int64) int64 {
 	if at > c.latest {
 		c.latest = c.e.Now().Add(maxClockSkew).UnixMilli()
 	}
@@ -212,7 +217,7 @@ func (c *combiner[K, V, P]) pane(at int64) int64 {
 	}
 }
 
-func (c *combiner[K, V, P]) schedule() {
+func (c *combiner) schedule() {
 	var cancel func()
 	c.scheduled = true
 	cancel = c.e.Schedule(maxCombineDelay, processor.WallClock, func(int64) error {
@@ -223,7 +228,7 @@ func (c *combiner[K, V, P]) schedule() {
 	})
 }
 
-func (c *combiner[K, V, P]) flush() (held bool, _ error) {
+func (c *combiner) flush() (held bool, _ error) {
 	if len(c.partials) == 0 {
 		return false, nil
 	}
@@ -234,12 +239,16 @@ func (c *combiner[K, V, P]) flush() (held bool, _ error) {
 			continue
 		}
 		c.result.set(p.key, p.row, nil)
-		p.row = row[P]{}
+		p.ok = false
 		if err := c.result.Emit(c.e, emit); err != nil {
+			p.value.Clear()
 			return true, err
 		}
 	}
-	clear(c.partials)
+	for _, p := range c.partials {
+		p.key.Clear()
+		p.value.Clear()
+	}
 	clear(c.index)
 	c.partials = c.partials[:0]
 	c.hold.Set(watermark.Max)

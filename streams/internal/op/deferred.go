@@ -7,7 +7,6 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // A join looks up the rows that the other table has forwarded. While a change of that table is on its way, in a cache or through
@@ -88,47 +87,48 @@ func (e *Env) settle() (released bool, _ error) {
 }
 
 // Deferred is a queue of records that wait until a backlog is empty.
-type Deferred[K, V any] struct {
+type Deferred struct {
 	e       *Env
-	records []deferredRecord[K, V]
+	records []deferredRecord
 	count   *int // how many at the end of records have not been released
 	hold    *watermark.Hold
-	result  Result[K, V]
-	next    Next[K, V]
+	result  Result
+	next    Next
 }
 
-type deferredRecord[K, V any] struct {
-	record processor.Record[K, V]
+type deferredRecord struct {
+	record Record
 	origin uint64
 	replay bool
 }
 
 // NewDeferred returns the queue of the operator of s, which releases its records to next. The serdes of s may be nil, and describe
 // a record that fails. Like timers, queues must be created from the sinks upward.
-func NewDeferred[K, V any](e *Env, s State[K, V], awaited *Backlog, next Next[K, V]) *Deferred[K, V] {
-	d := &Deferred[K, V]{e: e, count: e.deferredCount(s.Operator), hold: e.Hold(s.Operator), next: next}
-	d.result = Result[K, V]{Operator: s.Operator, Topic: Changelog(e.ApplicationID(), s.Operator), Key: s.Key, Value: s.Value}
+func NewDeferred(e *Env, s State, awaited *Backlog, next Next) *Deferred {
+	d := &Deferred{e: e, count: e.deferredCount(s.Operator), hold: e.Hold(s.Operator), next: next}
+	d.result = Result{Operator: s.Operator, Topic: Changelog(e.ApplicationID(), s.Operator), Key: s.Key, Value: s.Value}
 	e.settlers = append(e.settlers, settler{d.count, awaited, d.release})
 	return d
 }
 
 // Add appends a record.
-func (d *Deferred[K, V]) Add(r processor.Record[K, V]) {
-	d.records = append(d.records, deferredRecord[K, V]{})
+func (d *Deferred) Add(r Record) {
+	extend(&d.records).replay = false
 	*d.count++
 	d.set(len(d.records)-1, r)
 }
 
-func (d *Deferred[K, V]) set(i int, r processor.Record[K, V]) {
-	r.Headers = cloneHeaders(r.Headers)
-	d.records[i] = deferredRecord[K, V]{r, d.e.origin(), d.records[i].replay || d.e.Replaying()}
+func (d *Deferred) set(i int, r Record) {
+	own := &d.records[i]
+	own.record.Assign(r)
+	own.origin, own.replay = d.e.origin(), own.replay || d.e.Replaying()
 	d.hold.Lower(r.Timestamp)
 }
 
 // first returns the index of the first record that has not been released.
-func (d *Deferred[K, V]) first() int { return len(d.records) - *d.count }
+func (d *Deferred) first() int { return len(d.records) - *d.count }
 
-func (d *Deferred[K, V]) release() error {
+func (d *Deferred) release() error {
 	for *d.count > 0 {
 		r := &d.records[d.first()]
 		*d.count--
@@ -137,13 +137,15 @@ func (d *Deferred[K, V]) release() error {
 			return err
 		}
 	}
-	clear(d.records)
+	for i := range d.records {
+		d.records[i].record.Assign(Record{})
+	}
 	d.records = d.records[:0]
 	d.hold.Set(watermark.Max)
 	return nil
 }
 
-func (d *Deferred[K, V]) emit() error {
+func (d *Deferred) emit() error {
 	return d.result.Emit(d.e, func() error { return d.next(d.result.Record) })
 }
 
@@ -157,25 +159,24 @@ func cloneHeaders(headers []processor.Header) []processor.Header {
 }
 
 // DeferredChanges defers the changes of a table, and merges those of one row as a cache does.
-type DeferredChanges[K, V any] struct {
-	state State[K, V]
-	id    func(K) ([2]uint64, error)
-	queue *Deferred[K, Change[V]] // nil until Connect
-	index map[[2]uint64]int       // into the queue's records
-	next  Next[K, Change[V]]
+type DeferredChanges struct {
+	state State
+	id    func(Value) ([2]uint64, error)
+	queue *Deferred         // nil until Connect
+	index map[[2]uint64]int // into the queue's records
+	next  Next
 }
 
 // NewDeferredChanges returns the deferred changes of the operator of s. s.Old is set if they have old values. id hashes a key.
-func NewDeferredChanges[K, V any](s State[K, V], id func(K) ([2]uint64, error)) *DeferredChanges[K, V] {
-	return &DeferredChanges[K, V]{state: s, id: id, index: map[[2]uint64]int{}}
+func NewDeferredChanges(s State, id func(Value) ([2]uint64, error)) *DeferredChanges {
+	return &DeferredChanges{state: s, id: id, index: map[[2]uint64]int{}}
 }
 
 // Connect sets the backlog that changes wait for, and their destination.
-func (c *DeferredChanges[K, V]) Connect(e *Env, awaited *Backlog, next Next[K, Change[V]]) {
-	s := State[K, Change[V]]{Operator: c.state.Operator, Key: c.state.Key, Value: newValueSerde[V]{inner: c.state.Value}}
+func (c *DeferredChanges) Connect(e *Env, awaited *Backlog, next Next) {
 	c.next = next
-	c.queue = NewDeferred(e, s, awaited, func(r processor.Record[K, Change[V]]) error {
-		if c.state.Old && r.NullValue && !r.Value.HasOld && !e.Replaying() {
+	c.queue = NewDeferred(e, c.state, awaited, func(r Record) error {
+		if c.state.Old && r.NullValue && !r.HasOld && !e.Replaying() {
 			return nil
 		}
 		return next(r)
@@ -183,8 +184,8 @@ func (c *DeferredChanges[K, V]) Connect(e *Env, awaited *Backlog, next Next[K, C
 }
 
 // Input returns an input whose changes are deferred unless other is empty. If other is nil, they always are.
-func (c *DeferredChanges[K, V]) Input(other *Backlog) Next[K, Change[V]] {
-	return func(r processor.Record[K, Change[V]]) error {
+func (c *DeferredChanges) Input(other *Backlog) Next {
+	return func(r Record) error {
 		if *c.queue.count == 0 && other != nil && other.Empty() || c.queue.e.Filling() { // no table changes during a fill
 			return c.next(r)
 		}
@@ -193,8 +194,8 @@ func (c *DeferredChanges[K, V]) Input(other *Backlog) Next[K, Change[V]] {
 		case err != nil:
 			return Fail(c.state.Operator, processor.Serialize, err)
 		case ok:
-			first := &c.queue.records[i].record.Value
-			r.Value.Old, r.Value.HasOld = first.Old, first.HasOld
+			first := &c.queue.records[i].record
+			r.Old, r.HasOld = first.Old, first.HasOld
 			c.queue.set(i, r)
 		default:
 			c.index[id] = len(c.queue.records)
@@ -205,7 +206,7 @@ func (c *DeferredChanges[K, V]) Input(other *Backlog) Next[K, Change[V]] {
 }
 
 // find returns the position of a key's change in the queue, if it has one.
-func (c *DeferredChanges[K, V]) find(key K) (id [2]uint64, i int, ok bool, err error) {
+func (c *DeferredChanges) find(key Value) (id [2]uint64, i int, ok bool, err error) {
 	const maxReused = 256 // clearing a map takes as long as its largest size
 	switch {
 	case len(c.queue.records) > 0:
@@ -220,28 +221,17 @@ func (c *DeferredChanges[K, V]) find(key K) (id [2]uint64, i int, ok bool, err e
 }
 
 // Lookup returns the table's rows, in which a deferred change has not been forwarded yet. That needs old values.
-func (c *DeferredChanges[K, V]) Lookup(rows Lookup[K, V]) Lookup[K, V] {
-	return func(key K, asOf int64) (V, int64, bool, error) {
+func (c *DeferredChanges) Lookup(rows Lookup) Lookup {
+	return func(key Value, asOf int64) (Value, int64, bool, error) {
 		value, at, ok, err := rows(key, asOf)
 		if err != nil || asOf != LastForwarded || *c.queue.count == 0 {
 			return value, at, ok, err
 		}
 		_, i, deferred, err := c.find(key)
 		if deferred {
-			change := &c.queue.records[i].record.Value
+			change := &c.queue.records[i].record
 			return change.Old, at, change.HasOld, nil
 		}
 		return value, at, ok, err
 	}
-}
-
-// newValueSerde encodes the new value of a change, for a dead letter. It cannot decode.
-type newValueSerde[V any] struct {
-	serde.Serde[Change[V]]
-	inner serde.Serde[V]
-}
-
-// Append implements serde.Serde.
-func (s newValueSerde[V]) Append(dst []byte, topic string, c Change[V]) ([]byte, error) {
-	return append(dst, encodeAny(s.inner, topic, c.New)...), nil
 }

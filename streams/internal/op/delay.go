@@ -6,9 +6,9 @@ import (
 	"math"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Delay buffers the records of a stream for a grace period of event time, so that late rows of a versioned table
@@ -19,65 +19,67 @@ import (
 // key, and a sequence number (big-endian uint32) that distinguishes duplicates. The value has the layout described in
 // rowformat.go, without fixed fields. The time is saved with every commit, so a restart does not change which
 // records are late.
-type Delay[K, V any] struct {
+type Delay struct {
 	Operator string
 	Store    string
-	Key      serde.Serde[K]
-	Value    serde.Serde[V]
+	Key      *untyped.Serde
+	Value    *untyped.Serde
 	Grace    int64 // in milliseconds
 }
 
 // delay is a running Delay.
-type delay[K, V any] struct {
+type delay struct {
 	e        *Env
 	operator string
 	grace    int64
-	rows     statestore.KeyValue[delayKey[K], delayValue[V]]
+	rows     statestore.KeyValue[delayKey, delayValue]
 	clock    *Clock
 	hold     *watermark.Hold
 	oldest   int64  // timestamp of the oldest buffered record; MaxInt64 if there is none
 	seq      uint32 // sequence number of the next row
-	next     Next[K, V]
-	result   *Result[K, V]
+	next     Next
+	result   *Result
 }
 
 // delayKey is the store key of a buffered record.
-type delayKey[K any] struct {
+type delayKey struct {
 	at    int64
-	key   K
+	key   Value
 	seq   uint32
 	bound bool // only at is set, as the bound of a scan
 }
 
-type delayValue[V any] struct {
-	value   V
+type delayValue struct {
+	value   Value
 	headers []processor.Header
 }
 
 // Open instantiates the operator, which forwards to next.
-func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
+func (d Delay) Open(e *Env, next Next) (Next, error) {
 	raw, err := e.Store(d.Store)
 	if err != nil {
 		return nil, Fail(d.Operator, processor.Process, err)
 	}
 	topic := Changelog(e.ApplicationID(), d.Store)
-	p := &delay[K, V]{
+	p := &delay{
 		e: e, operator: d.Operator, clock: OpenClock(e, d.Store, d.Operator), hold: e.Hold(d.Operator), grace: d.Grace, oldest: math.MaxInt64, next: next,
-		result: &Result[K, V]{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
+		result: &Result{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
 	}
-	p.rows, err = statestore.AsKeyValue(raw, delayKeyCodec[K]{newCodec(e, d.Key, topic)}, delayValueCodec[V]{newCodec(e, d.Value, topic)})
+	p.rows, err = statestore.AsKeyValue(raw, delayKeyCodec{e.Codec(d.Key, topic)}, delayValueCodec{e.Codec(d.Value, topic)})
 	if err == nil {
 		err = CheckStoredKeys(e, raw, d.Key, KeyPart{Cut: cutDelayedKey})
 	}
 	if err != nil {
 		return nil, Fail(d.Operator, processor.Process, err)
 	}
+	values := e.Values.Len()
 	for r, err := range p.rows.All(statestore.Ascending) {
 		if err != nil {
 			return nil, Fail(d.Operator, processor.Process, fmt.Errorf("read store %s: %w", d.Store, err))
 		}
 		p.oldest = min(p.oldest, r.Key.at)
 		p.seq = max(p.seq, r.Key.seq+1)
+		e.Values.Release(values)
 	}
 	p.updateHold()
 	e.OnTick(d.Operator, func() (watermark.Due, error) {
@@ -87,7 +89,7 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 }
 
 // process buffers a record. A record with a null key or value is forwarded immediately and does not advance the clock.
-func (d *delay[K, V]) process(r processor.Record[K, V]) error {
+func (d *delay) process(r Record) error {
 	if r.NullKey || r.NullValue {
 		return d.next(r)
 	}
@@ -97,10 +99,10 @@ func (d *delay[K, V]) process(r processor.Record[K, V]) error {
 		return d.next(r)
 	}
 	d.e.Enter(d.operator)
-	at := delayKey[K]{at: r.Timestamp, key: r.Key, seq: d.seq}
+	at := delayKey{at: r.Timestamp, key: r.Key, seq: d.seq}
 	d.seq++
 	d.oldest = min(d.oldest, r.Timestamp)
-	if err := d.rows.PutAt(at, delayValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
+	if err := d.rows.PutAt(at, delayValue{r.Value, r.Headers}, r.Timestamp); err != nil {
 		return Fail(d.operator, processor.Process, err)
 	}
 	d.updateHold()
@@ -108,20 +110,20 @@ func (d *delay[K, V]) process(r processor.Record[K, V]) error {
 	return Fail(d.operator, processor.Process, err)
 }
 
-func (d *delay[K, V]) updateHold() {
+func (d *delay) updateHold() {
 	if d.grace != NoEnd {
 		d.hold.Set(d.oldest)
 	}
 }
 
 // release forwards buffered records with a timestamp of at most to.
-func (d *delay[K, V]) release(to int64) (watermark.Due, error) {
+func (d *delay) release(to int64) (watermark.Due, error) {
 	if d.oldest > to {
 		return watermark.NotDue, nil
 	}
 	defer d.updateHold()
-	left := EmitChunk
-	for r, err := range d.rows.Range(delayKey[K]{at: d.oldest, bound: true}, delayKey[K]{at: NoEnd, bound: true}, statestore.Ascending) {
+	left, values := EmitChunk, d.e.Values.Len()
+	for r, err := range d.rows.Range(delayKey{at: d.oldest, bound: true}, delayKey{at: NoEnd, bound: true}, statestore.Ascending) {
 		if err != nil {
 			return watermark.DueLater, err
 		}
@@ -135,20 +137,21 @@ func (d *delay[K, V]) release(to int64) (watermark.Due, error) {
 		if err := d.rows.DeleteAt(r.Key, r.Key.at); err != nil {
 			return watermark.DueLater, err
 		}
-		d.result.set(r.Key.key, row[V]{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
+		d.result.set(r.Key.key, row{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
 		if err := d.result.Emit(d.e, func() error { return d.next(d.result.Record) }); err != nil {
 			return watermark.DueNow, err
 		}
+		d.e.Values.Release(values)
 	}
 	d.oldest = math.MaxInt64
 	return watermark.NotDue, nil
 }
 
 // delayKeyCodec encodes a delayKey so that byte order is the order in which records are forwarded.
-type delayKeyCodec[K any] struct{ key codec[K] }
+type delayKeyCodec struct{ key *Codec }
 
 // Append implements statestore.Codec.
-func (c delayKeyCodec[K]) Append(dst []byte, h delayKey[K]) ([]byte, error) {
+func (c delayKeyCodec) Append(dst []byte, h delayKey) ([]byte, error) {
 	if dst = binary.BigEndian.AppendUint64(dst, uint64(h.at)); h.bound {
 		return dst, nil
 	}
@@ -157,7 +160,7 @@ func (c delayKeyCodec[K]) Append(dst []byte, h delayKey[K]) ([]byte, error) {
 }
 
 // Decode implements statestore.Codec.
-func (c delayKeyCodec[K]) Decode(b []byte) (h delayKey[K], err error) {
+func (c delayKeyCodec) Decode(b []byte) (h delayKey, err error) {
 	n := len(b) - 4
 	if n < 8 {
 		return h, fmt.Errorf("key of a buffered record has only %d bytes: %w", len(b), statestore.ErrCorrupt)
@@ -175,16 +178,16 @@ func cutDelayedKey(b []byte) []byte {
 	return b[8 : len(b)-4]
 }
 
-type delayValueCodec[V any] struct{ value codec[V] }
+type delayValueCodec struct{ value *Codec }
 
 // Append implements statestore.Codec.
-func (c delayValueCodec[V]) Append(dst []byte, h delayValue[V]) ([]byte, error) {
+func (c delayValueCodec) Append(dst []byte, h delayValue) ([]byte, error) {
 	b, err := c.value.Append([]byte{}, h.value)
 	return appendHeaders(appendField(append(dst, rowFormat...), b), h.headers), err
 }
 
 // Decode implements statestore.Codec.
-func (c delayValueCodec[V]) Decode(b []byte) (h delayValue[V], err error) {
+func (c delayValueCodec) Decode(b []byte) (h delayValue, err error) {
 	_, b, err = readRowPrefix(b, 0)
 	if err != nil {
 		return h, err

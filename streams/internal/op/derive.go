@@ -4,33 +4,33 @@ import "github.com/weirstream/weir/streams/processor"
 
 // RowFunc computes a row of one table from a row of another; either may be absent. An absent row has the zero value,
 // which is what the functions of a downstream stream receive for a tombstone.
-type RowFunc[K, V, V2 any] func(key K, value V, ok bool) (V2, bool, error)
+type RowFunc func(key, value Value, ok bool) (Value, bool, error)
 
 // FilterRows keeps the rows for which test returns want.
-func FilterRows[K, V any](e *Env, name string, test func(K, V) bool, want bool) RowFunc[K, V, V] {
-	return func(key K, value V, ok bool) (V, bool, error) {
+func FilterRows(e *Env, name string, test Predicate, want bool) RowFunc {
+	return func(key, value Value, ok bool) (Value, bool, error) {
 		e.Enter(name)
 		if !ok || test(key, value) != want {
-			return *new(V), false, nil
+			return Value{}, false, nil
 		}
 		return value, true, nil
 	}
 }
 
 // MapRows maps the value of each row.
-func MapRows[K, V, V2 any](e *Env, name string, f func(K, V) V2) RowFunc[K, V, V2] {
-	return func(key K, value V, ok bool) (v V2, _ bool, err error) {
+func MapRows(e *Env, name string, f Func2) RowFunc {
+	return func(key, value Value, ok bool) (v Value, _ bool, err error) {
 		if !ok {
 			return v, false, nil
 		}
 		e.Enter(name)
-		return f(key, value), true, nil
+		return f(e.Values, key, value), true, nil
 	}
 }
 
 // Derive computes each row of a table from a row of another table, and stores it if s has a store. If skipRedundant is set
 // and old values are known, tombstones for rows that did not exist are dropped.
-func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedundant bool, next Next[K, Change[V2]]) (Next[K, Change[V]], error) {
+func Derive(e *Env, s State, f RowFunc, skipRedundant bool, next Next) (Next, error) {
 	skipRedundant = skipRedundant && s.Old
 	if s.Store == "" {
 		return derive(e, s, f, skipRedundant, next), nil
@@ -39,8 +39,8 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedun
 	if err != nil {
 		return nil, err
 	}
-	return func(r processor.Record[K, Change[V]]) error {
-		now, ok, err := f(r.Key, r.Value.New, !r.NullValue)
+	return func(r Record) error {
+		now, ok, err := f(r.Key, r.Value, !r.NullValue)
 		if err != nil {
 			return Fail(s.Operator, processor.Process, err)
 		}
@@ -48,17 +48,17 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedun
 		if err != nil || skipRedundant && table.next != nil && !ok && !old.ok && !e.Replaying() {
 			return err
 		}
-		return table.put(r.Key, row[V2]{value: now, ok: ok, at: r.Timestamp}, old, r.Headers)
+		return table.put(r.Key, row{value: now, ok: ok, at: r.Timestamp}, old, r.Headers)
 	}, nil
 }
 
 // derive is Derive without a store.
-func derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedundant bool, next Next[K, Change[V2]]) Next[K, Change[V]] {
-	return func(r processor.Record[K, Change[V]]) error {
-		now, ok, err := f(r.Key, r.Value.New, !r.NullValue)
-		c := Change[V2]{New: now, Late: r.Value.Late}
+func derive(e *Env, s State, f RowFunc, skipRedundant bool, next Next) Next {
+	return func(r Record) error {
+		now, ok, err := f(r.Key, r.Value, !r.NullValue)
+		c := r.WithChange(now, ok)
 		if s.Old && err == nil {
-			c.Old, c.HasOld, err = f(r.Key, r.Value.Old, r.Value.HasOld)
+			c.Old, c.HasOld, err = f(r.Key, r.Old, r.HasOld)
 		}
 		if err != nil {
 			return Fail(s.Operator, processor.Process, err)
@@ -66,20 +66,18 @@ func derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedun
 		if skipRedundant && !ok && !c.HasOld && !e.Replaying() {
 			return nil
 		}
-		return next(WithChange(r, c, ok))
+		return next(c)
 	}
 }
 
-// WithChange returns r with its change replaced by c.
-func WithChange[K, V, V2 any](r processor.Record[K, Change[V]], c Change[V2], ok bool) processor.Record[K, Change[V2]] {
-	return processor.Record[K, Change[V2]]{
-		Key: r.Key, Value: c, NullValue: !ok, Timestamp: r.Timestamp, Headers: r.Headers,
-	}
+// WithChange returns the change r with another row, which exists if ok is set, and without an old one.
+func (r *Record) WithChange(value Value, ok bool) Record {
+	return Record{Key: r.Key, Value: value, NullValue: !ok, Late: r.Late, Timestamp: r.Timestamp, Headers: r.Headers}
 }
 
 // Materialize writes incoming rows to the store, if s has one. The store supplies the old values, so upstream
 // operators need not send them.
-func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, Change[V]], error) {
+func Materialize(e *Env, s State, next Next) (Next, error) {
 	if s.Store == "" {
 		return next, nil
 	}
@@ -87,19 +85,19 @@ func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next
 	if err != nil {
 		return nil, err
 	}
-	return func(r processor.Record[K, Change[V]]) error {
+	return func(r Record) error {
 		e.Enter(s.Operator)
 		old, err := table.oldRow(r.Key)
 		if err != nil {
 			return err
 		}
-		return table.put(r.Key, row[V]{value: r.Value.New, ok: !r.NullValue, at: r.Timestamp}, old, r.Headers)
+		return table.put(r.Key, row{value: r.Value, ok: !r.NullValue, at: r.Timestamp}, old, r.Headers)
 	}, nil
 }
 
 // DerivedLookup returns the lookup of an unmaterialized table, whose rows are computed from another table on each read.
-func DerivedLookup[K, V, V2 any](rows Lookup[K, V], f RowFunc[K, V, V2]) Lookup[K, V2] {
-	return func(key K, asOf int64) (v V2, at int64, ok bool, err error) {
+func DerivedLookup(rows Lookup, f RowFunc) Lookup {
+	return func(key Value, asOf int64) (v Value, at int64, ok bool, err error) {
 		value, at, ok, err := rows(key, asOf)
 		if err != nil {
 			return v, at, false, err

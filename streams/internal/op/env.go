@@ -1,8 +1,8 @@
 // Package op implements the processors behind the operators of the DSL.
 //
-// An operator is a closure that passes a typed record to the operators downstream. It is created once per task and
-// called from the goroutine that drives the task. Records are never boxed, and are serialized only at sources, sinks
-// and stores.
+// An operator is a closure that passes a record to the operators downstream. It is created once per task and called from the goroutine
+// that drives the task. Keys and values have no Go types here (see package untyped), and are serialized only at sources, sinks and
+// stores.
 package op
 
 import (
@@ -12,28 +12,20 @@ import (
 	"runtime/debug"
 
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Next processes a record through all operators downstream of some node.
-type Next[K, V any] func(processor.Record[K, V]) error
-
-// Change is the value that tables forward to each other: the new value, which is absent if the record has NullValue
-// set, and the old value. Late marks an out-of-order update of a versioned table, which already has a newer version of
-// the row. Operators that use only the latest version drop such updates (KIP-914).
-type Change[V any] struct {
-	New, Old V
-	HasOld   bool
-	Late     bool
-}
-
 // Env is what the operators of one task share.
 type Env struct {
 	processor.Host
-	current     string    // the operator that is running, for error messages
-	tracker     tracker   // nil if the host does not implement tracker
-	emitting    describer // the deferred result that is being forwarded, or nil
+	// Values has the keys and values of the record in progress.
+	Values *untyped.Arena
+
+	current     string  // the operator that is running, for error messages
+	tracker     tracker // nil if the host does not implement tracker
+	emitting    *Result // the deferred result that is being forwarded, or nil
 	punctuating bool
 	replaying   bool // see [Env.asReplay]
 	windows     []watchedWindow
@@ -44,7 +36,7 @@ type Env struct {
 	deferred    map[string]*int        // see [Env.deferredCount]
 	settlers    []settler              // downstream first
 	combiners   []func() (bool, error) // downstream first; see [Env.Flush]
-	timerStores map[string]any         // see [TimerStore.open]
+	timerStores map[string]*timers     // see [TimerStore.open]
 	checked     map[checkedKeys]bool
 	router      *fill.Router // nil unless the task has stored rows to send
 
@@ -54,8 +46,8 @@ type Env struct {
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
 	e := &Env{
-		Host: h, timeline: new(watermark.Timeline),
-		unemitted: map[string]*int64{}, deferred: map[string]*int{}, timerStores: map[string]any{}, checked: map[checkedKeys]bool{},
+		Host: h, Values: new(untyped.Arena), timeline: new(watermark.Timeline),
+		unemitted: map[string]*int64{}, deferred: map[string]*int{}, timerStores: map[string]*timers{}, checked: map[checkedKeys]bool{},
 	}
 	if f, ok := h.(filler); ok {
 		e.router = f.Router()
@@ -138,35 +130,4 @@ func Fail(operator string, stage processor.Stage, err error) error {
 		return err
 	}
 	return &processor.Error{Operator: operator, Stage: stage, Err: err}
-}
-
-// FanOut forwards each record to all of next, in order.
-func FanOut[K, V any](next []Next[K, V]) Next[K, V] {
-	switch len(next) {
-	case 0:
-		return func(processor.Record[K, V]) error { return nil }
-	case 1:
-		return next[0]
-	default:
-		return func(r processor.Record[K, V]) error {
-			for _, n := range next {
-				if err := n(r); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-	}
-}
-
-// with returns r with a new non-null key and value.
-func with[K, V, K2, V2 any](r processor.Record[K, V], key K2, value V2) processor.Record[K2, V2] {
-	return processor.Record[K2, V2]{Key: key, Value: value, Timestamp: r.Timestamp, Headers: r.Headers}
-}
-
-// WithValue returns r with a new non-null value.
-func WithValue[K, V, V2 any](r processor.Record[K, V], value V2) processor.Record[K, V2] {
-	return processor.Record[K, V2]{
-		Key: r.Key, Value: value, NullKey: r.NullKey, Timestamp: r.Timestamp, Headers: r.Headers,
-	}
 }

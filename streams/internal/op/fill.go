@@ -2,8 +2,8 @@ package op
 
 import (
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // filler is a host that may send stored rows through its operators. See package fill.
@@ -15,12 +15,12 @@ type filler interface {
 }
 
 // Gate returns next behind the router's flag for an edge.
-func Gate[K, V any](e *Env, from, child string, next Next[K, V]) Next[K, V] {
+func Gate(e *Env, from, child string, next Next) Next {
 	if e.router == nil {
 		return next
 	}
 	open := e.router.Edge(from, child)
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		if !*open {
 			return nil
 		}
@@ -40,19 +40,20 @@ func (e *Env) incomplete(store string) bool {
 }
 
 // offerRows lets the task forward the rows of a table's store. key returns the table's key for a stored key and window.
-func offerRows[K, KR, V any](e *Env, s State[K, V], windowed bool, next Next[KR, Change[V]], key func(key K, start, end int64) KR) {
+func offerRows(e *Env, s State, windowed bool, next Next, key keyOf) {
 	if e.router == nil {
 		return
 	}
 	result, unemitted := newResult(e, s), e.unemittedRows(s.Store)
 	result.windowed = windowed
-	keys, values := newCodec(e, s.Key, result.Topic), newCodec(e, s.Value, result.Topic)
+	keys, values := e.Codec(s.Key, result.Topic), e.Codec(s.Value, result.Topic)
 	storeTime := e.storeTime(s.Store)
 	e.router.Tables[s.Store] = func(r *fill.Row, deleted bool) (err error) {
+		defer e.Values.Release(e.Values.Len())
 		if unemitted(storeTime(r), Now) {
 			return nil
 		}
-		now, old := row[V]{ok: true, at: r.Timestamp}, row[V]{}
+		now, old := row{ok: true, at: r.Timestamp}, row{}
 		if now.at < 0 {
 			now.at = max(r.End, 0)
 		}
@@ -64,11 +65,11 @@ func offerRows[K, KR, V any](e *Env, s State[K, V], windowed bool, next Next[KR,
 			return Fail(s.Operator, processor.Deserialize, err)
 		}
 		if deleted {
-			now, old = row[V]{at: now.at}, now
+			now, old = row{at: now.at}, now
 		}
 		result.set(k, now, nil)
 		result.start, result.end = r.Start, r.End
-		return result.Emit(e, func() error { return forward(next, key(k, r.Start, r.End), now, old, nil) })
+		return result.Emit(e, func() error { return forward(next, key(e.Values, k, r.Start, r.End), now, old, nil) })
 	}
 }
 
@@ -82,10 +83,11 @@ func (e *Env) storeTime(store string) func(*fill.Row) int64 {
 
 // bufferedChanges returns a function that forwards a row of a suppression buffer. If pending is set, that is the change which was
 // held back. Otherwise it is the row that was last emitted for the key, if there is one.
-func bufferedChanges[K, V any](e *Env, s State[K, V], pending bool, next Next[K, Change[V]]) func(*fill.Row) error {
+func bufferedChanges(e *Env, s State, pending bool, next Next) func(*fill.Row) error {
 	result := newResult(e, s)
-	keys, values := newCodec(e, s.Key, result.Topic), newCodec(e, s.Value, result.Topic)
+	keys, values := e.Codec(s.Key, result.Topic), e.Codec(s.Value, result.Topic)
 	return func(r *fill.Row) error {
+		defer e.Values.Release(e.Values.Len())
 		w, err := bufferedRowCodec{}.Decode(r.Value)
 		if err != nil {
 			return Fail(s.Operator, processor.Deserialize, err)
@@ -95,7 +97,7 @@ func bufferedChanges[K, V any](e *Env, s State[K, V], pending bool, next Next[K,
 				return nil
 			}
 		}
-		var now, prior row[V]
+		var now, prior row
 		k, err := keys.Decode(r.Key)
 		if err == nil {
 			now, err = decodeRow(values, w.value, w.time)
@@ -112,21 +114,22 @@ func bufferedChanges[K, V any](e *Env, s State[K, V], pending bool, next Next[K,
 }
 
 // ReceiveSuppressed lets a table take the rows of a suppression that used to follow it.
-func ReceiveSuppressed[K, V any](e *Env, operator string, key serde.Serde[K], value serde.Serde[V], next Next[K, Change[V]]) {
+func ReceiveSuppressed(e *Env, operator string, key, value *untyped.Serde, next Next) {
 	e.router.Receivers[operator] = func(store string) func(*fill.Row) error {
-		return bufferedChanges(e, State[K, V]{Operator: operator, Store: store, Key: key, Value: value}, true, next)
+		return bufferedChanges(e, State{Operator: operator, Store: store, Key: key, Value: value}, true, next)
 	}
 }
 
 // Receive lets an operator without a grace period take the records that an earlier version has buffered for one.
-func (d Delay[K, V]) Receive(e *Env, next Next[K, V]) {
+func (d Delay) Receive(e *Env, next Next) {
 	if e.router == nil {
 		return
 	}
 	e.router.Receivers[d.Operator] = func(store string) func(*fill.Row) error {
-		result := newResult(e, State[K, V]{Operator: d.Operator, Store: store, Key: d.Key, Value: d.Value})
-		keys, values := delayKeyCodec[K]{newCodec(e, d.Key, result.Topic)}, delayValueCodec[V]{newCodec(e, d.Value, result.Topic)}
+		result := newResult(e, State{Operator: d.Operator, Store: store, Key: d.Key, Value: d.Value})
+		keys, values := delayKeyCodec{e.Codec(d.Key, result.Topic)}, delayValueCodec{e.Codec(d.Value, result.Topic)}
 		return func(r *fill.Row) error {
+			defer e.Values.Release(e.Values.Len())
 			k, err := keys.Decode(r.Key)
 			if err != nil {
 				return Fail(d.Operator, processor.Deserialize, err)
@@ -135,16 +138,16 @@ func (d Delay[K, V]) Receive(e *Env, next Next[K, V]) {
 			if err != nil {
 				return Fail(d.Operator, processor.Deserialize, err)
 			}
-			result.set(k.key, row[V]{value: v.value, ok: true, at: k.at}, v.headers)
+			result.set(k.key, row{value: v.value, ok: true, at: k.at}, v.headers)
 			return result.Emit(e, func() error { return next(result.Record) })
 		}
 	}
 }
 
 // withUnknownDeletions passes the deletion of a row without an old value to next as in a replay: the row may be downstream.
-func withUnknownDeletions[K, V any](e *Env, next Next[K, Change[V]]) Next[K, Change[V]] {
-	return func(r processor.Record[K, Change[V]]) error {
-		if r.NullValue && !r.Value.HasOld {
+func withUnknownDeletions(e *Env, next Next) Next {
+	return func(r Record) error {
+		if r.NullValue && !r.HasOld {
 			return e.asReplay(true, func() error { return next(r) })
 		}
 		return next(r)

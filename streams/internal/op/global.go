@@ -6,28 +6,32 @@ import (
 	"hash/fnv"
 	"reflect"
 	"strconv"
+	"sync"
 
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // noTopic is the topic for bytes that are only compared. A serde registers no schema for it, and needs no registry.
 const noTopic = ""
 
 // GlobalKeys implements graph.KeyEncoding for a key serde with many encodings.
-type GlobalKeys[K any] struct {
+type GlobalKeys struct {
 	Topic string
-	Serde serde.Serde[K]
+	Serde *untyped.Serde
+
+	arenas sync.Pool // apps can share a topology
 }
 
 // Normalize decodes a key and encodes it again.
-func (g *GlobalKeys[K]) Normalize(dst, b []byte, header func(string) []byte) (_ []byte, err error) {
-	var key K
-	if withHeaders, ok := g.Serde.(serde.HeaderDecoder[K]); ok {
-		key, err = withHeaders.DecodeWithHeaders(g.Topic, b, header)
-	} else {
-		key, err = g.Serde.Decode(g.Topic, b)
+func (g *GlobalKeys) Normalize(dst, b []byte, header func(string) []byte) ([]byte, error) {
+	values, ok := g.arenas.Get().(*Arena)
+	if !ok {
+		values = new(Arena)
 	}
+	defer g.arenas.Put(values)
+	defer values.Release(0)
+	key, err := g.Serde.Decode(values, g.Topic, b, header)
 	if err != nil {
 		return dst, err
 	}
@@ -35,10 +39,10 @@ func (g *GlobalKeys[K]) Normalize(dst, b []byte, header func(string) []byte) (_ 
 }
 
 // Version returns a hash of the serde's type, the key's fields, and the encoding of the zero key.
-func (g *GlobalKeys[K]) Version() string {
-	text := fmt.Appendf(nil, "%T", g.Serde)
-	text = appendFields(text, reflect.TypeFor[K](), map[reflect.Type]bool{})
-	text = append(text, encodeAny(g.Serde, noTopic, *new(K))...)
+func (g *GlobalKeys) Version() string {
+	text := fmt.Appendf(nil, "%T", g.Serde.Typed)
+	text = appendFields(text, g.Serde.Type.Reflect, map[reflect.Type]bool{})
+	text = append(text, encodeAny(g.Serde, noTopic, Value{})...)
 	h := fnv.New64a()
 	_, _ = h.Write(text) // a hash never fails
 	return strconv.FormatUint(h.Sum64(), 16)
@@ -70,14 +74,14 @@ type storedHeaders interface {
 }
 
 // globalValues decodes the row that was last read from a global table, with its headers.
-type globalValues[V any] struct {
-	serde.Serde[V]
-	decoder *Decoder[V]
+type globalValues struct {
+	untyped.Coder
+	decoder *Decoder
 	rows    storedHeaders
 }
 
-// Decode implements serde.Serde.
-func (g globalValues[V]) Decode(topic string, b []byte) (v V, err error) {
+// Decode implements untyped.Coder.
+func (g globalValues) Decode(_ *Arena, topic string, b []byte, _ func(string) []byte) (v Value, err error) {
 	m := processor.Message{Topic: topic}
 	if m.Headers, err = g.rows.Headers(); err != nil {
 		return v, err
@@ -86,36 +90,34 @@ func (g globalValues[V]) Decode(topic string, b []byte) (v V, err error) {
 }
 
 // OpenGlobalRows returns the lookup of a global table.
-func OpenGlobalRows[K, V any](e *Env, store, topic string, key serde.Serde[K], value serde.Serde[V]) (Lookup[K, V], error) {
+func OpenGlobalRows(e *Env, store, topic string, key, value *untyped.Serde) (Lookup, error) {
 	rows, err := e.Global(store)
 	if err != nil {
 		return nil, err
 	}
-	if stored, ok := rows.(storedHeaders); ok {
-		if d := NewDecoder(value); d.withHeaders != nil {
-			value = globalValues[V]{value, d, stored}
-		}
+	if stored, ok := rows.(storedHeaders); ok && value.ReadsHeaders {
+		value = &untyped.Serde{Type: value.Type, Coder: globalValues{value.Coder, NewDecoder(e.Values, value), stored}}
 	}
 	keyTopic := topic
-	if serde.HasManyEncodings(key) {
+	if key.ManyEncodings {
 		keyTopic = noTopic
 	}
-	key, value = Retrying(e, key), Retrying(e, value)
+	keys, values := e.Codec(key, keyTopic), e.Codec(value, topic)
 	var k, row, failed []byte
-	return func(of K, _ int64) (v V, at int64, ok bool, err error) {
-		if k, err = key.Append(k[:0], keyTopic, of); err != nil {
+	return func(of Value, _ int64) (v Value, at int64, ok bool, err error) {
+		if k, err = keys.Append(k[:0], of); err != nil {
 			return v, 0, false, err
 		}
 		// An update between the reads of a row and of its header takes the header away, so a failure counts only if the row stays.
 		var failure error
 		for failedAt := int64(0); ; failed, failedAt = append(failed[:0], row...), at {
 			if row, at, ok, err = rows.Get(row[:0], k); err != nil || !ok {
-				return *new(V), 0, false, err
+				return Value{}, 0, false, err
 			}
 			if failure != nil && at == failedAt && bytes.Equal(row, failed) {
-				return v, at, false, failure
+				return Value{}, at, false, failure
 			}
-			if v, failure = value.Decode(topic, row); failure == nil {
+			if v, failure = values.Decode(row); failure == nil {
 				return v, at, true, nil
 			}
 		}

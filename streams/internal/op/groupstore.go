@@ -7,21 +7,15 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // GroupStore is a key-value or window store with many rows for each group of an aggregation, such as the members of a set. The key of
 // a row is the length of the group's key as a big-endian uint32, that key, and the name of the row within the group.
 //
 // Its methods concern the group that was last selected. The slices that they return or pass on are valid until the next call.
-type GroupStore[K any] struct {
-	groupRows
-
-	key statestore.Codec[K]
-}
-
-// groupRows is the part of a [GroupStore] that does not depend on the type of its keys.
-type groupRows struct {
+type GroupStore struct {
+	key     *Codec
 	e       *Env
 	scanner scanner
 	plain   statestore.KeyValue[[]byte, []byte] // nil for a window store
@@ -30,7 +24,7 @@ type groupRows struct {
 	row      []byte // the key of a row, which starts with that of the group
 	groupLen int
 	start    int64
-	verified map[string]struct{} // see [groupRows.MustVerify]
+	verified map[string]struct{} // see [GroupStore.MustVerify]
 }
 
 // scanner is the part of a store that is not in statestore.Store.
@@ -46,7 +40,7 @@ const groupLengthSize = 4
 const nameSuffix = "-name"
 
 // AppendGroupKey appends the start of the keys of a group's rows.
-func AppendGroupKey[K any](dst []byte, c statestore.Codec[K], key K) ([]byte, error) {
+func AppendGroupKey(dst []byte, c *Codec, key Value) ([]byte, error) {
 	from := len(dst) + groupLengthSize
 	out, err := c.Append(binary.BigEndian.AppendUint32(dst, 0), key)
 	if err != nil {
@@ -78,7 +72,7 @@ func CutName(row []byte) []byte {
 }
 
 // OpenGroupStore opens a store. name is the serde of the names of its rows, which must still write the bytes that the store has.
-func OpenGroupStore[K, N any](e *Env, store string, key serde.Serde[K], name serde.Serde[N]) (*GroupStore[K], error) {
+func OpenGroupStore(e *Env, store string, key, name *untyped.Serde) (*GroupStore, error) {
 	raw, err := e.Store(store)
 	if err != nil {
 		return nil, err
@@ -89,11 +83,11 @@ func OpenGroupStore[K, N any](e *Env, store string, key serde.Serde[K], name ser
 	); err != nil {
 		return nil, err
 	}
-	g := &GroupStore[K]{groupRows: groupRows{e: e}, key: newCodec(e, key, Changelog(e.ApplicationID(), store))}
+	g := &GroupStore{e: e, key: e.StoreCodec(key, store)}
 	return g, g.open(raw)
 }
 
-func (g *groupRows) open(raw statestore.Store) (err error) {
+func (g *GroupStore) open(raw statestore.Store) (err error) {
 	g.scanner, _ = raw.(scanner)
 	if raw.Spec().Kind == statestore.KindWindow {
 		g.windows, err = statestore.AsWindow(raw, SharedBytes{}, SharedBytes{})
@@ -104,25 +98,25 @@ func (g *groupRows) open(raw statestore.Store) (err error) {
 }
 
 // Select selects the group of a key and a window start.
-func (g *GroupStore[K]) Select(key K, start int64) (err error) {
+func (g *GroupStore) Select(key Value, start int64) (err error) {
 	g.row, err = AppendGroupKey(g.row[:0], g.key, key)
 	g.groupLen, g.start = len(g.row), start
 	return err
 }
 
 // ID returns bytes that identify the group.
-func (g *groupRows) ID() []byte {
+func (g *GroupStore) ID() []byte {
 	g.row = binary.BigEndian.AppendUint64(g.row[:g.groupLen], uint64(g.start))
 	return g.row
 }
 
-func (g *groupRows) rowKey(name []byte) []byte {
+func (g *GroupStore) rowKey(name []byte) []byte {
 	g.row = append(g.row[:g.groupLen], name...)
 	return g.row
 }
 
 // Get returns the value of a row.
-func (g *groupRows) Get(name []byte) (value []byte, ok bool, err error) {
+func (g *GroupStore) Get(name []byte) (value []byte, ok bool, err error) {
 	if g.windows == nil {
 		return g.plain.Get(g.rowKey(name))
 	}
@@ -131,7 +125,7 @@ func (g *groupRows) Get(name []byte) (value []byte, ok bool, err error) {
 }
 
 // Put sets the value of a row, unless its window has expired.
-func (g *groupRows) Put(name, value []byte, at int64) (stored bool, err error) {
+func (g *GroupStore) Put(name, value []byte, at int64) (stored bool, err error) {
 	if g.windows == nil {
 		return true, g.plain.PutAt(g.rowKey(name), value, at)
 	}
@@ -139,7 +133,7 @@ func (g *groupRows) Put(name, value []byte, at int64) (stored bool, err error) {
 }
 
 // Delete deletes a row.
-func (g *groupRows) Delete(name []byte, at int64) error {
+func (g *GroupStore) Delete(name []byte, at int64) error {
 	if g.windows == nil {
 		return g.plain.DeleteAt(g.rowKey(name), at)
 	}
@@ -147,7 +141,7 @@ func (g *groupRows) Delete(name []byte, at int64) error {
 }
 
 // Each calls f for the rows of the group.
-func (g *groupRows) Each(f func(name, value []byte) error) (err error) {
+func (g *GroupStore) Each(f func(name, value []byte) error) (err error) {
 	group := slices.Clone(g.row[:g.groupLen])
 	last := slices.Clone(group)
 	for last[len(last)-1] == 0xff { // the length starts with a lower byte
@@ -164,7 +158,7 @@ func (g *groupRows) Each(f func(name, value []byte) error) (err error) {
 }
 
 // Len returns the number of rows in the group. It reads them all.
-func (g *groupRows) Len() (n int64, err error) {
+func (g *GroupStore) Len() (n int64, err error) {
 	err = g.Each(func(_, _ []byte) error {
 		n++
 		return nil
@@ -174,7 +168,7 @@ func (g *groupRows) Len() (n int64, err error) {
 
 // MustVerify reports whether the aggregate of the group has to be computed again from its rows. Without transactions, a failure can leave
 // either store ahead of the other. The replay touches each such group, so this is true once for each group in a replay.
-func (g *groupRows) MustVerify() bool {
+func (g *GroupStore) MustVerify() bool {
 	const maxVerified = 1 << 17 // more are verified again
 	if !g.e.Replaying() {
 		g.verified = nil

@@ -8,22 +8,22 @@ import (
 
 // headerCache holds the headers of the records that changed a cached store since its last flush. A flushed change
 // carries the headers of the last record for its row, as in Kafka Streams. Records without headers cost nothing.
-type headerCache[K any] struct {
-	key      codec[K]
+type headerCache struct {
+	key      *Codec
 	sessions bool // the window end is part of a row's identity
 	byRow    map[string][]processor.Header
 	buf      []byte
 }
 
-func newHeaderCache[K, V any](e *Env, s State[K, V], sessions bool) *headerCache[K] {
-	return &headerCache[K]{
-		key: newCodec(e, s.Key, Changelog(e.ApplicationID(), s.Store)), sessions: sessions,
+func newHeaderCache(e *Env, s State, sessions bool) *headerCache {
+	return &headerCache{
+		key: e.StoreCodec(s.Key, s.Store), sessions: sessions,
 		byRow: map[string][]processor.Header{},
 	}
 }
 
 // put saves a copy of the headers of the record that last changed a row.
-func (c *headerCache[K]) put(key K, start, end int64, headers []processor.Header) error {
+func (c *headerCache) put(key Value, start, end int64, headers []processor.Header) error {
 	if len(headers) == 0 && len(c.byRow) == 0 {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (c *headerCache[K]) put(key K, start, end int64, headers []processor.Header
 }
 
 // pop returns the headers of a row and removes them from the cache.
-func (c *headerCache[K]) pop(key K, start, end int64) ([]processor.Header, error) {
+func (c *headerCache) pop(key Value, start, end int64) ([]processor.Header, error) {
 	if len(c.byRow) == 0 {
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func (c *headerCache[K]) pop(key K, start, end int64) ([]processor.Header, error
 }
 
 // encodeKey writes the cache key of a row to c.buf.
-func (c *headerCache[K]) encodeKey(key K, start, end int64) (err error) {
+func (c *headerCache) encodeKey(key Value, start, end int64) (err error) {
 	if !c.sessions {
 		end = 0
 	}

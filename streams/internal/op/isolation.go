@@ -5,37 +5,29 @@ import (
 	"math"
 	"reflect"
 
-	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // isolation gives the functions of a combiner what a store gives those of an aggregation. They get a copy of the aggregate, so one that
 // fails changes nothing. The result is copied too, since it may share memory with a record that other operators still have. If it has no
 // encoding or is too large, its own record fails, and not all that were combined with it.
-type isolation[A any] struct {
-	codec  statestore.Codec[A]
-	copier interface { // nil if the codec has none
-		Normalize(v A) (_ A, size int, ok bool)
-		Clone(v A) A
-	}
+type isolation struct {
+	codec     *Codec
+	copier    untyped.Copier // may be nil
 	isInteger bool
 	limit     int // see [Env.PartialLimit]
 	buf       []byte
 }
 
-func isolate[K, A any](e *Env, s State[K, A]) *isolation[A] {
-	x := &isolation[A]{codec: StoreCodec(e, s.Value, s.Store), isInteger: isInteger[A](), limit: e.PartialLimit(s.Store)}
-	x.copier, _ = copierOf(x.codec).(interface {
-		Normalize(v A) (A, int, bool)
-		Clone(v A) A
-	})
-	return x
+func isolate(e *Env, s State) *isolation {
+	return &isolation{codec: e.StoreCodec(s.Value, s.Store), copier: s.Value.Copier, isInteger: isInteger(s.Value.Type), limit: e.PartialLimit(s.Store)}
 }
 
 // apply returns the result of f for an aggregate, which exists if has is set.
-func (x *isolation[A]) apply(old A, has bool, f func(A) A) (_ A, err error) {
+func (x *isolation) apply(old Value, has bool, f func(Value) Value) (_ Value, err error) {
 	switch {
 	case has && x.copier != nil:
-		old = x.copier.Clone(old)
+		old = x.copier.Clone(x.codec.values, old)
 	case has:
 		if old, err = x.copy(old); err != nil {
 			return old, err
@@ -45,13 +37,13 @@ func (x *isolation[A]) apply(old A, has bool, f func(A) A) (_ A, err error) {
 }
 
 // copy returns what encoding and decoding make of a value.
-func (x *isolation[A]) copy(v A) (_ A, err error) {
+func (x *isolation) copy(v Value) (_ Value, err error) {
 	const maxExpansion = 6 // of the size that Normalize returns
 	if x.isInteger {
 		return v, nil
 	}
 	if x.copier != nil {
-		if own, size, ok := x.copier.Normalize(v); ok && size <= x.limit/maxExpansion {
+		if own, size, ok := x.copier.Normalize(x.codec.values, v); ok && size <= x.limit/maxExpansion {
 			return own, nil
 		}
 	}
@@ -64,8 +56,8 @@ func (x *isolation[A]) copy(v A) (_ A, err error) {
 	return x.codec.Decode(x.buf)
 }
 
-func isInteger[T any]() bool {
-	kind := reflect.TypeFor[T]().Kind()
+func isInteger(t *untyped.Type) bool {
+	kind := t.Reflect.Kind()
 	return kind >= reflect.Int && kind <= reflect.Uint64
 }
 

@@ -11,12 +11,12 @@ var ErrLate = errors.New("the record arrived after its grace period")
 
 // WithLate returns process, the operator of a store, such that it passes the records that it drops as late to late. A record that
 // is late for some windows and counts in others is not passed.
-func WithLate[K, V any](e *Env, store string, process, late Next[K, V]) (Next[K, V], error) {
+func WithLate(e *Env, store string, process, late Next) (Next, error) {
 	raw, err := e.Store(store)
 	if err != nil {
 		return nil, err
 	}
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		drops, writes := e.lateDrops, raw.Writes()
 		if err := process(r); err != nil || e.lateDrops == drops || raw.Writes() != writes {
 			return err

@@ -3,46 +3,42 @@ package op
 import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Sessions holds the inactivity gap and the grace period of session windows, in milliseconds.
 type Sessions struct{ Gap, Grace int64 }
 
 // Merger merges the aggregate of an old session into agg, that of the combined session. has reports whether agg exists.
-type Merger[K, A any] func(key K, agg A, has bool, old A) A
+type Merger func(a *Arena, key, agg Value, has bool, old Value) Value
 
-// CountMerger merges counts.
-func CountMerger[K any](_ K, agg int64, _ bool, old int64) int64 { return agg + old }
-
-// ReduceMerger merges the results of a reduce.
-func ReduceMerger[K, V any](combine func(aggregate, value V) V) Merger[K, V] {
-	return func(_ K, agg V, has bool, old V) V {
+// ReduceMerger merges counts, or the results of a reduce.
+func ReduceMerger(combine Func2) Merger {
+	return func(a *Arena, _, agg Value, has bool, old Value) Value {
 		if !has {
 			return old
 		}
-		return combine(agg, old)
+		return combine(a, agg, old)
 	}
 }
 
 // AggregateMerger merges old sessions one at a time into the result of initial.
-func AggregateMerger[K, A any](initial func() A, merge func(key K, a, b A) A) Merger[K, A] {
-	return func(key K, agg A, has bool, old A) A {
+func AggregateMerger(initial Func0, merge Func3) Merger {
+	return func(a *Arena, key, agg Value, has bool, old Value) Value {
 		if !has {
-			agg = initial()
+			agg = initial(a)
 		}
-		return merge(key, agg, old)
+		return merge(a, key, agg, old)
 	}
 }
 
 // Session aggregates the records of each key into one row per session. A record merges all sessions that are within
 // the gap of it: their rows are deleted, and the new session spans them all.
-func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Merger[K, A]) Next[K, V] {
-	var touched []statestore.Row[K, A]
+func Session(e *Env, operator string, rows *SessionRows, w Sessions, fold Fold, merge Merger) Next {
+	var touched []StoredRow
 	same := func(at int64) int64 { return at }
 	rows.start(closing{lag: addTime(w.Gap, w.Grace), lastEnd: later(1), firstOpen: same, newest: same})
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(addTime(w.Gap, w.Grace)))
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)
 			return nil
@@ -80,11 +76,11 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 // mergeSessions merges a record and the sessions in touched into one session. The old rows are deleted first, even if
 // one has the same bounds as the new session. The exception is a session that starts and ends at the record's
 // timestamp, whose row is updated in place.
-func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[K, A], r *processor.Record[K, V], touched []statestore.Row[K, A], start, end int64, merge Merger[K, A]) error {
-	var agg, old row[A]
+func (f Fold) mergeSessions(e *Env, operator string, rows *SessionRows, r *Record, touched []StoredRow, start, end int64, merge Merger) error {
+	var agg, old row
 	for i := range touched {
 		s := &touched[i]
-		was := row[A]{value: s.Value, ok: true, at: s.End}
+		was := row{value: s.Value, ok: true, at: s.End}
 		if start == end {
 			old = was
 		} else if err := rows.remove(r.Key, s.Start, s.End, was, r.Headers); err != nil {
@@ -92,11 +88,11 @@ func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[
 		}
 		if !isMerged(touched, i) {
 			e.Enter(operator)
-			agg.value, agg.ok = merge(r.Key, agg.value, agg.ok, s.Value), true
+			agg.value, agg.ok = merge(e.Values, r.Key, agg.value, agg.ok, s.Value), true
 		}
 	}
 	e.Enter(operator)
-	agg.value, agg.ok = f(r.Key, r.Value, r.NullValue, agg.value, agg.ok)
+	agg.value, agg.ok = f(e.Values, r.Key, r.Value, r.NullValue, agg.value, agg.ok)
 	agg.at = end
 	if old.ok { // read it again, because the merger or the fold may have modified the value
 		var err error
@@ -111,7 +107,7 @@ func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[
 }
 
 // isMerged reports whether another session contains sessions[i]. Its tombstone was then lost in a failure.
-func isMerged[K, A any](sessions []statestore.Row[K, A], i int) bool {
+func isMerged(sessions []StoredRow, i int) bool {
 	for j := range sessions {
 		if j != i && sessions[j].Start <= sessions[i].Start && sessions[i].End <= sessions[j].End {
 			return true
@@ -121,44 +117,38 @@ func isMerged[K, A any](sessions []statestore.Row[K, A], i int) bool {
 }
 
 // SessionRows is an operator's session store together with its downstream operators.
-type SessionRows[K, V any] struct {
+type SessionRows struct {
 	windowTime
-	store       statestore.Session[K, V]
-	headerCache *headerCache[K] // nil unless cached
-	next        Next[serde.Windowed[K], Change[V]]
+	keys        *WindowedKeys
+	store       statestore.Session[Value, Value]
+	headerCache *headerCache // nil unless cached
+	next        Next
 }
 
 // OpenSessions is [OpenWindows] for sessions.
-func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], Change[V]]) (*SessionRows[K, V], error) {
-	raw, err := e.Store(s.Store)
+func OpenSessions(e *Env, s State, keys *WindowedKeys, next Next) (*SessionRows, error) {
+	store, raw, err := OpenStore(e, s, statestore.AsSession)
 	if err != nil {
-		return nil, Fail(s.Operator, processor.Process, err)
-	}
-	store, err := OpenSession(e, s.Store, s.Key, s.Value)
-	if err != nil {
-		return nil, Fail(s.Operator, processor.Process, err)
+		return nil, err
 	}
 	spec := raw.Spec()
-	t := &SessionRows[K, V]{windowTime: newWindowTime(e, s.Operator, s.Store), store: store, next: next}
-	windowed := func(key K, start, end int64) serde.Windowed[K] {
-		return serde.Windowed[K]{Key: key, Start: start, End: end}
-	}
-	offerRows(e, s, true, next, windowed)
+	t := &SessionRows{windowTime: newWindowTime(e, s.Operator, s.Store), keys: keys, store: store, next: next}
+	offerRows(e, s, true, next, keys.Join)
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, true)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, windowed))
+		err = forwardOnFlush(e, s, statestore.AsSession, t.headerCache, next, keys.Join)
 	}
 	if spec.Held {
-		t.emitter = newCloseEmitter(e, s, raw, closesAfter(0), t.scan, store.Expire, next)
+		t.emitter = newCloseEmitter(e, s, raw, closesAfter(0), t.scan, store.Expire, next, keys.Join)
 	}
-	return t, Fail(s.Operator, processor.Process, err)
+	return t, err
 }
 
 // scan reads the rows whose sessions end between from and to.
-func (t *SessionRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[K], row[V]) error) error {
+func (t *SessionRows) scan(from, to int64, add func(at int64, key Value, start, end int64, r row) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
-			err = add(r.End, serde.Windowed[K]{Key: r.Key, Start: r.Start, End: r.End}, row[V]{value: r.Value, ok: true, at: r.End})
+			err = add(r.End, r.Key, r.Start, r.End, row{value: r.Value, ok: true, at: r.End})
 		}
 		if err != nil {
 			return err
@@ -167,7 +157,7 @@ func (t *SessionRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[
 	return nil
 }
 
-func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []processor.Header) error {
+func (t *SessionRows) put(key Value, start, end int64, now, old row, h []processor.Header) error {
 	stored, err := t.store.Put(key, start, end, now.value)
 	if err == nil && t.headerCache != nil && stored {
 		t.cached.Lower(end)
@@ -179,10 +169,10 @@ func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []pr
 	if err != nil || !stored || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
-	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, now, old, h)
+	return forward(t.next, t.keys.Join(t.e.Values, key, start, end), now, old, h)
 }
 
-func (t *SessionRows[K, V]) remove(key K, start, end int64, old row[V], h []processor.Header) error {
+func (t *SessionRows) remove(key Value, start, end int64, old row, h []processor.Header) error {
 	err := t.store.Remove(key, start, end)
 	if err == nil && t.headerCache != nil {
 		t.cached.Lower(end)
@@ -191,31 +181,27 @@ func (t *SessionRows[K, V]) remove(key K, start, end int64, old row[V], h []proc
 	if err != nil || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
-	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, row[V]{at: end}, old, h)
-}
-
-// OpenSession returns a typed session store of a task.
-func OpenSession[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Session[K, V], error) {
-	return openStore(s, name, key, value, statestore.AsSession[K, V])
+	return forward(t.next, t.keys.Join(t.e.Values, key, start, end), row{at: end}, old, h)
 }
 
 // OpenSessionRows is [OpenWindowRows] for a session store.
-func OpenSessionRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K], V], error) {
-	w, err := OpenSession(e, s.Store, s.Key, s.Value)
+func OpenSessionRows(e *Env, s State, keys *WindowedKeys) (Lookup, error) {
+	w, _, err := OpenStore(e, s, statestore.AsSession)
 	if err != nil {
-		return nil, Fail(s.Operator, processor.Process, err)
+		return nil, err
 	}
 	unemitted := e.unemittedRows(s.Store)
-	return func(key serde.Windowed[K], asOf int64) (none V, _ int64, _ bool, _ error) {
-		if unemitted(key.End, asOf) {
+	return func(windowed Value, asOf int64) (none Value, _ int64, _ bool, _ error) {
+		key, start, end := keys.Split(e.Values, windowed)
+		if unemitted(end, asOf) {
 			return none, 0, false, nil
 		}
 		if asOf != LastForwarded {
-			if v, ok, err := w.Get(key.Key, key.Start, key.End); ok || err != nil {
-				return v, key.End, ok, err
+			if v, ok, err := w.Get(key, start, end); ok || err != nil {
+				return v, end, ok, err
 			}
 		}
-		v, ok, err := w.GetFlushed(key.Key, key.Start, key.End)
-		return v, key.End, ok, err
+		v, ok, err := w.GetFlushed(key, start, end)
+		return v, end, ok, err
 	}, nil
 }

@@ -11,12 +11,12 @@ import (
 //
 // There is one window for each distinct set of records. A new window therefore starts from the aggregate of an
 // existing window whose records it contains, and no record is read twice. Records with a null key or value are dropped.
-func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, grace int64, fold Fold[K, V, A]) Next[K, V] {
-	w := &slider[K, V, A]{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
+func Slide(e *Env, operator string, rows *WindowRows, diff, grace int64, fold Fold) Next {
+	w := &slider{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
 	before := func(at int64) int64 { return at - diff }
 	rows.start(closing{lag: grace, lastEnd: later(diff + 1), firstOpen: before, newest: before})
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(grace))
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		switch {
 		case r.NullKey:
 			e.Drop(operator, NullKey)
@@ -43,21 +43,20 @@ func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, g
 }
 
 // slider adds one record at a time to the sliding windows of its key.
-type slider[K, V, A any] struct {
+type slider struct {
 	e        *Env
 	operator string
-	rows     *WindowRows[K, A]
+	rows     *WindowRows
 	diff     int64
 	closed   int64 // windows that end before this time are closed
-	fold     Fold[K, V, A]
-	found    []statestore.Row[K, A]
+	fold     Fold
+	found    []StoredRow
 }
 
 // fetchNearby loads the windows relevant to a record into s.found, ordered by start: those that contain the record,
 // the one just after it, and those just before it.
-func (s *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
+func (s *slider) fetchNearby(r *Record) error {
 	s.e.Enter(s.operator)
-	clear(s.found)
 	s.found = s.found[:0]
 	from := max(0, r.Timestamp-2*s.diff)
 	for f, err := range s.rows.store.Fetch(r.Key, from, r.Timestamp+1, statestore.Ascending) {
@@ -69,7 +68,7 @@ func (s *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
 	return nil
 }
 
-func (s *slider[K, V, A]) hasWindowAt(at int64) bool {
+func (s *slider) hasWindowAt(at int64) bool {
 	for i := range s.found {
 		if s.found[i].Start == at {
 			return true
@@ -79,15 +78,15 @@ func (s *slider[K, V, A]) hasWindowAt(at int64) bool {
 }
 
 // neighbors is what the windows around a record reveal about adjacent records.
-type neighbors[A any] struct {
-	right     row[A] // the newest window that contains the record, as it was before the record was added
-	left      row[A] // the newest window that ends before the record
-	previous  int64  // timestamp of the previous record, if relevant; otherwise -1
-	duplicate bool   // an earlier record had the same timestamp
+type neighbors struct {
+	right     row   // the newest window that contains the record, as it was before the record was added
+	left      row   // the newest window that ends before the record
+	previous  int64 // timestamp of the previous record, if relevant; otherwise -1
+	duplicate bool  // an earlier record had the same timestamp
 }
 
 // add updates the windows that contain a record, and creates the windows that it defines.
-func (s *slider[K, V, A]) add(r *processor.Record[K, V]) error {
+func (s *slider) add(r *Record) error {
 	if err := s.fetchNearby(r); err != nil {
 		return err
 	}
@@ -96,16 +95,16 @@ func (s *slider[K, V, A]) add(r *processor.Record[K, V]) error {
 		return err
 	}
 	if n.duplicate {
-		return s.createRightWindow(r, row[A]{})
+		return s.createRightWindow(r, row{})
 	}
 	if n.previous >= 0 && n.previous+1+s.diff >= r.Timestamp && !s.hasWindowAt(n.previous+1) {
-		if err := s.update(r, n.previous+1, row[A]{}); err != nil {
+		if err := s.update(r, n.previous+1, row{}); err != nil {
 			return err
 		}
 	}
 	if begin := r.Timestamp - s.diff; !s.hasWindowAt(begin) {
 		if n.previous < begin {
-			n.left = row[A]{}
+			n.left = row{}
 		}
 		if err := s.update(r, begin, n.left); err != nil {
 			return err
@@ -115,7 +114,7 @@ func (s *slider[K, V, A]) add(r *processor.Record[K, V]) error {
 }
 
 // updateContaining updates the windows that contain a record, newest first.
-func (s *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbors[A], err error) {
+func (s *slider) updateContaining(r *Record) (n neighbors, err error) {
 	n.previous = -1
 	begin := r.Timestamp - s.diff
 	for i := len(s.found) - 1; i >= 0; i-- {
@@ -144,11 +143,11 @@ func (s *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbo
 
 // addEarly is add for a record whose left window would start before the epoch. The window [0, diff] contains all such
 // records.
-func (s *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
+func (s *slider) addEarly(r *Record) error {
 	if err := s.fetchNearby(r); err != nil {
 		return err
 	}
-	var all, right row[A]
+	var all, right row
 	previous := int64(-1)
 	for i := range s.found {
 		f := &s.found[i]
@@ -175,7 +174,7 @@ func (s *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
 		return err
 	}
 	if previous >= 0 && !s.hasWindowAt(previous+1) {
-		if err := s.update(r, previous+1, row[A]{}); err != nil {
+		if err := s.update(r, previous+1, row{}); err != nil {
 			return err
 		}
 	}
@@ -184,7 +183,7 @@ func (s *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
 
 // createRightWindow creates the window just after a record, if there are later records. They are those of the newest
 // window that contains the record. A replay forwards the window even if it exists, since no other record may ever change it.
-func (s *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row[A]) error {
+func (s *slider) createRightWindow(r *Record, later row) error {
 	if n := len(s.found); n > 0 && s.found[n-1].Start == r.Timestamp+1 {
 		if !s.e.Replaying() {
 			return nil
@@ -198,21 +197,22 @@ func (s *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row
 }
 
 // update folds a record into a window's row, unless the window is closed.
-func (s *slider[K, V, A]) update(r *processor.Record[K, V], start int64, from row[A]) error {
+func (s *slider) update(r *Record, start int64, from row) error {
 	if start+s.diff < s.closed {
 		s.e.Drop(s.operator, Late)
 		return nil
 	}
+	defer s.e.Values.Release(s.e.Values.Len())
 	s.e.Enter(s.operator)
 	return s.fold.putWindow(s.rows, r, start, from)
 }
 
-func rowOf[K, A any](f *statestore.Row[K, A]) row[A] {
-	return row[A]{value: f.Value, ok: true, at: f.Timestamp}
+func rowOf(f *StoredRow) row {
+	return row{value: f.Value, ok: true, at: f.Timestamp}
 }
 
 // reread reads a row again, because the fold may modify the value that was read first.
-func (s *slider[K, V, A]) reread(f *statestore.Row[K, A]) (row[A], error) {
+func (s *slider) reread(f *StoredRow) (row, error) {
 	value, at, ok, err := s.rows.store.Get(f.Key, f.Start)
-	return row[A]{value: value, ok: ok, at: at}, Fail(s.operator, processor.Process, err)
+	return row{value: value, ok: ok, at: at}, Fail(s.operator, processor.Process, err)
 }

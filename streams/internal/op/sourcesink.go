@@ -2,24 +2,21 @@ package op
 
 import (
 	"fmt"
+	"reflect"
 
+	"github.com/weirstream/weir/streams/internal/capability"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // SourceFunc passes one polled message through the operators downstream of a source.
 type SourceFunc func(*processor.Message) error
 
-// Source deserializes each message and forwards it as a record.
-func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], next Next[K, V]) SourceFunc {
-	return SourceOf(name, NewDecoder(key), NewDecoder(value), next)
-}
-
-// SourceOf is Source with decoders. If value is nil, records have the zero value, and still say whether theirs is null.
-func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Next[K, V]) SourceFunc {
+// Source decodes each message and forwards it as a record. If value is nil, records have the zero value, and still say whether theirs is null.
+func Source(name string, key, value *Decoder, next Next) SourceFunc {
 	var marks marker
 	return func(m *processor.Message) error {
-		r := processor.Record[K, V]{
+		r := Record{
 			NullKey: m.Key == nil, NullValue: m.Value == nil, Timestamp: m.Timestamp, Headers: m.Headers,
 		}
 		if len(m.Headers) > 0 {
@@ -31,7 +28,7 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 				if !isKeyless(value, m) {
 					return deserializeError(name, "key", m, err)
 				}
-				r.Key, r.NullKey = *new(K), true
+				r.Key, r.NullKey = Value{}, true
 			}
 		}
 		if !r.NullValue && value != nil {
@@ -43,25 +40,21 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 	}
 }
 
-// Keyless is a value that may concern no single row, such as the event of a dropped collection. MongoDB's connector gives such
-// a record a key all the same, which is not of the type of the other keys.
-type Keyless interface{ Keyless() bool }
-
 // isKeyless reports whether the value of m says that its record has no key.
-func isKeyless[V any](value *Decoder[V], m *processor.Message) bool {
-	if _, ok := any(new(V)).(Keyless); !ok || value == nil || m.Value == nil {
+func isKeyless(value *Decoder, m *processor.Message) bool {
+	if value == nil || m.Value == nil || !reflect.PointerTo(value.serde.Type.Reflect).Implements(reflect.TypeFor[capability.Keyless]()) {
 		return false
 	}
 	v, err := value.Decode(m, m.Value)
-	keyless, _ := any(&v).(Keyless)
+	keyless, _ := value.serde.Type.Elem(v).Addr().Interface().(capability.Keyless)
 	return err == nil && keyless.Keyless()
 }
 
 // CheckKeyless fails a record of a source if it has no key and check rejects its value.
-func CheckKeyless[K, V any](source string, check func(V) error, next Next[K, V]) Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+func CheckKeyless(e *Env, source string, check func(*Arena, Value) error, next Next) Next {
+	return func(r Record) error {
 		if r.NullKey && !r.NullValue {
-			if err := check(r.Value); err != nil {
+			if err := check(e.Values, r.Value); err != nil {
 				return Fail(source, processor.Deserialize, err)
 			}
 		}
@@ -74,53 +67,41 @@ func deserializeError(name, part string, m *processor.Message, err error) error 
 		fmt.Errorf("%s of %s-%d at offset %d: %w", part, m.Topic, m.Partition, m.Offset, err))
 }
 
-// partitioned is a serde whose output is partitioned by only a part of its bytes. A windowed key, for example, goes to
-// the same partition as the key without the window.
-type partitioned interface {
-	PartitionKey(encoded []byte) []byte
-}
-
-// Sink writes each record to a topic. It reuses its buffers, so only the serdes allocate.
-func Sink[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V]) Next[K, V] {
-	return SinkAt(e, name, topic, key, value, nil)
-}
-
 // Partitioner selects the partition of a record. A negative result means that the key decides.
-type Partitioner[K, V any] struct {
-	FromValue func(V) int32           // reads the partition from the value; may be nil
-	Choose    func(K, V, int32) int32 // chooses a partition, given the partition count; if nil, the key decides
+type Partitioner struct {
+	FromValue func(Value) int32 // reads the partition from the value; may be nil
+	Choose    Chooser           // may be nil
 	// Hashed returns the bytes that are hashed in place of the key, or nil for the key. It may be nil.
-	Hashed func(processor.Record[K, V]) ([]byte, error)
+	Hashed func(Record) ([]byte, error)
 }
 
-// SinkAt is Sink with a partitioner. If at is nil, the key decides.
-func SinkAt[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V], at *Partitioner[K, V]) Next[K, V] {
-	s := &sink[K, V]{
-		e: e, name: name, topic: topic, key: Retrying(e, key), value: Retrying(e, value), partitioner: at,
+// Sink writes each record to a topic. It reuses its buffers, so only the serdes allocate. If at is nil, the key decides the partition.
+func Sink(e *Env, name, topic string, key, value *untyped.Serde, at *Partitioner) Next {
+	s := &sink{
+		e: e, name: name, topic: topic, key: e.Codec(key, topic), value: e.Codec(value, topic), partitioner: at,
 		kbuf: make([]byte, 0, 64), vbuf: make([]byte, 0, 256),
 	}
-	s.plain, _ = key.(partitioned)
+	s.plain, _ = key.Typed.(capability.Partitioned)
 	return s.send
 }
 
-type sink[K, V any] struct {
+type sink struct {
 	e           *Env
 	name, topic string
-	key         serde.Serde[K]
-	value       serde.Serde[V]
-	plain       partitioned        // nil if the whole key decides the partition
-	partitioner *Partitioner[K, V] // nil if the key decides
+	key, value  *Codec
+	plain       capability.Partitioned // nil if the whole key decides the partition
+	partitioner *Partitioner           // nil if the key decides
 	kbuf, vbuf  []byte
 	marks       marker
 }
 
-func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
+func (s *sink) send(r Record) (err error) {
 	s.e.Enter(s.name)
 	o := processor.Outgoing{
 		Topic: s.topic, Partition: processor.AnyPartition, Timestamp: r.Timestamp, Headers: r.Headers,
 	}
 	if !r.NullKey {
-		if s.kbuf, err = s.key.Append(s.kbuf[:0], s.topic, r.Key); err != nil {
+		if s.kbuf, err = s.key.Append(s.kbuf[:0], r.Key); err != nil {
 			return serializeError(s.name, "key", s.topic, err)
 		}
 		o.Key = s.kbuf
@@ -134,7 +115,7 @@ func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
 		}
 	}
 	if !r.NullValue {
-		if s.vbuf, err = s.value.Append(s.vbuf[:0], s.topic, r.Value); err != nil {
+		if s.vbuf, err = s.value.Append(s.vbuf[:0], r.Value); err != nil {
 			return serializeError(s.name, "value", s.topic, err)
 		}
 		o.Value = s.vbuf
@@ -150,12 +131,12 @@ func serializeError(name, part, topic string, err error) error {
 }
 
 // choose sets the partition of o, or what it is computed from.
-func (p *Partitioner[K, V]) choose(o *processor.Outgoing, r processor.Record[K, V]) error {
-	switch key, value := r.Key, r.Value; {
+func (p *Partitioner) choose(o *processor.Outgoing, r Record) error {
+	switch {
 	case p.FromValue != nil:
-		o.Partition = p.FromValue(value)
+		o.Partition = p.FromValue(r.Value)
 	case p.Choose != nil:
-		o.Choose = func(partitions int32) int32 { return p.Choose(key, value, partitions) }
+		o.Choose = p.Choose(r.Key, r.Value)
 	case p.Hashed != nil:
 		hashed, err := p.Hashed(r)
 		if hashed != nil {

@@ -2,93 +2,57 @@ package op
 
 import (
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // State names an operator's store and its serdes. A cached store forwards changes when it is flushed; any other store
 // forwards them immediately.
-type State[K, V any] struct {
+type State struct {
 	Operator string
 	Store    string
-	Key      serde.Serde[K]
-	Value    serde.Serde[V]
+	Key      *untyped.Serde
+	Value    *untyped.Serde
 	Old      bool // send old values with changes; a cached store always does
 }
 
-// Changelog returns the name of a store's changelog topic, which is passed to its serdes.
-func Changelog(app, store string) string { return app + "-" + store + "-changelog" }
-
-// codec is a serde bound to the changelog topic of a store.
-type codec[T any] struct {
-	serde serde.Serde[T]
-	topic string
-}
-
-func newCodec[T any](stores processor.Stores, s serde.Serde[T], topic string) codec[T] {
-	return codec[T]{Retrying(stores, s), topic}
-}
-
-// StoreCodec returns a serde as the codec of a store.
-func StoreCodec[T any](e *Env, s serde.Serde[T], store string) statestore.Codec[T] {
-	return newCodec(e, s, Changelog(e.ApplicationID(), store))
-}
-
-// Append implements statestore.Codec.
-func (c codec[T]) Append(dst []byte, v T) ([]byte, error) { return c.serde.Append(dst, c.topic, v) }
-
-// Decode implements statestore.Codec.
-func (c codec[T]) Decode(b []byte) (T, error) { return c.serde.Decode(c.topic, b) }
-
-// Copier lets a store keep a value decoded while it changes. See the copier interface in package statestore.
-func (c codec[T]) Copier() any { return copierOf(c.serde) }
-
-// copierOf returns what copies the values of one of the library's serdes instead of encoding and decoding them, or nil.
-func copierOf(of any) any {
-	if s, ok := of.(interface{ Copier() any }); ok {
-		return s.Copier()
-	}
-	return nil
-}
-
-// OpenKeyValue returns a typed key-value store of a task.
-func OpenKeyValue[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.KeyValue[K, V], error) {
-	return openStore(s, name, key, value, statestore.AsKeyValue[K, V])
-}
-
-// OpenWindow returns a typed window store of a task.
-func OpenWindow[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Window[K, V], error) {
-	return openStore(s, name, key, value, statestore.AsWindow[K, V])
-}
-
-// OpenVersioned returns a typed versioned store of a task.
-func OpenVersioned[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Versioned[K, V], error) {
-	return openStore(s, name, key, value, statestore.AsVersioned[K, V])
-}
-
 // row is the value of a key, if there is one, and its timestamp.
-type row[V any] struct {
-	value V
+type row struct {
+	value Value
 	ok    bool
 	at    int64
 }
 
 // forward sends a change downstream.
-func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []processor.Header) error {
-	return next(processor.Record[K, Change[V]]{
-		Key: key, Value: Change[V]{New: now.value, Old: old.value, HasOld: old.ok}, NullValue: !now.ok,
-		Timestamp: now.at, Headers: h,
-	})
+func forward(next Next, key Value, now, old row, h []processor.Header) error {
+	return next(Record{Key: key, Value: now.value, Old: old.value, HasOld: old.ok, NullValue: !now.ok, Timestamp: now.at, Headers: h})
 }
 
-// onFlush returns a flush listener that forwards the changes of a cached store with their cached headers. A row that
-// was inserted and deleted between two flushes is not forwarded, unless the task is replaying.
-func onFlush[K, KR, V any](
-	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(key K, start, end int64) KR,
-) func(statestore.Change[K, V]) error {
-	incomplete := e.incomplete(result.store)
-	return func(c statestore.Change[K, V]) error {
+// keyOf returns the key of a table's row, given the key and the window in its store.
+type keyOf func(a *Arena, key Value, start, end int64) Value
+
+func plainKey(_ *Arena, key Value, _, _ int64) Value { return key }
+
+// cachedStore is a store of any kind that can have a cache.
+type cachedStore interface {
+	OnFlush(f func(statestore.Change[Value, Value]) error) error
+}
+
+// forwardOnFlush forwards the changes of a cached store with their cached headers. A row that was inserted and deleted between two
+// flushes is not forwarded, unless the task is replaying.
+func forwardOnFlush[S cachedStore](
+	e *Env, s State, as func(statestore.Store, statestore.Codec[Value], statestore.Codec[Value]) (S, error), headerCache *headerCache, next Next, key keyOf,
+) error {
+	values := new(Arena) // the store decodes a change before the listener could note what to release
+	store, raw, err := openStore(e, values, s, as)
+	if err != nil {
+		return err
+	}
+	result, incomplete := newResult(e, s), e.incomplete(s.Store)
+	result.windowed = raw.Spec().Kind != statestore.KindKeyValue
+	return Fail(s.Operator, processor.Process, store.OnFlush(func(c statestore.Change[Value, Value]) error {
+		defer values.Release(0)
 		headers, err := headerCache.pop(c.Key, c.Start, c.End)
 		if err != nil {
 			return Fail(result.Operator, processor.Process, err)
@@ -96,58 +60,58 @@ func onFlush[K, KR, V any](
 		if !c.HasOld && !c.HasNew && !incomplete && !e.Replaying() {
 			return nil
 		}
-		now, old := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}
+		now, old := row{value: c.New, ok: c.HasNew, at: c.Timestamp}, row{value: c.Old, ok: c.HasOld}
 		result.set(c.Key, now, headers)
 		result.start, result.end = c.Start, c.End
-		return result.Emit(e, func() error { return forward(next, key(c.Key, c.Start, c.End), now, old, headers) })
-	}
+		return result.Emit(e, func() error { return forward(next, key(values, c.Key, c.Start, c.End), now, old, headers) })
+	}))
 }
 
 // Rows is the store of a table: key-value or versioned.
-type Rows[K, V any] struct {
+type Rows struct {
 	operator    string
 	e           *Env
-	kv          statestore.KeyValue[K, V]  // nil if versioned
-	versions    statestore.Versioned[K, V] // nil if not
-	next        Next[K, Change[V]]         // nil if changes are forwarded on flush
-	old         bool                       // next needs old values
-	headerCache *headerCache[K]            // nil unless changes are forwarded on flush
-	cached      *watermark.Hold            // likewise
+	kv          KeyValueStore                      // nil if versioned
+	versions    statestore.Versioned[Value, Value] // nil if not
+	next        Next                               // nil if changes are forwarded on flush
+	old         bool                               // next needs old values
+	headerCache *headerCache                       // nil unless changes are forwarded on flush
+	cached      *watermark.Hold                    // likewise
 	expired     func(row, record int64) bool
 }
 
 // OpenTable opens the store of an operator, once for each task.
-func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[K, V], error) {
+func OpenTable(e *Env, s State, next Next) (*Rows, error) {
 	raw, err := e.Store(s.Store)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	offerRows(e, s, false, next, func(key K, _, _ int64) K { return key })
+	offerRows(e, s, false, next, plainKey)
 	if e.incomplete(s.Store) {
 		next = withUnknownDeletions(e, next)
 	}
-	t := &Rows[K, V]{operator: s.Operator, e: e, next: next, old: s.Old, expired: e.expiredRows(raw)}
+	t := &Rows{operator: s.Operator, e: e, next: next, old: s.Old, expired: e.expiredRows(raw)}
 	if raw.Spec().Kind == statestore.KindVersioned {
-		t.versions, err = OpenVersioned(e, s.Store, s.Key, s.Value)
-		return t, Fail(s.Operator, processor.Process, err)
+		t.versions, _, err = OpenStore(e, s, statestore.AsVersioned)
+		return t, err
 	}
-	t.kv, err = OpenKeyValue(e, s.Store, s.Key, s.Value)
+	t.kv, _, err = OpenStore(e, s, statestore.AsKeyValue)
 	if host, ok := e.Host.(expirer); ok && raw.Spec().TTLMs > 0 {
 		t.forwardExpiry(host, s)
 	}
 	if err == nil && raw.Spec().Cached {
 		t.next, t.headerCache, t.cached = nil, newHeaderCache(e, s, false), e.timeline.HoldCache(s.Operator, s.Store)
-		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(key K, _, _ int64) K { return key }))
+		err = forwardOnFlush(e, s, statestore.AsKeyValue, t.headerCache, next, plainKey)
 	}
-	return t, Fail(s.Operator, processor.Process, err)
+	return t, err
 }
 
 // get returns the latest row of a key.
-func (t *Rows[K, V]) get(key K) (r row[V], err error) {
+func (t *Rows) get(key Value) (r row, err error) {
 	if t.versions == nil {
 		r.value, r.at, r.ok, err = t.kv.GetAt(key)
 	} else {
-		var v statestore.Row[K, V]
+		var v StoredRow
 		v, r.ok, err = t.versions.Get(key)
 		r.value, r.at = v.Value, v.Timestamp
 	}
@@ -156,16 +120,16 @@ func (t *Rows[K, V]) get(key K) (r row[V], err error) {
 
 // oldRow returns the latest row of a key, to be sent as the old value. It returns an absent row if old values are not
 // needed or the cache tracks them. The row is read again because a fold may have modified the value that it received.
-func (t *Rows[K, V]) oldRow(key K) (row[V], error) {
+func (t *Rows) oldRow(key Value) (row, error) {
 	if t.next == nil || !t.old {
-		return row[V]{}, nil
+		return row{}, nil
 	}
 	return t.get(key)
 }
 
 // put replaces or deletes the row of a key. A versioned table drops updates that are older than its history retention.
-func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
-	change := Change[V]{New: now.value}
+func (t *Rows) put(key Value, now, old row, h []processor.Header) error {
+	change := Record{Key: key, Value: now.value, NullValue: !now.ok, Timestamp: now.at, Headers: h}
 	if t.old {
 		change.Old, change.HasOld = old.value, old.ok
 	}
@@ -184,12 +148,10 @@ func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
 	case t.next == nil:
 		return nil
 	}
-	return t.next(processor.Record[K, Change[V]]{
-		Key: key, Value: change, NullValue: !now.ok, Timestamp: now.at, Headers: h,
-	})
+	return t.next(change)
 }
 
-func (t *Rows[K, V]) set(key K, now row[V], h []processor.Header) error {
+func (t *Rows) set(key Value, now row, h []processor.Header) error {
 	var err error
 	if now.ok {
 		err = t.kv.PutAt(key, now.value, now.at)
@@ -204,7 +166,7 @@ func (t *Rows[K, V]) set(key K, now row[V], h []processor.Header) error {
 }
 
 // putVersion writes a version of a row. late reports whether a newer version exists.
-func (t *Rows[K, V]) putVersion(key K, now row[V]) (stored, late bool, err error) {
+func (t *Rows) putVersion(key Value, now row) (stored, late bool, err error) {
 	var until int64
 	if now.ok {
 		until, stored, err = t.versions.Put(key, now.value, now.at)

@@ -9,7 +9,7 @@ import (
 	"reflect"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -29,24 +29,13 @@ type checkedKeys struct{ store, part string }
 
 // CheckStoredKeys returns an error if the key serde no longer writes the bytes that a store has, so that it would not find their
 // rows. A task checks each store once.
-func CheckStoredKeys[K any](s processor.Stores, raw statestore.Store, key serde.Serde[K], part KeyPart) error {
-	task, inTask := s.(interface{ environment() *Env })
-	if !inTask {
-		return nil
-	}
-	e, id := task.environment(), checkedKeys{raw.Name(), part.Name}
+func CheckStoredKeys(e *Env, raw statestore.Store, key *untyped.Serde, part KeyPart) error {
+	id := checkedKeys{raw.Name(), part.Name}
 	if h, ok := e.Host.(interface{ OwnState() bool }); ok && h.OwnState() || e.checked[id] {
 		return nil
 	}
-	if checked, ok := key.(interface{ Unchecked() any }); ok { // a default serde would reject the example of isReversible
-		key, _ = checked.Unchecked().(serde.Serde[K])
-	}
-	keys := newCodec(s, key, Changelog(s.ApplicationID(), raw.Name()+part.Suffix))
-	check := keyCheck{
-		of: reflect.TypeFor[K](), trusted: serde.HasManyEncodings(key),
-		decode: func(b []byte) (any, error) { return keys.Decode(b) },
-		encode: func(v any) ([]byte, error) { k, _ := v.(K); return keys.Append(nil, k) },
-	}
+	key = key.Unchecked() // a default serde would reject the example of isReversible
+	check := keyCheck{&Codec{key, Changelog(e.ApplicationID(), raw.Name()+part.Suffix), new(Arena), e}}
 	if err := check.run(raw, part); err != nil {
 		return fmt.Errorf("open store %s: %w", raw.Name(), err)
 	}
@@ -54,13 +43,8 @@ func CheckStoredKeys[K any](s processor.Stores, raw statestore.Store, key serde.
 	return nil
 }
 
-// keyCheck is the part of [CheckStoredKeys] that does not depend on the type of the keys.
-type keyCheck struct {
-	of      reflect.Type
-	trusted bool // the serde is known to decode what it writes
-	decode  func([]byte) (any, error)
-	encode  func(any) ([]byte, error)
-}
+// keyCheck compares stored keys with what their codec writes.
+type keyCheck struct{ *Codec }
 
 func (c *keyCheck) run(raw statestore.Store, part KeyPart) error {
 	sample, err := sampleKeys(raw)
@@ -79,7 +63,7 @@ func (c *keyCheck) run(raw statestore.Store, part KeyPart) error {
 		case err == nil:
 		case errors.Is(err, serde.ErrUnavailable):
 			return err
-		case !c.trusted && !c.isReversible(key):
+		case !c.serde.ManyEncodings && !c.isReversible(key): // one with many encodings is known to decode what it writes
 			return nil
 		default:
 			return fmt.Errorf("its rows would not be found, because the key's type, its serde or the registry's schema ids have changed; "+
@@ -89,27 +73,27 @@ func (c *keyCheck) run(raw statestore.Store, part KeyPart) error {
 	return nil
 }
 
-// rewrite decodes a key, and returns an error unless it is then encoded as the same bytes. key is nil if it cannot be decoded.
-func (c *keyCheck) rewrite(stored []byte) (key any, err error) {
+// rewrite decodes a key, and returns an error unless it is then encoded as the same bytes. key is the zero Value if it cannot be decoded.
+func (c *keyCheck) rewrite(stored []byte) (key Value, err error) {
 	defer recoverSerde(&err)
-	decoded, err := c.decode(stored)
+	decoded, err := c.Decode(stored)
 	if err != nil {
-		return nil, err
+		return key, err
 	}
 	key = decoded
-	now, err := c.encode(key)
+	now, err := c.Append(nil, key)
 	if err == nil && !bytes.Equal(now, stored) {
-		err = fmt.Errorf("%v is stored as %.200q, and is now written as %.200q", key, stored, now)
+		err = fmt.Errorf("%v is stored as %.200q, and is now written as %.200q", c.serde.Type.Interface(key), stored, now)
 	}
 	return key, err
 }
 
 // isReversible reports whether the serde decodes what it writes now. Only then does a stored key prove a change: a store without
 // a cache never decodes its keys, so it also works with a one-way hash. The serde is tried with an example, and with the decoded key.
-func (c *keyCheck) isReversible(decoded any) bool {
-	example, proven := reflect.New(c.of).Elem(), false
-	fillExample(example, 0)
-	for _, key := range []any{example.Interface(), decoded} {
+func (c *keyCheck) isReversible(decoded Value) bool {
+	example, proven := c.serde.Type.New(), false
+	fillExample(c.serde.Type.Elem(example), 0)
+	for _, key := range []Value{example, decoded} {
 		b, err := c.encodeExample(key)
 		if err != nil {
 			continue
@@ -118,17 +102,17 @@ func (c *keyCheck) isReversible(decoded any) bool {
 			return false
 		}
 		// A Decode that does nothing passes with the zero value, but does not fail for a stored key.
-		proven = proven || decoded == nil || !reflect.ValueOf(key).IsZero()
+		proven = proven || decoded == Value{} || !key.IsZero()
 	}
 	return proven
 }
 
-func (c *keyCheck) encodeExample(key any) (_ []byte, err error) {
-	if key == nil {
+func (c *keyCheck) encodeExample(key Value) (_ []byte, err error) {
+	if key == (Value{}) {
 		return nil, errors.ErrUnsupported
 	}
 	defer recoverSerde(&err)
-	return c.encode(key)
+	return c.Append(nil, key)
 }
 
 // recoverSerde turns the panic of a serde into an error.
@@ -209,24 +193,4 @@ func sampleKeys(raw statestore.Store) (keys [][]byte, err error) {
 		}
 	}
 	return keys, nil
-}
-
-// openStore returns a typed store of a task. as is the function of package statestore for its kind.
-func openStore[K, V, S any](
-	s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V],
-	as func(statestore.Store, statestore.Codec[K], statestore.Codec[V]) (S, error),
-) (none S, _ error) {
-	raw, err := s.Store(name)
-	if err != nil {
-		return none, err
-	}
-	topic := Changelog(s.ApplicationID(), name)
-	typed, err := as(raw, newCodec(s, key, topic), newCodec(s, value, topic))
-	if err != nil {
-		return none, fmt.Errorf("open store %s: %w", name, err)
-	}
-	if err := CheckStoredKeys(s, raw, key, KeyPart{}); err != nil {
-		return none, err
-	}
-	return typed, nil
 }

@@ -8,17 +8,16 @@ import (
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // Suppression configures how long changes are suppressed.
-type Suppression[K any] struct {
-	Wait      int64                               // event time to wait before a change is forwarded
-	Time      func(key K, recordTime int64) int64 // returns the time at which the wait starts
-	Records   int64                               // maximum number of buffered rows
-	Bytes     int64                               // maximum size of the buffer
-	EmitEarly bool                                // when the buffer is full, emit the oldest row instead of failing
-	Final     bool                                // emit final results only, so drop tombstones
+type Suppression struct {
+	Wait      int64                           // event time to wait before a change is forwarded
+	End       func(a *Arena, key Value) int64 // returns the time at which the wait starts; nil for that of the record
+	Records   int64                           // maximum number of buffered rows
+	Bytes     int64                           // maximum size of the buffer
+	EmitEarly bool                            // when the buffer is full, emit the oldest row instead of failing
+	Final     bool                            // emit final results only, so drop tombstones
 	// LastEnd returns the end of the last window of a timestamp. It is set for the windows of a table, whose rows can be in later
 	// windows, and whose results can be deleted after they were emitted.
 	LastEnd func(at int64) int64
@@ -27,7 +26,7 @@ type Suppression[K any] struct {
 // Suppress buffers the changes of a table and forwards only the last change of each key, ordered by time and then by
 // key. A key's position is that of its first buffered change. The buffer is a store with a changelog, so suppressed
 // changes survive a restart.
-func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, Change[V]]) (Next[K, Change[V]], error) {
+func Suppress(e *Env, s State, by Suppression, next Next) (Next, error) {
 	raw, err := e.Store(s.Store)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
@@ -46,8 +45,8 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	if last, ok := b.order.Max(); ok && e.tracker != nil && e.tracker.Resumed() { // the store does not say which rows were replayed
 		replayed = last.at
 	}
-	p := &suppressor[K, V]{
-		e: e, operator: s.Operator, key: newCodec(e, s.Key, topic), value: newCodec(e, s.Value, topic),
+	p := &suppressor{
+		e: e, operator: s.Operator, key: e.Codec(s.Key, topic), value: e.Codec(s.Value, topic),
 		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: replayed, hold: e.Hold(s.Operator),
 	}
 	p.hold.Set(p.earliest())
@@ -72,23 +71,23 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	return p.processOrFill, nil
 }
 
-type suppressor[K, V any] struct {
+type suppressor struct {
 	e        *Env
 	operator string
-	key      codec[K]
-	value    codec[V]
-	config   Suppression[K]
+	key      *Codec
+	value    *Codec
+	config   Suppression
 	buffer   *buffer
 	clock    *Clock
 	hold     *watermark.Hold
-	next     Next[K, Change[V]]
-	result   *Result[K, V]
+	next     Next
+	result   *Result
 	replayed int64 // the latest buffer time of a row that changed during a replay, which may be over when the row is due
 }
 
 // processOrFill is process for a task with a router. If the suppression is new itself, it buffers an existing row until its window
 // closes. Otherwise a row passes unless the buffer has a change of it; the buffer then supplies the row that was last emitted.
-func (s *suppressor[K, V]) processOrFill(r processor.Record[K, Change[V]]) error {
+func (s *suppressor) processOrFill(r Record) error {
 	switch target := s.e.router.Target; target {
 	case "":
 		return s.process(r)
@@ -107,7 +106,7 @@ func (s *suppressor[K, V]) processOrFill(r processor.Record[K, Change[V]]) error
 	return s.next(r)
 }
 
-func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
+func (s *suppressor) process(r Record) error {
 	s.e.Enter(s.operator)
 	due := subTime(s.clock.Observe(r.Timestamp), s.config.Wait)
 	if err := s.accept(&r); err != nil {
@@ -127,7 +126,7 @@ func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
 
 // earliest returns the time at which the buffered rows hold the watermarks downstream, or NoEnd. The result of a table's window can have a
 // timestamp after that window, and must still reach a window of the same time downstream.
-func (s *suppressor[K, V]) earliest() int64 {
+func (s *suppressor) earliest() int64 {
 	at := s.buffer.earliest()
 	if s.config.LastEnd == nil || at == NoEnd {
 		return at
@@ -137,7 +136,7 @@ func (s *suppressor[K, V]) earliest() int64 {
 }
 
 // release emits rows that were buffered up to due, or that exceed the limits.
-func (s *suppressor[K, V]) release(due, rows, bytes int64) (watermark.Due, error) {
+func (s *suppressor) release(due, rows, bytes int64) (watermark.Due, error) {
 	defer func() { s.hold.Set(s.earliest()) }()
 	for range EmitChunk {
 		key, w, ok, err := s.buffer.next(due, rows, bytes, s.config.EmitEarly)
@@ -152,7 +151,7 @@ func (s *suppressor[K, V]) release(due, rows, bytes int64) (watermark.Due, error
 }
 
 // accept buffers a change, replacing any buffered change of the same key.
-func (s *suppressor[K, V]) accept(r *processor.Record[K, Change[V]]) error {
+func (s *suppressor) accept(r *Record) error {
 	b, err := s.key.Append(nil, r.Key)
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
@@ -162,8 +161,10 @@ func (s *suppressor[K, V]) accept(r *processor.Record[K, Change[V]]) error {
 	switch {
 	case err != nil, buffered:
 	case !s.deletesUnknownRow(r):
-		w.at = s.config.Time(r.Key, r.Timestamp)
-		w.prior, err = s.encode(r.Value.Old, r.Value.HasOld)
+		if w.at = r.Timestamp; s.config.End != nil {
+			w.at = s.config.End(s.e.Values, r.Key)
+		}
+		w.prior, err = s.encode(r.Old, r.HasOld)
 	case s.config.Final && s.config.LastEnd == nil:
 		return nil
 	default:
@@ -177,13 +178,13 @@ func (s *suppressor[K, V]) accept(r *processor.Record[K, Change[V]]) error {
 
 // deletesUnknownRow reports whether a replay deletes a row that is not known to exist, such as each session that was extended in a
 // cache. Those deletions are not buffered: they would fill a buffer that is large enough for the same input outside a replay.
-func (s *suppressor[K, V]) deletesUnknownRow(r *processor.Record[K, Change[V]]) bool {
-	return r.NullValue && !r.Value.HasOld && s.e.Replaying()
+func (s *suppressor) deletesUnknownRow(r *Record) bool {
+	return r.NullValue && !r.HasOld && s.e.Replaying()
 }
 
 // fill gives w the new value of a change.
-func (s *suppressor[K, V]) fill(w *bufferedRow, r *processor.Record[K, Change[V]]) (err error) {
-	if w.value, err = s.encode(r.Value.New, !r.NullValue); err != nil {
+func (s *suppressor) fill(w *bufferedRow, r *Record) (err error) {
+	if w.value, err = s.encode(r.Value, !r.NullValue); err != nil {
 		return err
 	}
 	if s.e.Replaying() {
@@ -193,7 +194,7 @@ func (s *suppressor[K, V]) fill(w *bufferedRow, r *processor.Record[K, Change[V]
 	return nil
 }
 
-func (s *suppressor[K, V]) encode(value V, ok bool) ([]byte, error) {
+func (s *suppressor) encode(value Value, ok bool) ([]byte, error) {
 	if !ok {
 		return nil, nil
 	}
@@ -201,7 +202,8 @@ func (s *suppressor[K, V]) encode(value V, ok bool) ([]byte, error) {
 }
 
 // emit forwards a row that is due. A row that cannot be deserialized stays in the store.
-func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
+func (s *suppressor) emit(key string, w *bufferedRow) error {
+	defer s.e.Values.Release(s.e.Values.Len())
 	k, err := s.key.Decode([]byte(key))
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
@@ -224,7 +226,7 @@ func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
 	return s.e.asReplay(w.at <= s.replayed, func() error { return s.result.Emit(s.e, send) })
 }
 
-func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) {
+func decodeRow(c *Codec, value []byte, at int64) (r row, err error) {
 	if r.at = at; value != nil {
 		r.value, err = c.Decode(value)
 		r.ok = err == nil
@@ -233,14 +235,14 @@ func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) 
 }
 
 // SuppressRows returns the lookup of a suppressed table. Changes that are still buffered are not visible.
-func SuppressRows[K, V any](e *Env, s State[K, V], parent Lookup[K, V]) (Lookup[K, V], error) {
+func SuppressRows(e *Env, s State, parent Lookup) (Lookup, error) {
 	rows, err := openBufferStore(e, s.Store)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	topic := Changelog(e.ApplicationID(), s.Store)
-	keys, values := newCodec(e, s.Key, topic), newCodec(e, s.Value, topic)
-	return func(key K, asOf int64) (none V, _ int64, _ bool, _ error) {
+	keys, values := e.Codec(s.Key, topic), e.Codec(s.Value, topic)
+	return func(key Value, asOf int64) (none Value, _ int64, _ bool, _ error) {
 		b, err := keys.Append(nil, key)
 		if err != nil {
 			return none, 0, false, err
@@ -252,9 +254,3 @@ func SuppressRows[K, V any](e *Env, s State[K, V], parent Lookup[K, V]) (Lookup[
 		return parent(key, asOf)
 	}, nil
 }
-
-// EndOfWindow is the [Suppression.Time] for final results.
-func EndOfWindow[K any](key serde.Windowed[K], _ int64) int64 { return key.End }
-
-// TimeOfRecord is the [Suppression.Time] for suppression with a time limit.
-func TimeOfRecord[K any](_ K, recordTime int64) int64 { return recordTime }

@@ -42,6 +42,7 @@ func (e *Env) Tick() (watermark.Due, error) {
 }
 
 func (e *Env) runTimer(t timer) (_ watermark.Due, err error) {
+	defer e.Values.Release(e.Values.Len())
 	defer e.Guard(&err)
 	e.Enter(t.operator)
 	due, err := t.tick()

@@ -14,21 +14,21 @@ import (
 )
 
 // TimerStore describes a store of timers, which processors set and one of them fires.
-type TimerStore[K, V any] struct {
-	State[K, V] // Operator is set only for firing
+type TimerStore struct {
+	State // Operator is set only for firing
 
 	WallClock bool
 	Grace     int64 // event time only
 }
 
 // timers is a task's instance of a [TimerStore].
-type timers[K, V any] struct {
-	TimerStore[K, V]
+type timers struct {
+	TimerStore
 
 	e          *Env
 	queue      *timerqueue.Queue
-	keys       codec[K]
-	values     codec[V]
+	keys       *Codec
+	values     *Codec
 	key, value []byte
 	hold       *watermark.Hold // at the earliest timer in event time, since its results may have that timestamp
 	// again is set while a detached timer fires. It is what the function has set for that key, which may have a newer timer by now.
@@ -36,8 +36,8 @@ type timers[K, V any] struct {
 }
 
 // open returns the task's instance, which all its processors share.
-func (s *TimerStore[K, V]) open(e *Env) (*timers[K, V], error) {
-	if t, ok := e.timerStores[s.Store].(*timers[K, V]); ok {
+func (s *TimerStore) open(e *Env) (*timers, error) {
+	if t, ok := e.timerStores[s.Store]; ok {
 		return t, nil
 	}
 	raw, err := e.Store(s.Store)
@@ -45,7 +45,7 @@ func (s *TimerStore[K, V]) open(e *Env) (*timers[K, V], error) {
 		return nil, err
 	}
 	topic := Changelog(e.ApplicationID(), s.Store)
-	t := &timers[K, V]{TimerStore: *s, e: e, keys: newCodec(e, s.Key, topic), values: newCodec(e, s.Value, topic), hold: &watermark.Hold{}}
+	t := &timers{TimerStore: *s, e: e, keys: e.Codec(s.Key, topic), values: e.Codec(s.Value, topic), hold: &watermark.Hold{}}
 	rows, err := statestore.AsKeyValue(raw, SharedBytes{}, SharedBytes{})
 	t.queue = timerqueue.New(rows)
 	if err := cmp.Or(err, CheckStoredKeys(e, raw, s.Key, KeyPart{Cut: timerqueue.CutKey})); err != nil {
@@ -56,30 +56,30 @@ func (s *TimerStore[K, V]) open(e *Env) (*timers[K, V], error) {
 }
 
 // Timers is one processor's access to a store of timers.
-type Timers[K, V any] struct {
-	t   *timers[K, V]
-	now *int64 // see [userContext.eventTime]
+type Timers struct {
+	t   *timers
+	now *int64 // see [Context.eventTime]
 }
 
 // Open returns the timers for the context of a processor.
-func (s *TimerStore[K, V]) Open(ctx processor.Stores) (*Timers[K, V], error) {
-	user, ok := ctx.(interface {
-		environment() *Env
-		currentTime() *int64
-	})
-	if !ok || user.currentTime() == nil {
+func (s *TimerStore) Open(ctx processor.Stores) (*Timers, error) {
+	c := ContextOf(ctx)
+	if c == nil || c.next == nil {
 		return nil, fmt.Errorf("only a processor can open the timers %s", s.Store)
 	}
 	if _, err := ctx.Store(s.Store); err != nil {
 		return nil, err
 	}
-	t, err := s.open(user.environment())
-	return &Timers[K, V]{t, user.currentTime()}, err
+	t, err := s.open(c.e)
+	return &Timers{t, &c.eventTime}, err
 }
+
+// Values returns the arena for the arguments and results of the other methods.
+func (h *Timers) Values() *Arena { return h.t.e.Values }
 
 // passed returns the time by which timers count as fired for the current record. On a backlog the watermark lags, so they may not have
 // fired yet. The record must not cancel or replace them then, since with live traffic it would come too late.
-func (h *Timers[K, V]) passed() int64 {
+func (h *Timers) passed() int64 {
 	if h.t.WallClock {
 		return watermark.None
 	}
@@ -87,7 +87,7 @@ func (h *Timers[K, V]) passed() int64 {
 }
 
 // Set implements streams.Timers.
-func (h *Timers[K, V]) Set(key K, value V, at time.Time) (err error) {
+func (h *Timers) Set(key, value Value, at time.Time) (err error) {
 	t, due := h.t, min(max(at.Add(time.Millisecond-1).UnixMilli(), 0), NoEnd-1) // never early
 	if t.key, err = t.keys.Append(t.key[:0], key); err != nil {
 		return fmt.Errorf("timers %s: encode key: %w", t.Store, err)
@@ -103,7 +103,7 @@ func (h *Timers[K, V]) Set(key K, value V, at time.Time) (err error) {
 }
 
 // Cancel implements streams.Timers.
-func (h *Timers[K, V]) Cancel(key K) (err error) {
+func (h *Timers) Cancel(key Value) (err error) {
 	t := h.t
 	if t.key, err = t.keys.Append(t.key[:0], key); err != nil {
 		return fmt.Errorf("timers %s: encode key: %w", t.Store, err)
@@ -116,7 +116,7 @@ func (h *Timers[K, V]) Cancel(key K) (err error) {
 }
 
 // Get implements streams.Timers.
-func (h *Timers[K, V]) Get(key K) (value V, at time.Time, ok bool, err error) {
+func (h *Timers) Get(key Value) (value Value, at time.Time, ok bool, err error) {
 	t := h.t
 	if t.key, err = t.keys.Append(t.key[:0], key); err != nil {
 		return value, at, false, fmt.Errorf("timers %s: encode key: %w", t.Store, err)
@@ -130,10 +130,10 @@ func (h *Timers[K, V]) Get(key K) (value V, at time.Time, ok bool, err error) {
 }
 
 // isFiringLate reports whether the current key is that of a detached timer that is firing.
-func (t *timers[K, V]) isFiringLate() bool { return t.again != nil && bytes.Equal(t.key, t.again.Key) }
+func (t *timers) isFiringLate() bool { return t.again != nil && bytes.Equal(t.key, t.again.Key) }
 
 // find returns the timer of the current key.
-func (t *timers[K, V]) find() (_ timerqueue.Timer, ok bool, _ error) {
+func (t *timers) find() (_ timerqueue.Timer, ok bool, _ error) {
 	if t.isFiringLate() {
 		return *t.again, t.again.At != timerqueue.Never, nil
 	}
@@ -144,48 +144,45 @@ func (t *timers[K, V]) find() (_ timerqueue.Timer, ok bool, _ error) {
 	return t.queue.Get(t.key, due)
 }
 
-// Fire makes a processor call f for each timer that is due. ctx is from [User.Context]. setters are the nodes whose watermarks event time
-// waits for.
-func Fire[K, V, KO, VO any](
-	ctx processor.Context[KO, VO], s *TimerStore[K, V], setters []string, f func(processor.Context[KO, VO], processor.Record[K, V]) error,
-) error {
-	u, _ := ctx.(userContext[KO, VO])
-	t, err := s.open(u.Env)
+// Fire makes a processor call f for each timer that is due. setters are the nodes whose watermarks event time waits for.
+func (s *TimerStore) Fire(c *Context, setters []string, f func(*Context, Record) error) error {
+	e := c.e
+	t, err := s.open(e)
 	if err != nil {
-		return Fail(u.name, processor.Process, err)
+		return Fail(c.name, processor.Process, err)
 	}
-	t.Operator = u.name
-	r := &firing[K, V]{timers: t, result: newResult(u.Env, t.State), wakeAt: NoEnd, endLimit: NoEnd}
+	t.Operator = c.name
+	r := &firing{timers: t, result: newResult(e, t.State), wakeAt: NoEnd, endLimit: NoEnd}
 	r.putBack = func() error {
 		r.isPutBack = true
 		return t.queue.PutBack(r.first)
 	}
 	r.call = func() (err error) {
-		defer u.Guard(&err)
+		defer e.Guard(&err)
 		at := r.result.Record.Timestamp
 		// A bounded run fires timers that are in the future, and brokers refuse such timestamps.
-		if *u.eventTime = at; r.endLimit != NoEnd && r.clock.gate.Counted(at) != at {
-			*u.latest = max(u.Now().UnixMilli(), r.clock.Seen())
+		if c.eventTime = at; r.endLimit != NoEnd && r.clock.gate.Counted(at) != at {
+			c.latest = max(e.Now().UnixMilli(), r.clock.Seen())
 		}
-		defer func() { *u.eventTime, *u.latest = watermark.None, NoEnd }()
-		return Fail(u.name, processor.Process, f(ctx, r.result.Record))
+		defer func() { c.eventTime, c.latest = watermark.None, NoEnd }()
+		return Fail(c.name, processor.Process, f(c, r.result.Record))
 	}
 	if s.WallClock {
-		u.OnTick(u.name, r.tickWallClock)
+		e.OnTick(c.name, r.tickWallClock)
 		return nil
 	}
-	r.clock, t.hold = OpenClock(u.Env, ClockMark(s.Store), setters...), u.Hold(u.name)
+	r.clock, t.hold = OpenClock(e, ClockMark(s.Store), setters...), e.Hold(c.name)
 	t.hold.Set(0) // until the first tick knows better
-	u.OnTick(u.name, r.tickEventTime)
-	u.WatchWindow(u.name, r.clock, true, func() int64 { return addTime(r.next, s.Grace) })
+	e.OnTick(c.name, r.tickEventTime)
+	e.WatchWindow(c.name, r.clock, true, func() int64 { return addTime(r.next, s.Grace) })
 	return nil
 }
 
 // firing fires the timers of a store.
-type firing[K, V any] struct {
-	*timers[K, V]
+type firing struct {
+	*timers
 
-	result *Result[K, V]
+	result *Result
 	call   func() error // passes the result to the user's function
 	next   int64        // the earliest timer at the last tick
 
@@ -201,7 +198,7 @@ type firing[K, V any] struct {
 }
 
 // fire fires some of the timers that are due by a time.
-func (r *firing[K, V]) fire(now int64) (_ watermark.Due, err error) {
+func (r *firing) fire(now int64) (_ watermark.Due, err error) {
 	for left := EmitChunk; ; left-- {
 		switch r.next, err = r.queue.First(); {
 		case err != nil:
@@ -217,7 +214,8 @@ func (r *firing[K, V]) fire(now int64) (_ watermark.Due, err error) {
 	}
 }
 
-func (r *firing[K, V]) fireFirst() (err error) {
+func (r *firing) fireFirst() (err error) {
+	defer r.e.Values.Release(r.e.Values.Len())
 	var fires bool
 	r.postponed, r.isPutBack = false, false
 	if r.first, fires, err = r.queue.Peek(); err != nil {
@@ -226,7 +224,7 @@ func (r *firing[K, V]) fireFirst() (err error) {
 	if !fires {
 		return r.queue.Remove(r.first)
 	}
-	timer := processor.Record[K, V]{Timestamp: r.next}
+	timer := Record{Timestamp: r.next}
 	if timer.Key, err = r.keys.Decode(r.first.Key); err == nil {
 		timer.Value, err = r.values.Decode(r.first.Value)
 	}
@@ -245,7 +243,7 @@ func (r *firing[K, V]) fireFirst() (err error) {
 }
 
 // attempt removes the first timer and calls the user's function, unless the timer is postponed.
-func (r *firing[K, V]) attempt() (err error) {
+func (r *firing) attempt() (err error) {
 	task := r.e.tracker
 	if r.postponed = task != nil && task.CommitsBeforeResult(); r.postponed {
 		return nil
@@ -264,7 +262,7 @@ func (r *firing[K, V]) attempt() (err error) {
 
 // tickEventTime fires the timers that the watermark has reached. At the end of a bounded run it fires all that there are. Of those that
 // they set, which may never end, it fires the ones that are no later than a record or another timer.
-func (r *firing[K, V]) tickEventTime() (due watermark.Due, err error) {
+func (r *firing) tickEventTime() (due watermark.Due, err error) {
 	gate := r.clock.gate
 	r.clock.Observe(gate.Top())
 	now := r.clock.Tick(NoEnd)
@@ -294,7 +292,7 @@ func (r *firing[K, V]) tickEventTime() (due watermark.Due, err error) {
 }
 
 // tickWallClock fires the timers that the wall clock has reached, and has the task woken for the next. A task ticks after a punctuation.
-func (r *firing[K, V]) tickWallClock() (watermark.Due, error) {
+func (r *firing) tickWallClock() (watermark.Due, error) {
 	const maxSleep = time.Hour // a Duration cannot reach every timer
 	now := r.e.Now().UnixMilli()
 	due, err := r.fire(now)

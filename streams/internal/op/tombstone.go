@@ -5,75 +5,85 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
 
 // A mapped tombstone is the zero value that a mapping function returned for a tombstone. It is a tombstone for To and ToTable, and
 // a live record for aggregations, joins and processors.
 //
-// A record has no room for that fact: processor.Record cannot gain a field, and processors would see a header. So
+// Processors must not see that fact, and most operators must not pass it on. So a record does not have it, and
 // Env.mappedTombstone holds it while the record is forwarded. It is still set further down the call stack, for example when an
 // aggregation forwards its result. The DSL therefore tracks for each stream whether the flag describes its records, which is so
 // from a map up to the next operator that is not a filter, a split or the like.
 
 // Nulls finds the tombstones among the records of one stream, in one task.
-type Nulls[K, V any] struct {
-	e      *Env
-	mapped bool // Env.mappedTombstone describes the records
-	kind   reflect.Kind
+type Nulls struct {
+	e        *Env
+	mapped   bool // Env.mappedTombstone describes the records
+	values   *untyped.Type
+	canBeNil bool
 }
 
 // NewNulls returns the Nulls of a stream. mapped is set if the stream can have mapped tombstones.
-func NewNulls[K, V any](e *Env, mapped bool) Nulls[K, V] {
-	return Nulls[K, V]{e: e, mapped: mapped, kind: reflect.TypeFor[V]().Kind()}
+func NewNulls(e *Env, values *untyped.Type, mapped bool) Nulls {
+	kind := values.Reflect.Kind()
+	return Nulls{e: e, mapped: mapped, values: values, canBeNil: kind == reflect.Pointer || kind == reflect.Interface}
 }
 
 // wasNull reports whether the current record, whose NullValue is given, is null or a mapped tombstone.
-func (n Nulls[K, V]) wasNull(nullValue bool) bool {
+func (n Nulls) wasNull(nullValue bool) bool {
 	return nullValue || n.mapped && n.e.mappedTombstone
 }
 
-func (n Nulls[K, V]) canBeNil() bool { return n.kind == reflect.Pointer || n.kind == reflect.Interface }
-
-// isTombstone is like wasNull, and is also true for a nil pointer.
-func (n Nulls[K, V]) isTombstone(r *processor.Record[K, V]) bool {
+// IsTombstone reports whether a record is a tombstone for To and ToTable: it was null, or is a nil pointer.
+func (n Nulls) IsTombstone(r *Record) bool {
 	if n.wasNull(r.NullValue) {
 		return true
 	}
-	if !n.canBeNil() {
+	if !n.canBeNil {
 		return false
 	}
-	v := reflect.ValueOf(r.Value)
+	v := n.values.Elem(r.Value)
+	if v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
 	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
-// IsTombstone reports whether a record is a tombstone for To and ToTable.
-func (n Nulls[K, V]) IsTombstone(r processor.Record[K, V]) bool { return n.isTombstone(&r) }
-
-// Postpone returns a function that forwards r later, as it would be forwarded now.
-func Postpone[K, V any](e *Env, next Next[K, V], r processor.Record[K, V]) func() error {
-	mapped := e.mappedTombstone
-	r.Headers = cloneHeaders(r.Headers)
-	return func() error { return forwardAs(e, mapped, next, r) }
+// Postponed is a record that is forwarded later, as it would have been when it was postponed.
+type Postponed struct {
+	Record Record
+	mapped bool
 }
 
+// Postpone returns a copy of r.
+func (e *Env) Postpone(r Record) (p Postponed) {
+	p.Record.Assign(r)
+	p.mapped = e.mappedTombstone
+	return p
+}
+
+// Forward passes the record to next.
+func (p *Postponed) Forward(e *Env, next Next) error { return forwardAs(e, p.mapped, next, p.Record) }
+
 // Resolve gives all tombstones a null value.
-func (n Nulls[K, V]) Resolve(next Next[K, V]) Next[K, V] {
-	if !n.mapped && !n.canBeNil() {
+func (n Nulls) Resolve(next Next) Next {
+	if !n.mapped && !n.canBeNil {
 		return next
 	}
-	return func(r processor.Record[K, V]) error {
-		if n.isTombstone(&r) {
-			r.Value, r.NullValue = *new(V), true
+	return func(r Record) error {
+		if n.IsTombstone(&r) {
+			r.Value, r.NullValue = Value{}, true
 		}
 		return next(r)
 	}
 }
 
 // Drop forwards the records that are not tombstones.
-func (n Nulls[K, V]) Drop(next Next[K, V]) Next[K, V] {
-	return func(r processor.Record[K, V]) error {
-		if n.isTombstone(&r) {
+func (n Nulls) Drop(next Next) Next {
+	return func(r Record) error {
+		if n.IsTombstone(&r) {
 			return nil
 		}
 		return next(r)
@@ -81,42 +91,40 @@ func (n Nulls[K, V]) Drop(next Next[K, V]) Next[K, V] {
 }
 
 // Merge forwards the records into a stream that can have mapped tombstones.
-func (n Nulls[K, V]) Merge(next Next[K, V]) Next[K, V] {
+func (n Nulls) Merge(next Next) Next {
 	if n.mapped {
 		return next
 	}
-	return func(r processor.Record[K, V]) error { return forwardAs(n.e, false, next, r) }
+	return func(r Record) error { return forwardAs(n.e, false, next, r) }
 }
 
-// MapNullable replaces the value. f is told whether the record is live, and says whether its result is.
-func MapNullable[K, V, V2 any](in Nulls[K, V], name string, f func(K, V, bool) (V2, bool), next Next[K, V2]) Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+// MapNullable replaces the value.
+func MapNullable(in Nulls, name string, f NullableMapper, next Next) Next {
+	return func(r Record) error {
 		in.e.Enter(name)
-		v, ok := f(r.Key, r.Value, !in.isTombstone(&r))
-		out := WithValue(r, v)
+		v, ok := f(in.e.Values, r.Key, r.Value, !in.IsTombstone(&r))
+		out := r.WithValue(v)
 		if !ok {
-			out.Value, out.NullValue = *new(V2), true
+			out.Value, out.NullValue = Value{}, true
 		}
 		return next(out)
 	}
 }
 
 // forwardMapped forwards the result of a mapping function. wasNull describes the function's argument.
-func forwardMapped[K, V any](e *Env, wasNull bool, next Next[K, V], r processor.Record[K, V]) error {
+func forwardMapped(e *Env, wasNull bool, next Next, r *Record) error {
 	if !wasNull && !e.mappedTombstone {
-		return next(r)
+		return next(*r)
 	}
-	return forwardAs(e, wasNull && isZero(r.Value), next, r)
+	return forwardAs(e, wasNull && r.Value.IsZero(), next, *r)
 }
 
 // forwardAs forwards r as a mapped tombstone, or as a record that is not one.
-func forwardAs[K, V any](e *Env, mappedTombstone bool, next Next[K, V], r processor.Record[K, V]) error {
+func forwardAs(e *Env, mappedTombstone bool, next Next, r Record) error {
 	defer func(outer bool) { e.mappedTombstone = outer }(e.mappedTombstone) // a panic in user code fails only the record
 	e.mappedTombstone = mappedTombstone
 	return next(r)
 }
-
-func isZero[V any](v V) bool { return reflect.ValueOf(&v).Elem().IsZero() }
 
 // tombstoneHeader marks a record in a repartition topic that is live, but is a tombstone for To and ToTable. Its value is empty for
 // a mapped tombstone, and nilPointer for any other nil pointer. The record's value is still the encoded zero value, so a version of
@@ -124,14 +132,14 @@ func isZero[V any](v V) bool { return reflect.ValueOf(&v).Elem().IsZero() }
 const tombstoneHeader, nilPointer = "__streams.tombstone", "nil"
 
 // Mark returns sink, which writes a repartition topic, such that [UnmarkTombstones] can restore its records.
-func (n Nulls[K, V]) Mark(sink Next[K, V]) Next[K, V] {
-	if !n.mapped && !n.canBeNil() {
+func (n Nulls) Mark(sink Next) Next {
+	if !n.mapped && !n.canBeNil {
 		return sink
 	}
 	var headers []processor.Header
 	notMapped := []byte(nilPointer)
-	return func(r processor.Record[K, V]) error {
-		if r.NullValue || !n.isTombstone(&r) {
+	return func(r Record) error {
+		if r.NullValue || !n.IsTombstone(&r) {
 			return sink(r)
 		}
 		marked := r
@@ -151,9 +159,9 @@ func (n Nulls[K, V]) Mark(sink Next[K, V]) Next[K, V] {
 }
 
 // UnmarkTombstones reverses [Nulls.Mark] for the records of a repartition topic.
-func UnmarkTombstones[K, V any](e *Env, next Next[K, V]) Next[K, V] {
+func UnmarkTombstones(e *Env, next Next) Next {
 	var headers []processor.Header
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		i := slices.IndexFunc(r.Headers, func(h processor.Header) bool { return h.Key == tombstoneHeader })
 		if i < 0 {
 			return next(r)

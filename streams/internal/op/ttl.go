@@ -1,9 +1,6 @@
 package op
 
-import (
-	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/processor"
-)
+import "github.com/weirstream/weir/statestore"
 
 // expirer is a host that expires the rows of stores with a TTL.
 type expirer interface {
@@ -23,22 +20,22 @@ func (e *Env) expiredRows(store statestore.Store) func(row, record int64) bool {
 }
 
 // forwardExpiry makes the expiry of a row an ordinary deletion, so that downstream operators retract the row.
-func (t *Rows[K, V]) forwardExpiry(host expirer, s State[K, V]) {
+func (t *Rows) forwardExpiry(host expirer, s State) {
 	result := newResult(t.e, s)
-	keys := newCodec(t.e, s.Key, result.Topic)
+	keys := t.e.Codec(s.Key, result.Topic)
 	host.OnExpire(s.Store, func(encoded []byte, now int64) error {
-		result.Record = processor.Record[K, V]{NullKey: true, NullValue: true, Timestamp: now}
+		result.Record = Record{NullKey: true, NullValue: true, Timestamp: now}
 		return result.Emit(t.e, func() error {
 			key, err := keys.Decode(encoded)
 			if err != nil {
 				return err
 			}
-			result.set(key, row[V]{at: now}, nil)
+			result.set(key, row{at: now}, nil)
 			old, err := t.oldRow(key)
 			if err != nil {
 				return err
 			}
-			return t.put(key, row[V]{at: now}, old, nil)
+			return t.put(key, row{at: now}, old, nil)
 		})
 	})
 }

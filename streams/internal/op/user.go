@@ -2,238 +2,184 @@ package op
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// User runs a user-defined processor.
-type User[KI, VI, KO, VO any] struct {
-	userContext[KO, VO]
-	p processor.Processor[KI, VI, KO, VO]
+// Lifecycle has the methods that a task calls before and after it uses a processor or a transformer of the user's.
+type Lifecycle struct{ Init, Close func() error }
+
+// Processor is a task's instance of a processor.Processor or FixedProcessor.
+type Processor struct {
+	Lifecycle
+	Process Next
 }
 
-// NewUser returns the operator for p, which may open only these stores.
-func NewUser[KI, VI, KO, VO any](e *Env, name string, stores []string, p processor.Processor[KI, VI, KO, VO], next Next[KO, VO]) *User[KI, VI, KO, VO] {
-	return &User[KI, VI, KO, VO]{newUserContext(e, name, stores, next), p}
+// Transformer is a task's instance of a processor.RowTransformer.
+type Transformer struct {
+	Lifecycle
+	Transform RowFunc
 }
 
-// Context returns the context of the processor.
-func (u *User[KI, VI, KO, VO]) Context() processor.Context[KO, VO] { return u.userContext }
-
-// Init initializes the processor.
-func (u *User[KI, VI, KO, VO]) Init() error {
-	u.Enter(u.name)
-	return Fail(u.name, processor.Process, u.p.Init(u.userContext))
-}
-
-// Process passes one record to the processor.
-func (u *User[KI, VI, KO, VO]) Process(r processor.Record[KI, VI]) error {
-	u.Enter(u.name)
-	*u.eventTime = r.Timestamp
-	err := u.p.Process(r)
-	*u.eventTime = watermark.None
-	return Fail(u.name, processor.Process, err)
-}
-
-// Close closes the processor.
-func (u *User[KI, VI, KO, VO]) Close() error {
-	u.Enter(u.name)
-	return Fail(u.name, processor.Process, u.p.Close())
-}
-
-// userContext implements processor.Context.
-type userContext[K, V any] struct {
-	*Env
-	name   string
-	stores []string
-	next   Next[K, V]
-	result *Result[K, V] // for records that a punctuation forwards
-
-	eventTime *int64 // the timestamp of the record or timer in progress, or None
-	latest    *int64 // the highest timestamp that it may forward
-	watermark *userWatermark
-	opened    map[string]any // typed stores by name; see [OpenOnce]
-}
-
-func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K, V]) userContext[K, V] {
-	return userContext[K, V]{
-		Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}, watermark: newUserWatermark(e, name),
-		opened: map[string]any{}, eventTime: new(watermark.None), latest: new(NoEnd),
-	}
-}
-
-// Drop counts a record that the processor drops.
-func (c userContext[K, V]) Drop(reason string) { c.drop(c.name, reason, "") }
-
-// Forward sends r downstream.
-func (c userContext[K, V]) Forward(r processor.Record[K, V]) error {
-	if r.Timestamp = min(r.Timestamp, *c.latest); c.punctuating && c.emitting == nil {
-		if r.Timestamp == NoEnd { // the watermark at the end of a bounded run, which no broker would accept
-			r.Timestamp = max(0, c.StreamTime())
-		}
-		c.result.Record = r
-		return c.result.Emit(c.Env, func() error { return c.next(c.result.Record) })
-	}
-	err := c.next(r)
-	c.Enter(c.name)
-	return err
-}
-
-// Commit requests a commit.
-func (c userContext[K, V]) Commit() { c.RequestCommit() }
-
-// Store returns a store that the processor is connected to.
-func (c userContext[K, V]) Store(name string) (statestore.Store, error) {
-	if !slices.Contains(c.stores, name) {
-		return nil, fmt.Errorf("store %s is not connected to %s", name, c.name)
-	}
-	return c.Host.Store(name)
-}
-
-func (c userContext[K, V]) openedStores() map[string]any { return c.opened }
-
-func (c userContext[K, V]) currentTime() *int64 { return c.eventTime }
-
-// OpenOnce calls open, unless ctx is the context of a processor that has already opened the store.
-func OpenOnce[S any](ctx processor.Stores, name string, open func() (S, error)) (S, error) {
-	var opened map[string]any
-	if c, ok := ctx.(interface{ openedStores() map[string]any }); ok {
-		opened = c.openedStores()
-	}
-	if store, ok := opened[name].(S); ok {
-		return store, nil
-	}
-	store, err := open()
-	if err == nil && opened != nil {
-		opened[name] = store
-	}
-	return store, err
-}
-
-// Func is a processor that consists of one function. C is the type of its context.
-type Func[C, K, V any] struct {
-	f   func(C, processor.Record[K, V]) error
-	ctx C
-}
-
-// NewFunc returns a task's processor for f.
-func NewFunc[C, K, V any](f func(C, processor.Record[K, V]) error) *Func[C, K, V] {
-	return &Func[C, K, V]{f: f}
-}
-
-// Init keeps the context.
-func (p *Func[C, K, V]) Init(ctx C) error {
-	p.ctx = ctx
-	return nil
-}
-
-// Process calls the function.
-func (p *Func[C, K, V]) Process(r processor.Record[K, V]) error { return p.f(p.ctx, r) }
-
-// Close does nothing.
-func (*Func[C, K, V]) Close() error { return nil }
-
-// Fixed runs a user-defined fixed-key processor.
-type Fixed[K, V, V2 any] struct {
-	user   userContext[K, V2]
-	p      processor.FixedProcessor[K, V, V2]
-	record processor.Record[K, V] // the record in progress
-	busy   bool                   // within Process
-}
-
-// NewFixed returns the operator for p, which may open only these stores.
-func NewFixed[K, V, V2 any](e *Env, name string, stores []string, p processor.FixedProcessor[K, V, V2], next Next[K, V2]) *Fixed[K, V, V2] {
-	return &Fixed[K, V, V2]{user: newUserContext(e, name, stores, next), p: p}
-}
-
-// Init initializes the processor.
-func (f *Fixed[K, V, V2]) Init() error {
-	f.user.Enter(f.user.name)
-	return Fail(f.user.name, processor.Process, f.p.Init(fixedContext[K, V, V2]{f.user, f}))
-}
-
-// Process passes one record to the processor.
-func (f *Fixed[K, V, V2]) Process(r processor.Record[K, V]) error {
-	f.user.Enter(f.user.name)
-	f.record, f.busy, *f.user.eventTime = r, true, r.Timestamp
-	defer func() { f.busy, *f.user.eventTime = false, watermark.None }()
-	return Fail(f.user.name, processor.Process, f.p.Process(r))
-}
-
-// Close closes the processor.
-func (f *Fixed[K, V, V2]) Close() error {
-	f.user.Enter(f.user.name)
-	return Fail(f.user.name, processor.Process, f.p.Close())
-}
-
-// fixedContext implements processor.FixedContext.
-type fixedContext[K, V, V2 any] struct {
-	userContext[K, V2]
-	f *Fixed[K, V, V2]
-}
-
-// Forward sends a value downstream.
-func (c fixedContext[K, V, V2]) Forward(value V2) error {
-	if !c.f.busy {
-		return processor.ErrNoKey
-	}
-	return c.userContext.Forward(WithValue(c.f.record, value))
-}
-
-// ForwardNull sends a null value downstream.
-func (c fixedContext[K, V, V2]) ForwardNull() error {
-	if !c.f.busy {
-		return processor.ErrNoKey
-	}
-	r := WithValue(c.f.record, *new(V2))
-	r.NullValue = true
-	return c.userContext.Forward(r)
-}
-
-// ForwardAt sends a value downstream with a different timestamp and headers.
-func (c fixedContext[K, V, V2]) ForwardAt(value V2, timestamp int64, headers []processor.Header) error {
-	if !c.f.busy {
-		return processor.ErrNoKey
-	}
-	r := WithValue(c.f.record, value)
-	r.Timestamp, r.Headers = timestamp, headers
-	return c.userContext.Forward(r)
-}
-
-// Transform runs a user-defined row transformer.
-type Transform[K, V, V2 any] struct {
+// Context implements processor.TaskContext. A typed context embeds it, and is compiled with each of its methods, so what only the
+// library needs is in functions.
+type Context struct {
 	e      *Env
 	name   string
 	stores []string
-	t      processor.RowTransformer[K, V, V2]
+	next   Next    // nil for a transformer
+	result *Result // for records that a punctuation forwards
+
+	record    Record // the one in progress, if busy is set
+	busy      bool
+	eventTime int64 // the timestamp of the record or timer in progress, or None
+	latest    int64 // the highest timestamp that it may forward
+	watermark *userWatermark
+	opened    map[string]any // typed stores by name; see [OpenOnce]
+
+	// Typed is the context that the user gets.
+	Typed any
 }
 
-// NewTransform returns the runner of t, which may open only these stores.
-func NewTransform[K, V, V2 any](e *Env, name string, stores []string, t processor.RowTransformer[K, V, V2]) *Transform[K, V, V2] {
-	return &Transform[K, V, V2]{e: e, name: name, stores: stores, t: t}
+// NewProcessor returns the operator for a processor, which may open only these stores. It forwards records with the serdes of s, which
+// need not be known.
+func NewProcessor(e *Env, s State, stores []string, create func(*Context) Processor, next Next) (Processor, *Context) {
+	c := newContext(e, s.Operator, stores)
+	c.next, c.result, c.watermark = next, &Result{Operator: c.name, Key: s.Key, Value: s.Value}, newUserWatermark(e, c.name)
+	p := create(c)
+	return Processor{attributed(c, p.Lifecycle), func(r Record) error {
+		e.Enter(c.name)
+		c.record, c.busy, c.eventTime = r, true, r.Timestamp
+		defer func() { c.busy, c.eventTime = false, watermark.None }()
+		return Fail(c.name, processor.Process, p.Process(r))
+	}}, c
 }
 
-// Init initializes the transformer.
-func (r *Transform[K, V, V2]) Init() error {
-	r.e.Enter(r.name)
-	return Fail(r.name, processor.Process, r.t.Init(userContext[K, V2]{Env: r.e, name: r.name, stores: r.stores}))
+// NewTransformer returns the runner of a transformer, which may open only these stores.
+func NewTransformer(e *Env, name string, stores []string, create func(*Context) Transformer) Transformer {
+	c := newContext(e, name, stores)
+	t := create(c)
+	return Transformer{attributed(c, t.Lifecycle), func(key, value Value, ok bool) (Value, bool, error) {
+		e.Enter(name)
+		v, ok, err := t.Transform(key, value, ok)
+		if !ok {
+			v = Value{}
+		}
+		return v, ok, Fail(name, processor.Process, err)
+	}}
 }
 
-// Apply is a [RowFunc] that calls the transformer.
-func (r *Transform[K, V, V2]) Apply(key K, value V, ok bool) (V2, bool, error) {
-	r.e.Enter(r.name)
-	v, ok, err := r.t.Transform(key, value, ok)
-	if !ok {
-		v = *new(V2)
+func newContext(e *Env, name string, stores []string) *Context {
+	return &Context{e: e, name: name, stores: stores, opened: map[string]any{}, eventTime: watermark.None, latest: NoEnd}
+}
+
+// attributed returns l with its errors and panics attributed to the operator.
+func attributed(c *Context, l Lifecycle) Lifecycle {
+	wrap := func(f func() error) func() error {
+		return func() error {
+			c.e.Enter(c.name)
+			return Fail(c.name, processor.Process, f())
+		}
 	}
-	return v, ok, Fail(r.name, processor.Process, err)
+	return Lifecycle{wrap(l.Init), wrap(l.Close)}
 }
 
-// Close closes the transformer.
-func (r *Transform[K, V, V2]) Close() error {
-	r.e.Enter(r.name)
-	return Fail(r.name, processor.Process, r.t.Close())
+// ApplicationID implements processor.TaskContext.
+func (c *Context) ApplicationID() string { return c.e.ApplicationID() }
+
+// TaskID implements processor.TaskContext.
+func (c *Context) TaskID() processor.TaskID { return c.e.TaskID() }
+
+// StreamTime implements processor.TaskContext.
+func (c *Context) StreamTime() int64 { return c.e.StreamTime() }
+
+// Now implements processor.TaskContext.
+func (c *Context) Now() time.Time { return c.e.Now() }
+
+// Meta implements processor.TaskContext.
+func (c *Context) Meta() (topic string, partition int32, offset int64, ok bool) { return c.e.Meta() }
+
+// Logger implements processor.TaskContext.
+func (c *Context) Logger() *slog.Logger { return c.e.Logger() }
+
+// Drop implements processor.TaskContext.
+func (c *Context) Drop(reason string) { c.e.drop(c.name, reason, "") }
+
+// Commit implements processor.TaskContext.
+func (c *Context) Commit() { c.e.RequestCommit() }
+
+// Store returns a store that the processor is connected to.
+func (c *Context) Store(name string) (statestore.Store, error) {
+	if !slices.Contains(c.stores, name) {
+		return nil, fmt.Errorf("store %s is not connected to %s", name, c.name)
+	}
+	return c.e.Store(name)
+}
+
+// typedContext is a type that embeds a [Context].
+type typedContext interface{ context() *Context }
+
+func (c *Context) context() *Context { return c }
+
+// ContextOf returns the context of a processor or a transformer, or nil if stores is something else, as in a query.
+func ContextOf(stores processor.Stores) *Context {
+	if typed, ok := stores.(typedContext); ok {
+		return typed.context()
+	}
+	return nil
+}
+
+// EnvOf returns the environment of a context, or nil if c is nil.
+func EnvOf(c *Context) *Env {
+	if c == nil {
+		return nil
+	}
+	return c.e
+}
+
+// Forward sends r downstream, and releases the variables of the task's arena after the first n.
+func Forward(c *Context, r Record, n int) error {
+	e := c.e
+	defer e.Values.Release(n)
+	if r.Timestamp = min(r.Timestamp, c.latest); e.punctuating && e.emitting == nil {
+		if r.Timestamp == NoEnd { // the watermark at the end of a bounded run, which no broker would accept
+			r.Timestamp = max(0, e.StreamTime())
+		}
+		c.result.Record = r
+		return c.result.Emit(e, func() error { return c.next(c.result.Record) })
+	}
+	err := c.next(r)
+	e.Enter(c.name)
+	return err
+}
+
+// Current returns the record that a processor is processing, with a null value.
+func Current(c *Context) (Record, error) {
+	if !c.busy {
+		return Record{}, processor.ErrNoKey
+	}
+	r := c.record.WithValue(Value{})
+	r.NullValue = true
+	return r, nil
+}
+
+// OpenOnce calls open, unless ctx is the context of a processor that has already opened the store.
+func OpenOnce[S any](ctx processor.Stores, name string, open func() (S, error)) (S, error) {
+	c := ContextOf(ctx)
+	if c == nil {
+		return open()
+	}
+	if store, ok := c.opened[name].(S); ok {
+		return store, nil
+	}
+	store, err := open()
+	if err == nil {
+		c.opened[name] = store
+	}
+	return store, err
 }

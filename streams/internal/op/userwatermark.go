@@ -70,12 +70,12 @@ func (w *userWatermark) tick() (watermark.Due, error) {
 }
 
 // Watermark implements [processor.CurrentWatermark].
-func (c userContext[K, V]) Watermark() int64 { return c.watermark.current() }
+func (c *Context) Watermark() int64 { return c.watermark.current() }
 
 // Schedule calls f periodically.
-func (c userContext[K, V]) Schedule(every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
+func (c *Context) Schedule(every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
 	if t == processor.WatermarkTime {
 		return c.watermark.schedule(every, f)
 	}
-	return c.Host.Schedule(every, t, c.punctuation(c.name, f))
+	return c.e.Schedule(every, t, c.e.punctuation(c.name, f))
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
 )
 
 // NoEnd is an infinite grace period or window size, in milliseconds.
@@ -51,7 +50,7 @@ func addTime(at, by int64) int64 {
 // Window aggregates the records of each key into one row per window. A record first advances time and is then
 // checked against each of its windows, so it may be late for one and on time for the next. Records with a null value
 // are aggregated like any other.
-func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Windows, step Step[K, V, A]) Next[K, V] {
+func Window(e *Env, operator string, rows *WindowRows, w Windows, step Step) Next {
 	if w.Advance == 0 {
 		return unlimitedWindow(e, operator, rows, w.Start, step)
 	}
@@ -64,7 +63,7 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 		}
 		return addTime(w.First(max(closed, 0)).End, w.Grace)
 	})
-	return func(r processor.Record[K, V]) error {
+	return func(r Record) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)
 			return nil
@@ -76,7 +75,9 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 		if r.Timestamp < 0 { // only a processor can make one
 			return nil
 		}
+		values := e.Values.Len()
 		for _, window := range panes.Windows(r.Timestamp) {
+			e.Values.Release(values)
 			if window.End <= closed {
 				e.Drop(operator, Late)
 				continue
@@ -91,8 +92,8 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 }
 
 // unlimitedWindow is Window for a single window that never ends.
-func unlimitedWindow[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], start int64, step Step[K, V, A]) Next[K, V] {
-	return func(r processor.Record[K, V]) error {
+func unlimitedWindow(e *Env, operator string, rows *WindowRows, start int64, step Step) Next {
+	return func(r Record) error {
 		switch {
 		case r.NullKey:
 			e.Drop(operator, NullKey)
@@ -106,13 +107,13 @@ func unlimitedWindow[K, V, A any](e *Env, operator string, rows *WindowRows[K, A
 }
 
 // update folds a record into the row of one window.
-func update[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], r *processor.Record[K, V], start int64, step Step[K, V, A]) error {
+func update(e *Env, operator string, rows *WindowRows, r *Record, start int64, step Step) error {
 	e.Enter(operator)
 	old, at, has, err := rows.store.Get(r.Key, start)
 	if err != nil {
 		return Fail(operator, processor.Process, err)
 	}
-	now := row[A]{at: r.Timestamp}
+	now := row{at: r.Timestamp}
 	if has {
 		now.at = max(now.at, at)
 	}
@@ -123,62 +124,58 @@ func update[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], r *pro
 }
 
 // putWindow folds a record into from, which the fold may modify, and writes the result as the window's row.
-func (f Fold[K, V, A]) putWindow(rows *WindowRows[K, A], r *processor.Record[K, V], start int64, from row[A]) error {
-	agg, ok := f(r.Key, r.Value, r.NullValue, from.value, from.ok)
+func (f Fold) putWindow(rows *WindowRows, r *Record, start int64, from row) error {
+	agg, ok := f(rows.e.Values, r.Key, r.Value, r.NullValue, from.value, from.ok)
 	at := r.Timestamp
 	if from.ok {
 		at = max(at, from.at)
 	}
-	return rows.put(r.Key, start, row[A]{value: agg, ok: ok, at: at}, r.Headers)
+	return rows.put(r.Key, start, row{value: agg, ok: ok, at: at}, r.Headers)
 }
 
 // WindowRows is an operator's window store together with its downstream operators.
-type WindowRows[K, V any] struct {
+type WindowRows struct {
 	windowTime
 	grid        grid.Grid
-	store       statestore.Window[K, V]
-	old         bool            // next needs old values, and no cache tracks them
-	headerCache *headerCache[K] // nil unless cached
-	next        Next[serde.Windowed[K], Change[V]]
+	keys        *WindowedKeys
+	store       WindowStore
+	old         bool         // next needs old values, and no cache tracks them
+	headerCache *headerCache // nil unless cached
+	next        Next
 }
 
 // OpenWindows opens an operator's window store, once per task. If inclusive is set, windows contain their end. Changes are
 // forwarded immediately or when the cache is flushed. If the store's spec has Held set, each row is instead forwarded
 // once, when its window has closed.
-func OpenWindows[K, V any](e *Env, s State[K, V], g grid.Grid, inclusive bool, next Next[serde.Windowed[K], Change[V]]) (*WindowRows[K, V], error) {
-	raw, err := e.Store(s.Store)
+func OpenWindows(e *Env, s State, keys *WindowedKeys, g grid.Grid, inclusive bool, next Next) (*WindowRows, error) {
+	store, raw, err := OpenStore(e, s, statestore.AsWindow)
 	if err != nil {
-		return nil, Fail(s.Operator, processor.Process, err)
-	}
-	store, err := OpenWindow(e, s.Store, s.Key, s.Value)
-	if err != nil {
-		return nil, Fail(s.Operator, processor.Process, err)
+		return nil, err
 	}
 	spec := raw.Spec()
-	t := &WindowRows[K, V]{
-		windowTime: newWindowTime(e, s.Operator, s.Store), grid: g, store: store, old: s.Old && !spec.Cached && !spec.Held, next: next,
+	t := &WindowRows{
+		windowTime: newWindowTime(e, s.Operator, s.Store), grid: g, keys: keys, store: store, old: s.Old && !spec.Cached && !spec.Held, next: next,
 	}
-	windowed := func(key K, start, _ int64) serde.Windowed[K] { return t.key(key, start) }
-	offerRows(e, s, true, next, windowed)
+	offerRows(e, s, true, next, t.key)
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, false)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, windowed))
+		err = forwardOnFlush(e, s, statestore.AsWindow, t.headerCache, next, t.key)
 	}
 	if spec.Held {
-		t.emitter = newCloseEmitter(e, s, raw, closeRuleOf(&t.grid, inclusive), t.scan, store.Expire, next)
+		t.emitter = newCloseEmitter(e, s, raw, closeRuleOf(&t.grid, inclusive), t.scan, store.Expire, next, t.key)
 	}
-	return t, Fail(s.Operator, processor.Process, err)
+	return t, err
 }
 
-func (t *WindowRows[K, V]) key(key K, start int64) serde.Windowed[K] {
-	return serde.Windowed[K]{Key: key, Start: start, End: t.grid.End(start)}
+func (t *WindowRows) key(a *Arena, key Value, start, _ int64) Value {
+	return t.keys.Join(a, key, start, t.grid.End(start))
 }
 
 // scan reads the rows whose windows start between from and to.
-func (t *WindowRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[K], row[V]) error) error {
+func (t *WindowRows) scan(from, to int64, add func(at int64, key Value, start, end int64, r row) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
-			err = add(r.Start, t.key(r.Key, r.Start), row[V]{value: r.Value, ok: true, at: r.Timestamp})
+			err = add(r.Start, r.Key, r.Start, t.grid.End(r.Start), row{value: r.Value, ok: true, at: r.Timestamp})
 		}
 		if err != nil {
 			return err
@@ -188,7 +185,7 @@ func (t *WindowRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[K
 }
 
 // oldRow is like the method of the same name on [Rows].
-func (t *WindowRows[K, V]) oldRow(key K, start int64) (r row[V], err error) {
+func (t *WindowRows) oldRow(key Value, start int64) (r row, err error) {
 	if t.old {
 		r.value, r.at, r.ok, err = t.store.Get(key, start)
 	}
@@ -197,7 +194,7 @@ func (t *WindowRows[K, V]) oldRow(key K, start int64) (r row[V], err error) {
 
 // put replaces or deletes the row of a key and window. A row that the store has expired cannot be replaced, because its
 // aggregate is gone, so the record is dropped as late.
-func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Header) error {
+func (t *WindowRows) put(key Value, start int64, now row, h []processor.Header) error {
 	old, err := t.oldRow(key, start)
 	if err != nil {
 		return Fail(t.operator, processor.Process, err)
@@ -218,5 +215,27 @@ func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Hea
 	if err != nil || !stored || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
-	return forward(t.next, t.key(key, start), now, old, h)
+	return forward(t.next, t.key(t.e.Values, key, start, 0), now, old, h)
+}
+
+// OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after time has
+// passed its window, so the lookup also finds rows that have expired since the last commit.
+func OpenWindowRows(e *Env, s State, keys *WindowedKeys) (Lookup, error) {
+	w, _, err := OpenStore(e, s, statestore.AsWindow)
+	if err != nil {
+		return nil, err
+	}
+	unemitted := e.unemittedRows(s.Store)
+	return func(windowed Value, asOf int64) (none Value, _ int64, _ bool, _ error) {
+		key, start, _ := keys.Split(e.Values, windowed)
+		if unemitted(start, asOf) {
+			return none, 0, false, nil
+		}
+		if asOf != LastForwarded {
+			if v, at, ok, err := w.Get(key, start); ok || err != nil {
+				return v, at, ok, err
+			}
+		}
+		return w.GetFlushed(key, start)
+	}, nil
 }

@@ -46,19 +46,13 @@ func closeRuleOf(g *grid.Grid, inclusive bool) closeRule {
 	}
 }
 
-// emitter is a [closeEmitter] of any type.
-type emitter interface {
-	run(c *closing, clock *Clock) (watermark.Due, error)
-	progress() (collected, emitted int64)
-}
-
 // windowTime closes the windows of a store. The members of a cogroup share it.
 type windowTime struct {
 	closing
 	e        *Env
 	operator string
 	clock    *Clock
-	emitter  emitter         // nil if every update is forwarded
+	emitter  *closeEmitter   // nil if every update is forwarded
 	open     *watermark.Hold // keeps the windows of other tables while ours can change
 	cached   *watermark.Hold // for the changes in the cache
 }

@@ -11,12 +11,11 @@ import (
 	"errors"
 	"hash/maphash"
 	"math"
+	"reflect"
 	"slices"
 
-	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
-	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // Ranking is the best rows of a group, in order. Each is its key, which is empty for a stream, and its value, both after a varint of their
@@ -57,6 +56,13 @@ func encode(entries []entry) Ranking {
 	return r
 }
 
+//nolint:gochecknoglobals // a constant
+var rankingType = untyped.TypeOf[Ranking]()
+
+func rankingOf(v op.Value) Ranking { return untyped.Get[Ranking](v) }
+
+func (r Ranking) in(a *op.Arena) op.Value { return untyped.Set(a.New(rankingType), r) }
+
 // Serde is the serde of rankings.
 type Serde struct{}
 
@@ -76,45 +82,49 @@ func (Serde) Normalize(r Ranking) (_ Ranking, size int, ok bool) { return r, len
 func (Serde) Clone(r Ranking) Ranking { return r }
 
 // Order defines the best rows.
-type Order[V any] struct {
+type Order struct {
 	N       int
-	Compare func(a, b V) int // the greater value is the better one
-	Value   serde.Serde[V]
+	Compare func(a, b op.Value) int // the greater value is the better one
+	Value   *untyped.Serde
 }
 
 // Decode returns the values of an encoded ranking. It is for queries as text.
-func (o Order[V]) Decode(topic string, b []byte) (any, error) {
+func (o Order) Decode(topic string, b []byte) (any, error) {
 	entries, err := Ranking(b).entries(nil)
-	values := make([]V, len(entries))
+	values, a := reflect.MakeSlice(reflect.SliceOf(o.Value.Type.Reflect), len(entries), len(entries)), new(op.Arena)
 	for i := 0; i < len(entries) && err == nil; i++ {
-		values[i], err = o.Value.Decode(topic, entries[i].value)
+		var v op.Value
+		v, err = o.Value.Decode(a, topic, entries[i].value, nil)
+		values.Index(i).Set(o.Value.Type.Elem(v))
 	}
-	return values, err
+	return values.Interface(), err
 }
 
 // row is a row in both forms.
-type row[V any] struct {
+type row struct {
 	entry
 
-	decoded V
+	decoded op.Value
 }
 
 // ranker is an order within one task.
-type ranker[V any] struct {
-	Order[V]
+type ranker struct {
+	Order
 
-	values  statestore.Codec[V]
+	values  *op.Codec
+	arena   *op.Arena
 	entries []entry // the ranking in progress
 	buf     []byte
+	unused  *row // one that has left some [spares], for the next that enters
 
 	seed   maphash.Seed
-	recent *[recentRows]recentRow[V] // by the hash of their bytes; nil until the first is decoded
+	recent *[recentRows]recentRow // by the hash of their bytes; nil until the first is decoded
 }
 
 // recentRow is a value that was decoded for a comparison. The best rows of a busy group are compared with each of its records.
-type recentRow[V any] struct {
+type recentRow struct {
 	encoded []byte
-	decoded V
+	decoded op.Value
 }
 
 const (
@@ -122,47 +132,48 @@ const (
 	maxRecentBytes = 1024
 )
 
-func newRanker[V any](e *op.Env, o Order[V], store string) *ranker[V] {
-	return &ranker[V]{Order: o, values: op.StoreCodec(e, o.Value, store)}
+func newRanker(e *op.Env, o Order, store string) *ranker {
+	return &ranker{Order: o, values: e.StoreCodec(o.Value, store), arena: e.Values}
 }
 
 // before reports whether a ranks before b. Ties are broken by bytes, so the order does not depend on when rows arrive.
-func (k *ranker[V]) before(a, b *row[V]) bool {
+func (k *ranker) before(a, b *row) bool {
 	if c := k.Compare(a.decoded, b.decoded); c != 0 {
 		return c > 0
 	}
 	return cmp.Or(bytes.Compare(a.key, b.key), bytes.Compare(a.value, b.value)) < 0
 }
 
-func (k *ranker[V]) load(r Ranking) (err error) {
+func (k *ranker) load(r Ranking) (err error) {
 	k.entries, err = r.entries(k.entries[:0])
 	return err
 }
 
 // decode returns the row of an entry, which is only for comparisons.
-func (k *ranker[V]) decode(e entry) (r row[V], err error) {
+func (k *ranker) decode(e entry) (r row, err error) {
 	if k.recent == nil {
-		k.seed, k.recent = maphash.MakeSeed(), new([recentRows]recentRow[V])
+		k.seed, k.recent = maphash.MakeSeed(), new([recentRows]recentRow)
 	}
 	recent := &k.recent[maphash.Bytes(k.seed, e.value)%recentRows]
 	if r.entry = e; len(e.value) > 0 && bytes.Equal(recent.encoded, e.value) {
-		r.decoded = recent.decoded
+		r.decoded = k.arena.Copy(recent.decoded) // another row may take its place while this one is in use
 		return r, nil
 	}
 	if r.decoded, err = k.values.Decode(e.value); err == nil && len(e.value) <= maxRecentBytes {
-		recent.encoded, recent.decoded = append(recent.encoded[:0], e.value...), r.decoded
+		recent.encoded, recent.decoded = append(recent.encoded[:0], e.value...), untyped.Assign(recent.decoded, r.decoded)
 	}
 	return r, err
 }
 
 // encode returns the row of a value. Its bytes are valid until the next call.
-func (k *ranker[V]) encode(key []byte, value V) (_ row[V], err error) {
+func (k *ranker) encode(key []byte, value op.Value) (_ row, err error) {
 	k.buf, err = k.values.Append(k.buf[:0], value)
-	return row[V]{entry{key, k.buf}, value}, err
+	return row{entry{key, k.buf}, value}, err
 }
 
 // insert puts a row into the ranking in progress, which may then be longer than N.
-func (k *ranker[V]) insert(r *row[V]) error {
+func (k *ranker) insert(r *row) error {
+	defer k.arena.Release(k.arena.Len())
 	low, high := 0, len(k.entries)
 	if high == 0 {
 		k.Compare(r.decoded, r.decoded) // a row for which that panics must fail now, and not make all later ones fail
@@ -184,33 +195,33 @@ func (k *ranker[V]) insert(r *row[V]) error {
 }
 
 // OfStream returns the aggregation that keeps the best values of a stream.
-func OfStream[K, V any](o Order[V]) op.Aggregation[K, V, Ranking, Ranking] {
-	add := func(e *op.Env, s op.State[K, Ranking], limit int) op.Step[K, V, Ranking] {
+func OfStream(o Order) op.Aggregation {
+	add := func(e *op.Env, s op.State, limit int) op.Step {
 		k := newRanker(e, o, s.Store)
-		return func(r processor.Record[K, V], _ int64, old Ranking, _ bool) (Ranking, bool, error) {
-			now, err := k.add(old, r.Value)
-			return now, true, cmp.Or(err, op.CheckPartial(len(now), limit))
+		return func(r op.Record, _ int64, old op.Value, _ bool) (op.Value, bool, error) {
+			now, err := k.add(rankingOf(old), r.Value)
+			return now.in(e.Values), true, cmp.Or(err, op.CheckPartial(len(now), limit))
 		}
 	}
-	return op.Aggregation[K, V, Ranking, Ranking]{
-		Add: func(e *op.Env, s op.State[K, Ranking]) (op.Step[K, V, Ranking], error) {
+	return op.Aggregation{
+		Add: func(e *op.Env, s op.State) (op.Step, error) {
 			return add(e, s, math.MaxInt), nil // the store checks the size
 		},
-		Collect: func(e *op.Env, s op.State[K, Ranking]) op.Step[K, V, Ranking] {
+		Collect: func(e *op.Env, s op.State) op.Step {
 			return add(e, s, e.PartialLimit(s.Store))
 		},
-		Merge: func(e *op.Env, s op.State[K, Ranking]) (op.Step[K, Ranking, Ranking], error) {
+		Merge: func(e *op.Env, s op.State) (op.Step, error) {
 			k := newRanker(e, o, s.Store)
-			return func(r processor.Record[K, Ranking], _ int64, old Ranking, _ bool) (Ranking, bool, error) {
-				now, err := k.merge(old, r.Value)
-				return now, true, err
+			return func(r op.Record, _ int64, old op.Value, _ bool) (op.Value, bool, error) {
+				now, err := k.merge(rankingOf(old), rankingOf(r.Value))
+				return now.in(e.Values), true, err
 			}, nil
 		},
-		Partial: func(s serde.Serde[Ranking]) serde.Serde[Ranking] { return s },
+		Partial: func(s *untyped.Serde) *untyped.Serde { return s },
 	}
 }
 
-func (k *ranker[V]) add(old Ranking, value V) (Ranking, error) {
+func (k *ranker) add(old Ranking, value op.Value) (Ranking, error) {
 	if err := k.load(old); err != nil {
 		return nil, err
 	}
@@ -226,13 +237,13 @@ func (k *ranker[V]) add(old Ranking, value V) (Ranking, error) {
 	return encode(k.entries[:min(k.N, len(k.entries))]), err
 }
 
-func (k *ranker[V]) merge(old, other Ranking) (Ranking, error) {
+func (k *ranker) merge(old, other Ranking) (Ranking, error) {
 	more, err := other.entries(nil)
 	if err == nil {
 		err = k.load(old)
 	}
 	for i := 0; i < len(more) && err == nil; i++ {
-		var r row[V]
+		var r row
 		if r, err = k.decode(more[i]); err == nil {
 			err = k.insert(&r)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // RowsSuffix follows the name of the store of a table's rankings in that of the store with all rows of each group.
@@ -25,36 +25,39 @@ const (
 )
 
 // tableRanker ranks the rows of the groups of a table.
-type tableRanker[K, V any] struct {
-	*ranker[V]
+type tableRanker struct {
+	*ranker
 
-	rows      *op.GroupStore[K]
-	spares    map[string]*spares[V] // by group
-	allSpares int                   // the sum of their capacities
+	rows      *op.GroupStore
+	spares    map[string]*spares // by group
+	allSpares int                // the sum of their capacities
 }
 
 // OfTable returns the step that keeps the best rows of a group in a store, and all of them in rows. Its swaps identify their rows.
-func OfTable[K, V any](e *op.Env, store string, o Order[V], rows *op.GroupStore[K]) op.Step[K, op.Swap[V], Ranking] {
-	t := &tableRanker[K, V]{ranker: newRanker(e, o, store), rows: rows, spares: map[string]*spares[V]{}}
-	return t.step
+func OfTable(e *op.Env, store string, o Order, rows *op.GroupStore) op.Step {
+	t := &tableRanker{ranker: newRanker(e, o, store), rows: rows, spares: map[string]*spares{}}
+	return func(r op.Record, _ int64, old op.Value, _ bool) (op.Value, bool, error) {
+		now, ok, err := t.step(r.Key, op.SwapOf(r.Value), r.Timestamp, rankingOf(old))
+		return now.in(e.Values), ok, err
+	}
 }
 
-func (t *tableRanker[K, V]) step(r processor.Record[K, op.Swap[V]], _ int64, old Ranking, _ bool) (_ Ranking, _ bool, err error) {
-	now := row[V]{entry: entry{key: r.Value.Row}}
-	if r.Value.HasNew {
-		now, err = t.encode(now.key, r.Value.New)
+func (t *tableRanker) step(group op.Value, swap op.Swap, at int64, old Ranking) (_ Ranking, _ bool, err error) {
+	now := row{entry: entry{key: swap.Row}}
+	if swap.HasNew {
+		now, err = t.encode(now.key, swap.New)
 	}
-	if err := cmp.Or(err, t.rows.Select(r.Key, 0), t.load(old)); err != nil {
+	if err := cmp.Or(err, t.rows.Select(group, 0), t.load(old)); err != nil {
 		return nil, false, err
 	}
 	wasFull, spare := len(t.entries) >= t.N, t.spares[string(t.rows.ID())]
-	changed, err := t.move(&now, r.Value.HasNew, spare) // before the write, since the comparison may panic
+	changed, err := t.move(&now, swap.HasNew, spare) // before the write, since the comparison may panic
 	switch {
 	case err != nil:
-	case r.Value.HasNew:
-		_, err = t.rows.Put(now.key, now.value, r.Timestamp)
+	case swap.HasNew:
+		_, err = t.rows.Put(now.key, now.value, at)
 	default:
-		err = t.rows.Delete(now.key, r.Timestamp)
+		err = t.rows.Delete(now.key, at)
 	}
 	switch {
 	case err != nil:
@@ -68,7 +71,7 @@ func (t *tableRanker[K, V]) step(r processor.Record[K, op.Swap[V]], _ int64, old
 
 // move takes a row out of the ranking and the spares, and puts it where it now belongs, if it exists. It reports whether the ranking has
 // changed. That may then lack a row.
-func (t *tableRanker[K, V]) move(r *row[V], exists bool, spare *spares[V]) (changed bool, _ error) {
+func (t *tableRanker) move(r *row, exists bool, spare *spares) (changed bool, _ error) {
 	ranks := exists
 	if exists && len(t.entries) >= t.N { // all other rows are behind the last one
 		last, err := t.decode(t.entries[t.N-1])
@@ -96,7 +99,7 @@ func (t *tableRanker[K, V]) move(r *row[V], exists bool, spare *spares[V]) (chan
 }
 
 // promote appends the best spare row to the ranking, and reports whether there was one.
-func (t *tableRanker[K, V]) promote(spare *spares[V]) bool {
+func (t *tableRanker) promote(spare *spares) bool {
 	best := spare.pop()
 	if best != nil {
 		t.entries = append(t.entries, best.entry)
@@ -105,7 +108,7 @@ func (t *tableRanker[K, V]) promote(spare *spares[V]) bool {
 }
 
 // scan computes the ranking and the spares from all rows of the group.
-func (t *tableRanker[K, V]) scan() error {
+func (t *tableRanker) scan() error {
 	id := string(t.rows.ID())
 	n, err := t.estimateSize(id)
 	if t.forget(id); err != nil {
@@ -113,9 +116,10 @@ func (t *tableRanker[K, V]) scan() error {
 	}
 	best := newSpares(t.ranker, t.N+int(n/sparePart))
 	if err := t.rows.Each(func(key, value []byte) error {
+		defer t.arena.Release(t.arena.Len())
 		best.scanned++
 		decoded, err := t.values.Decode(value)
-		r := row[V]{entry{key, value}, decoded}
+		r := row{entry{key, value}, decoded}
 		if err == nil {
 			best.add(&r)
 		}
@@ -134,14 +138,14 @@ func (t *tableRanker[K, V]) scan() error {
 }
 
 // estimateSize returns the size of the group at its last scan, if that is known, because counting would read all rows a second time.
-func (t *tableRanker[K, V]) estimateSize(id string) (int64, error) {
+func (t *tableRanker) estimateSize(id string) (int64, error) {
 	if s := t.spares[id]; s != nil {
 		return s.scanned, nil
 	}
 	return t.rows.Len()
 }
 
-func (t *tableRanker[K, V]) remember(id string, s *spares[V]) {
+func (t *tableRanker) remember(id string, s *spares) {
 	t.allSpares += s.capacity
 	for other := range t.spares {
 		if t.allSpares <= maxAllSpares {
@@ -152,7 +156,7 @@ func (t *tableRanker[K, V]) remember(id string, s *spares[V]) {
 	t.spares[id] = s
 }
 
-func (t *tableRanker[K, V]) forget(id string) {
+func (t *tableRanker) forget(id string) {
 	if s := t.spares[id]; s != nil {
 		t.allSpares -= s.capacity
 		delete(t.spares, id)
@@ -160,45 +164,51 @@ func (t *tableRanker[K, V]) forget(id string) {
 }
 
 // spares are the rows of a group that are not in its ranking, and rank before a bound. A nil *spares has none.
-type spares[V any] struct {
-	order    *ranker[V] // a function value would move each row that it compares to the heap
-	sorted   *btree.BTreeG[*row[V]]
-	byKey    map[string]*row[V]
-	bound    *row[V] // nil until a row has been left out
+type spares struct {
+	order    *ranker // a function value would move each row that it compares to the heap
+	sorted   *btree.BTreeG[*row]
+	byKey    map[string]*row
+	bound    *row // nil until a row has been left out
 	capacity int
 	scanned  int64 // the number of rows that they were chosen from
 }
 
-func newSpares[V any](order *ranker[V], capacity int) *spares[V] {
+func newSpares(order *ranker, capacity int) *spares {
 	sorted := btree.NewBTreeGOptions(order.before, btree.Options{NoLocks: true})
-	return &spares[V]{order: order, sorted: sorted, byKey: map[string]*row[V]{}, capacity: capacity}
+	return &spares{order: order, sorted: sorted, byKey: map[string]*row{}, capacity: capacity}
 }
 
-func (s *spares[V]) add(r *row[V]) {
+func (s *spares) add(r *row) {
 	if s == nil || s.bound != nil && !s.order.before(r, s.bound) {
 		return
 	}
 	both := slices.Concat(r.key, r.value)
-	own := &row[V]{entry{both[:len(r.key)], both[len(r.key):]}, r.decoded}
+	own := s.order.unused
+	if s.order.unused = nil; own == nil {
+		own = new(row)
+	}
+	own.entry, own.decoded = entry{both[:len(r.key)], both[len(r.key):]}, untyped.Assign(own.decoded, r.decoded)
 	s.sorted.Set(own)
 	if s.byKey[string(own.key)] = own; s.sorted.Len() > s.capacity {
+		s.order.unused = s.bound
 		s.bound, _ = s.sorted.PopMax()
 		delete(s.byKey, string(s.bound.key))
 	}
 }
 
-func (s *spares[V]) remove(key []byte) {
+func (s *spares) remove(key []byte) {
 	if s == nil {
 		return
 	}
 	if r := s.byKey[string(key)]; r != nil {
 		s.sorted.Delete(r)
 		delete(s.byKey, string(key))
+		s.order.unused = r
 	}
 }
 
 // pop removes and returns the best row, or nil.
-func (s *spares[V]) pop() *row[V] {
+func (s *spares) pop() *row {
 	if s == nil {
 		return nil
 	}

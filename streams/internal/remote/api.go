@@ -19,13 +19,13 @@ import (
 	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // api holds the HTTP routes of an instance.
 type api struct {
 	*Router
-	codecs map[string]op.Codecs
+	codecs map[string]untyped.Serdes
 }
 
 func (a api) handler() http.Handler {

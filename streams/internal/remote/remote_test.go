@@ -21,9 +21,10 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -107,9 +108,9 @@ func newCluster() *cluster {
 	g := &graph.Topology{Subtopologies: []graph.Subtopology{{Stores: []graph.Store{
 		{Name: "windows", Kind: graph.Window}, {Name: "kv"}, {Name: "inner"},
 	}}}}
-	codecs := map[string]op.Codecs{
-		"kv":      {Key: op.Untyped(serde.String()), Value: op.Untyped(serde.Int64())},
-		"windows": {Key: op.Untyped(serde.Int32()), Value: op.Untyped(serde.Int64())},
+	codecs := map[string]untyped.Serdes{
+		"kv":      {Key: untyped.SerdeOf(serde.String()), Value: untyped.SerdeOf(serde.Int64())},
+		"windows": {Key: untyped.SerdeOf(serde.Int32()), Value: untyped.SerdeOf(serde.Int64())},
 	}
 	for p := range int32(3) {
 		in := &instance{number: p, cluster: c}
@@ -126,7 +127,7 @@ func newCluster() *cluster {
 }
 
 func (c *cluster) put(partition int32, key string, value []byte) {
-	succeed(0, succeed(op.OpenKeyValue(c.tasks[partition], "kv", serde.String(), serde.Bytes())).PutAt(key, value, 7))
+	succeed(0, succeed(adapt.OpenKeyValue(c.tasks[partition], "kv", serde.String(), serde.Bytes())).PutAt(key, value, 7))
 }
 
 // keyOf returns a key that the default partitioner sends to a partition.
@@ -317,7 +318,7 @@ func TestAPI(t *testing.T) {
 		c.put(1, "<b>", succeed(serde.Int64().Append(nil, "", 9007199254740993)))
 		c.put(2, "damaged", []byte{1})
 		for start := range int64(4) {
-			succeed(succeed(op.OpenWindow(c.tasks[2], "windows", serde.Int32(), serde.Int64())).Put(5, 10*start, start, 0))
+			succeed(succeed(adapt.OpenWindow(c.tasks[2], "windows", serde.Int32(), serde.Int64())).Put(5, 10*start, start, 0))
 		}
 		const stores = "GET /apps/app/stores"
 		expect := func(request string, status int, want string) {
@@ -369,10 +370,10 @@ func (opaqueSerde) Decode(_ string, b []byte) (opaque, error) { return opaque{st
 func checkText[T any](t *testing.T, s serde.Serde[T], v T, want string, parses bool) {
 	t.Helper()
 	stored := succeed(Encode(s, "", v))
-	if got, err := format(op.Untyped(s), "", stored); got != want || err != nil {
+	if got, err := format(untyped.SerdeOf(s), "", stored); got != want || err != nil {
 		t.Errorf("format %v: %q, %v", v, got, err)
 	}
-	if got, err := parse(op.Untyped(s), "", want); parses && (string(got) != string(stored) || got == nil || err != nil) {
+	if got, err := parse(untyped.SerdeOf(s), "", want); parses && (string(got) != string(stored) || got == nil || err != nil) {
 		t.Errorf("parse %s: %q, %v", want, got, err)
 	}
 }
@@ -390,7 +391,7 @@ func TestText(t *testing.T) {
 	checkText(t, serde.SessionWindowed(serde.String()), serde.Windowed[string]{Key: "<", End: 2}, `{"Key":"<","Start":0,"End":2}`, true)
 	checkText[opaque](t, opaqueSerde{}, opaque{`{"a":1}`}, `{"a":1}`, false)
 	checkText[opaque](t, opaqueSerde{}, opaque{"a"}, "{text:a}", false)
-	if got, err := format(op.Untyped(serde.String()), "", []byte("a\xff")); got != "0x61ff" || err == nil {
+	if got, err := format(untyped.SerdeOf(serde.String()), "", []byte("a\xff")); got != "0x61ff" || err == nil {
 		t.Errorf("a string that is not UTF-8: %q, %v", got, err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/security/secure"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
 // Address holds Config.QueryListen and Config.QueryAdvertise of package streams.
@@ -59,8 +59,8 @@ func (a Address) url(port string) (string, error) {
 // ServerOptions configures a Server.
 type ServerOptions struct {
 	Address
-	Properties map[string]string    // client properties, and those of an HTTP API
-	Codecs     map[string]op.Codecs // by store
+	Properties map[string]string         // client properties, and those of an HTTP API
+	Codecs     map[string]untyped.Serdes // by store
 	Metrics    http.Handler
 	Ready      <-chan struct{}
 	Log        *slog.Logger

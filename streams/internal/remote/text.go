@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -21,8 +21,8 @@ func Encode[K any](s serde.Serde[K], topic string, key K) ([]byte, error) {
 }
 
 // format returns stored bytes as text. If the serde fails or the result is not text, it returns the bytes as such, and the error.
-func format(c op.Codec, topic string, stored []byte) (string, error) {
-	decoded, err := c.Decode(topic, stored)
+func format(c *untyped.Serde, topic string, stored []byte) (string, error) {
+	decoded, err := c.DecodeAny(topic, stored)
 	if err != nil {
 		return formatBytes(stored), err
 	}
@@ -46,8 +46,8 @@ func format(c op.Codec, topic string, stored []byte) (string, error) {
 }
 
 // parse serializes a key that is written as format writes it.
-func parse(c op.Codec, topic, text string) ([]byte, error) {
-	b, err := c.Encode(topic, func(pointer any) error {
+func parse(c *untyped.Serde, topic, text string) ([]byte, error) {
+	b, err := c.EncodeAny(topic, func(pointer any) error {
 		switch v := reflect.ValueOf(pointer).Elem(); {
 		case v.Kind() == reflect.String:
 			v.SetString(text)

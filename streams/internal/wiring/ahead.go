@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -57,21 +58,11 @@ func (h *ahead) poolsOf(source string) (pools []*async.Pool) {
 }
 
 // OpenAsync instantiates an asynchronous operator.
-func OpenAsync[K, V, V2 any](a *Assembly, m *async.Map[K, V, V2], in op.Nulls[K, V], next op.Next[K, V2]) op.Next[K, V] {
+func OpenAsync(a *Assembly, m *async.Map, in op.Nulls, next op.Next) op.Next {
 	process, pool := m.Open(a.ahead.preparer, in, next)
 	a.ahead.pools[m.Operator] = pool
-	a.AddLifecycle(m.Operator, func() error { return nil }, pool.Close)
+	a.AddLifecycle(m.Operator, op.Lifecycle{Init: func() error { return nil }, Close: pool.Close})
 	return process
-}
-
-// prepared is [async.Prepared] for package task, which starts no goroutines and so does not import it.
-type prepared = interface {
-	Ready() bool
-	InOutage() bool
-	RepeatFailed()
-	Repeat() bool
-	Skip() error
-	Process() error
 }
 
 // Prepares reports whether the source of a message has asynchronous operators, and whether those want more records.
@@ -84,7 +75,7 @@ func (t *task) Prepares(m *processor.Message) (prepares, hasRoom bool) {
 }
 
 // Prepare runs the operators for a message as far as they run ahead of time. It takes the place of Process.
-func (t *task) Prepare(m *processor.Message) prepared {
+func (t *task) Prepare(m *processor.Message) host.Prepared {
 	return t.preparer.Prepare(func() error {
 		return t.guarded(func() error {
 			in, err := t.sourceOf(m)

@@ -3,7 +3,6 @@ package wiring
 import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/watermark"
-	"github.com/weirstream/weir/streams/processor"
 )
 
 // countingHost is a processor.Host that counts the records of each node.
@@ -21,13 +20,13 @@ func (a *Assembly) counter(node string, out bool) *int64 {
 
 // counted counts the records that a node passes to next. A node may have several flows: one for each time that its topic is
 // read, or a chain of steps. Only the first to be built counts, and in a chain that is the last step.
-func counted[K, V any](a *Assembly, node string, next op.Next[K, V]) op.Next[K, V] {
+func counted(a *Assembly, node string, next op.Next) op.Next {
 	n := a.counter(node, true)
 	if n == nil || a.counted[node] {
 		return next
 	}
 	a.counted[node] = true
-	return func(r processor.Record[K, V]) error {
+	return func(r op.Record) error {
 		*n++
 		return next(r)
 	}

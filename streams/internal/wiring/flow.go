@@ -11,47 +11,48 @@ import (
 	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // Flow is the output of one node in the topology.
-type Flow[K, V any] struct {
+type Flow struct {
 	Name string // node name
-	next []child[K, V]
+	next []child
 	// Receive, unless nil, is called with the node's children in a task that may send stored rows through its operators.
-	Receive func(a *Assembly, next op.Next[K, V])
+	Receive func(a *Assembly, next op.Next)
 
 	valuesRead bool // a child reads or forwards values
 	tracked    bool // see [Edge.Track]
 }
 
 // child is an operator that reads a flow.
-type child[K, V any] struct {
+type child struct {
 	node  string // empty if no fill can pass through it
-	build func(*Assembly) (op.Next[K, V], error)
+	build func(*Assembly) (op.Next, error)
 }
 
 // Then adds a child operator to the flow. It gets no rows of a fill.
-func (f *Flow[K, V]) Then(build func(*Assembly) (op.Next[K, V], error)) { f.ThenNode("", build) }
+func (f *Flow) Then(build func(*Assembly) (op.Next, error)) { f.ThenNode("", build) }
 
 // ThenNode is Then for a child that gets the rows of a fill if they pass through the given node.
-func (f *Flow[K, V]) ThenNode(node string, build func(*Assembly) (op.Next[K, V], error)) {
-	f.next, f.valuesRead = append(f.next, child[K, V]{node, build}), true
+func (f *Flow) ThenNode(node string, build func(*Assembly) (op.Next, error)) {
+	f.next, f.valuesRead = append(f.next, child{node, build}), true
 }
 
 // ThenIgnoringValues is Then for a child that at most checks whether a value is null.
-func (f *Flow[K, V]) ThenIgnoringValues(build func(*Assembly) (op.Next[K, V], error)) {
-	f.next = append(f.next, child[K, V]{build: build})
+func (f *Flow) ThenIgnoringValues(build func(*Assembly) (op.Next, error)) {
+	f.next = append(f.next, child{build: build})
 }
 
 // IgnoresValues reports whether the flow has children, none of which reads or forwards values.
-func (f *Flow[K, V]) IgnoresValues() bool { return len(f.next) > 0 && !f.valuesRead }
+func (f *Flow) IgnoresValues() bool { return len(f.next) > 0 && !f.valuesRead }
 
 // Build instantiates all operators downstream of the node.
-func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
-	return Once(a, f, func() (op.Next[K, V], error) {
-		next := make([]op.Next[K, V], 0, len(f.next))
+func (f *Flow) Build(a *Assembly) (op.Next, error) {
+	return Once(a, f, func() (op.Next, error) {
+		next := make([]op.Next, 0, len(f.next))
 		for i, c := range f.next {
 			n, err := c.build(a)
 			if err != nil {
@@ -74,8 +75,8 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 }
 
 // Connect links two flows through an operator, which mk instantiates given its downstream operators.
-func Connect[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assembly, next op.Next[K2, V2]) (op.Next[K, V], error)) {
-	from.ThenNode(to.Name, func(a *Assembly) (op.Next[K, V], error) {
+func Connect(from *Flow, to *Flow, mk func(a *Assembly, next op.Next) (op.Next, error)) {
+	from.ThenNode(to.Name, func(a *Assembly) (op.Next, error) {
 		next, err := to.Build(a)
 		if err != nil {
 			return nil, err
@@ -99,13 +100,13 @@ type Source struct {
 }
 
 // Feed connects a source to a flow, with the serdes that deserialize its messages.
-func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serde.Serde[V]) {
-	src.Key = graph.EncodingOf(key)
-	values := func(a *Assembly) *op.Decoder[V] {
-		d, _ := Once(a, &value, func() (*op.Decoder[V], error) { return op.NewDecoder(value), nil })
+func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
+	src.Key = graph.EncodingOf(key.Typed)
+	values := func(a *Assembly) *op.Decoder {
+		d, _ := Once(a, &value, func() (*op.Decoder, error) { return op.NewDecoder(a.Env.Values, value), nil })
 		return d
 	}
-	if timeOf, ok := src.Timestamps.FromValue.(func(V) time.Time); ok && len(src.feeds) == 0 {
+	if timeOf, ok := untyped.Adapted[func(op.Value) time.Time](src.Timestamps.FromValue, value.Type); ok && len(src.feeds) == 0 {
 		src.valueTime = func(a *Assembly) func(*processor.Message) (int64, error) {
 			return valueTime(src.Name, values(a), timeOf)
 		}
@@ -118,13 +119,13 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 		if src.Internal {
 			next = op.UnmarkTombstones(a.Env, next)
 		}
-		keys := op.NewDecoder(op.ForKeys(key))
+		keys := op.NewDecoder(a.Env.Values, key.ForKeys())
 		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
 		// A value that was decoded for its timestamp must be taken from the decoder, or it could be used for the next message.
-		if !out.valuesRead && src.valueTime == nil && (src.Internal || any(value) == any(serde.String())) {
-			return op.SourceOf(src.Name, keys, nil, next), nil
+		if !out.valuesRead && src.valueTime == nil && (src.Internal || value.Typed == any(serde.String())) {
+			return op.Source(src.Name, keys, nil, next), nil
 		}
-		return op.SourceOf(src.Name, keys, values(a), next), nil
+		return op.Source(src.Name, keys, values(a), next), nil
 	})
 }
 
@@ -139,8 +140,8 @@ type Assembly struct {
 
 // lifecycle holds the Init and Close functions of a node's user code.
 type lifecycle struct {
-	node      string
-	init, end func() error
+	node string
+	op.Lifecycle
 }
 
 // Once calls open once per task and key, and returns the shared result. The key must be unique to the shared object.
@@ -156,6 +157,6 @@ func Once[T any](a *Assembly, key any, open func() (T, error)) (T, error) {
 }
 
 // AddLifecycle registers the functions that initialize and close a node's user code.
-func (a *Assembly) AddLifecycle(node string, init, end func() error) {
-	a.lifecycles = append(a.lifecycles, lifecycle{node, init, end})
+func (a *Assembly) AddLifecycle(node string, l op.Lifecycle) {
+	a.lifecycles = append(a.lifecycles, lifecycle{node, l})
 }

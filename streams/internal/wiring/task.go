@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -15,7 +16,7 @@ import (
 // NewTask instantiates the operators of a sub-topology. sources is keyed by node name. User processors are initialized
 // before NewTask returns, in topology order, because punctuations that are due at the same time run in the order in
 // which they were scheduled. If one fails, those already initialized are closed.
-func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Host) (processor.Task, error) {
+func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Host) (host.Operators, error) {
 	tk := &task{env: op.NewEnv(h), sources: map[string]*taskSource{}}
 	a := &Assembly{Env: tk.env, built: map[any]any{}, counted: map[string]bool{}, ahead: findAhead(sub, tk.env)}
 	tk.preparer = a.ahead.preparer
@@ -33,10 +34,10 @@ func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Hos
 	}
 	slices.SortStableFunc(a.lifecycles, func(x, y lifecycle) int { return position[x.node] - position[y.node] }) // they were instantiated from the sinks upward
 	for _, c := range a.lifecycles {
-		if err := tk.guarded(c.init); err != nil {
+		if err := tk.guarded(c.Init); err != nil {
 			return nil, errors.Join(err, tk.Close())
 		}
-		tk.closers = append(tk.closers, c.end)
+		tk.closers = append(tk.closers, c.Close)
 	}
 	return tk, nil
 }
@@ -102,10 +103,11 @@ func (t *task) Process(m *processor.Message) (err error) {
 	}
 	*in.read++
 	t.env.Enter(in.name)
+	defer t.env.Values.Release(0)
 	defer t.env.Guard(&err)
 	for _, feed := range in.feeds {
 		err := feed(m)
-		for err != nil && t.env.AwaitSource(err) { // an earlier feed may have had side effects
+		for err != nil && t.env.RetrySource(err) { // an earlier feed may have had side effects
 			err = feed(m)
 		}
 		if err != nil {
@@ -147,6 +149,7 @@ func (t *task) Close() error {
 }
 
 func (t *task) guarded(f func() error) (err error) {
+	defer t.env.Values.Release(t.env.Values.Len())
 	defer t.env.Guard(&err)
 	return f()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -24,7 +25,7 @@ const (
 // Timestamps configures a source's timestamp extractor: the message timestamp, a user function, or the wall clock.
 type Timestamps struct {
 	From      func(*processor.Message) (int64, error) // nil uses the message timestamp
-	FromValue any                                     // a func(V) time.Time for the source's value type, or nil
+	FromValue untyped.Func                            // a func(op.Value) time.Time
 	Wall      bool
 	Invalid   InvalidTime
 }
@@ -40,7 +41,7 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 	if err != nil {
 		return 0, err
 	}
-	if m.Value == nil && in.times.FromValue != nil { // its own timestamp is that of another clock
+	if m.Value == nil && in.times.FromValue.Typed != nil { // its own timestamp is that of another clock
 		return max(0, partitionTime), nil
 	}
 	ms, err := t.extractTimestamp(in, m)
@@ -78,7 +79,7 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 type undecodableError struct{ error }
 
 // valueTime returns an extractor that takes the time from the decoded value.
-func valueTime[V any](source string, values *op.Decoder[V], timeOf func(V) time.Time) func(*processor.Message) (int64, error) {
+func valueTime(source string, values *op.Decoder, timeOf func(op.Value) time.Time) func(*processor.Message) (int64, error) {
 	return func(m *processor.Message) (int64, error) {
 		v, err := values.Peek(source, m)
 		if err != nil {

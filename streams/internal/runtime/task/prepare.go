@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -11,14 +12,7 @@ import (
 // have ended. See package async.
 
 // prepared is what remains to be done for a message.
-type prepared = interface {
-	Ready() bool
-	InOutage() bool
-	RepeatFailed()
-	Repeat() bool
-	Skip() error
-	Process() error
-}
+type prepared = host.Prepared
 
 // asyncOperators is the part of the operators of the DSL that prepares messages.
 type asyncOperators interface {

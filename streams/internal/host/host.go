@@ -1,0 +1,114 @@
+// Package host declares what a task and its operators call on each other.
+//
+// [processor.Host] and [processor.Task] are public, and cannot gain methods, because users may implement them. The interfaces here
+// extend them.
+package host
+
+import (
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// Task is what the operators get from their task.
+type Task interface {
+	processor.Host
+	Counters
+	Failures
+	History
+
+	// Timeline returns the watermarks of the task, or nil if it has none.
+	Timeline() *watermark.Timeline
+	// Waker returns a function with which any goroutine tells the task's driver that there is work, or nil if the driver does not listen.
+	Waker() func()
+	// RecordLimit returns the largest size of a key and a value that can be sent to a topic.
+	RecordLimit(topic string) int
+	// OnExpire registers the function with which a table deletes an expired row from its store and forwards the deletion.
+	OnExpire(store string, f func(key []byte, now int64) error)
+	// TTLTime returns the clock for TTLs.
+	TTLTime() int64
+}
+
+// Counters counts what becomes of records.
+type Counters interface {
+	// DropAt counts a record that an operator drops.
+	DropAt(operator, reason, advice string)
+	// MissAt counts a record for which a join finds no match. usual is set if one may still come.
+	MissAt(operator, reason, advice string, usual bool)
+	// FlowCounter returns the counter of a node's output or input, or nil if nothing is counted.
+	FlowCounter(node string, out bool) *int64
+}
+
+// Failures attributes errors to records, and retries them.
+type Failures interface {
+	// Origin returns the tag of the input record that has caused the current work, or 0 if there is none.
+	Origin() uint64
+	// TrackResults registers a function that describes the buffered result that an operator is emitting, if any. f returns the
+	// encoded result, a name that is stable across attempts, and the origin if the operator knows it.
+	TrackResults(f func() (m *processor.Message, name string, origin uint64))
+	// NoteEffect records that an operator has changed something in its memory, which a retry of the record would change again.
+	NoteEffect()
+	// CommitsBeforeResult reports whether the result that is being emitted has to wait for a commit, and requests that.
+	CommitsBeforeResult() bool
+	// Attempt calls emit for the result that is being emitted. If that fails without effects, it calls putBack, which returns the result
+	// to its store. again is then set if the result is to be retried.
+	Attempt(emit, putBack func() error) (again bool, err error)
+	// Await is called when a serde reports an outage, and reports whether to call the serde again.
+	Await(err error) (again bool)
+	// DeadLetter writes the record in progress to the dead-letter topic, without asking the error handler.
+	DeadLetter(cause *processor.Error) error
+}
+
+// History says what earlier runs, versions and tasks have left.
+type History interface {
+	// HasCommitted reports whether the task, or an earlier run of it, has committed input.
+	HasCommitted() bool
+	// Resumed reports whether the task continues an earlier run without transactions.
+	Resumed() bool
+	// Replaying reports whether the task's uncommitted work may include records that an earlier run has processed.
+	Replaying() bool
+	// OwnState reports whether this process has written all that the stores have, so that their keys need no check.
+	OwnState() bool
+	// Router returns nil unless the task has stored rows to send through its operators. See package fill.
+	Router() *fill.Router
+	// Incomplete reports whether a store may get the deletion of a row before the row.
+	Incomplete(store string) bool
+	// EmittedElsewhere returns a function that gives the close time up to which other tasks have emitted the windows of a key, before a
+	// resize. It is nil if this task has passed all such times.
+	EmittedElsewhere(store string) func(key []byte) int64
+}
+
+// GlobalHeaders is a [processor.GlobalRows] that has headers for the row that was last read.
+type GlobalHeaders interface {
+	Headers() ([]processor.Header, error)
+}
+
+// Operators is what a task calls on the operators of its sub-topology.
+type Operators interface {
+	processor.Task
+
+	// Flush makes the combiners forward what they hold, and reports whether any held something.
+	Flush() (flushed bool, err error)
+	// Settle releases the results of joins that no longer wait for a change.
+	Settle() error
+	// Tick lets all operators catch up with their watermarks.
+	Tick() (watermark.Due, error)
+	// AwaitsWatermark reports whether an operator holds results that only its watermark keeps from being emitted.
+	AwaitsWatermark() bool
+	// NextWindows calls f for each operator that has a window that will close, with its time and that of the close.
+	NextWindows(f func(operator string, now, closes int64, holds bool))
+	// Prepares reports whether the source of a message has asynchronous operators, and whether those want more records.
+	Prepares(m *processor.Message) (prepares, hasRoom bool)
+	// Prepare runs the operators for a message as far as they run ahead of time. It takes the place of Process.
+	Prepare(m *processor.Message) Prepared
+}
+
+// Prepared is what remains to be done for a message whose asynchronous calls have started. See package async for its methods.
+type Prepared interface {
+	Ready() bool
+	InOutage() bool
+	RepeatFailed()
+	Repeat() bool
+	Skip() error
+	Process() error
+}
