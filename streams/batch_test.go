@@ -19,7 +19,7 @@ import (
 
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
@@ -289,7 +289,7 @@ func (r *batchRun) logCommits() {
 	commits := mustValue(adm.FetchOffsets(r.t.Context(), r.wordCount.prefix))
 	ends := mustValue(adm.ListEndOffsets(r.t.Context(), commits.Partitions().Topics()...))
 	for _, c := range commits.Sorted() {
-		r.t.Logf("%s/%d at %d of %d: %+v", c.Topic, c.Partition, c.At, ends[c.Topic][c.Partition].Offset, task.DecodeOffsetMetadata(c.Metadata).Progress)
+		r.t.Logf("%s/%d at %d of %d: %+v", c.Topic, c.Partition, c.At, ends[c.Topic][c.Partition].Offset, commit.Decode(c.Metadata).Progress)
 	}
 }
 

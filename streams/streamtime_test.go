@@ -16,7 +16,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 )
 
 // ms is a time in milliseconds.
@@ -200,7 +200,7 @@ func TestCachedWindowsJoinAfterClosing(t *testing.T) {
 // legacyMetadata converts commit metadata to the format of a release that did not store the windows' stream time.
 func legacyMetadata(t *testing.T, metadata string) string {
 	t.Helper()
-	m := task.DecodeOffsetMetadata(metadata)
+	m := commit.Decode(metadata)
 	b := binary.BigEndian.AppendUint64([]byte{2}, uint64(m.Time))
 	maps.DeleteFunc(m.Marks, func(name string, _ int64) bool { return strings.HasPrefix(name, "t:") })
 	if len(m.Marks) > 0 {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -63,7 +63,7 @@ func TestAppIsProtectedWithoutACLForTopologyTopic(t *testing.T) {
 	s.refused(appVersion{store: "s", window: time.Hour})
 	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
 	must(t, err)
-	if m := task.DecodeOffsetMetadata(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
+	if m := commit.Decode(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
 		t.Errorf("the metadata of the commit reads as %+v", m)
 	}
 	if slices.Contains(s.topics(), "app"+topology.TopicSuffix) {

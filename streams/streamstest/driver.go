@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -40,7 +41,7 @@ type Driver struct {
 	subtopologies []*subtopology
 	readers       map[string]*subtopology        // by full topic name
 	internal      map[string][]processor.Message // all records written to each internal topic
-	global        *task.GlobalTables             // nil if there are none
+	global        *global.Tables                 // nil if there are none
 	globals       map[string]bool                // topics of global tables
 	globalDB      statestore.DB                  // holds the global tables
 	updates       []processor.Message            // records of global tables that wait for the end of an outage
@@ -111,7 +112,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	if d.globalDB, err = statestore.Memory().Open(""); err != nil {
 		return nil, err
 	}
-	d.global, d.globals = task.NewGlobalTables(g, d.globalDB), map[string]bool{}
+	d.global, d.globals = global.New(g, d.globalDB), map[string]bool{}
 	for _, table := range g.Globals() {
 		d.globals[table.Topic] = true
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -204,7 +205,7 @@ func (a *App) run(ctx context.Context) (err error) {
 }
 
 // runWorkers runs the workers and the background goroutines.
-func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *task.GlobalTables, setup *runtime.Setup) error {
+func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *global.Tables, setup *runtime.Setup) error {
 	a.checkOutputs(ctx, admin, setup)
 	outer := ctx
 	ctx, end := context.WithCancel(ctx)
@@ -265,7 +266,7 @@ func (a *App) cluster(client string) kafka.Cluster {
 	return kafka.Cluster{Brokers: c.Brokers, ClientID: c.ApplicationID + "-" + client, Logger: a.log, Options: c.ClientOptions}
 }
 
-func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
+func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *runtime.Setup, globals *global.Tables) *runtime.Worker {
 	c := &a.config
 	instance := h.process + "-" + strconv.Itoa(i)
 	transactions, timeout := "", time.Duration(0)

@@ -9,12 +9,12 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/runtime"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 )
 
 // openGlobals opens the database of the global tables; both are nil if there
 // are none.
-func (a *App) openGlobals(h *stateDir) (*task.GlobalTables, statestore.DB, error) {
+func (a *App) openGlobals(h *stateDir) (*global.Tables, statestore.DB, error) {
 	g := a.topology.Graph()
 	if len(g.Globals()) == 0 {
 		return nil, nil, nil
@@ -24,14 +24,14 @@ func (a *App) openGlobals(h *stateDir) (*task.GlobalTables, statestore.DB, error
 		return nil, nil, fmt.Errorf("open global tables: %w", err)
 	}
 	db = runtime.NewGlobalDB(db)
-	tables := task.NewGlobalTables(g, db)
+	tables := global.New(g, db)
 	tables.OnDrop = a.dropGlobal
 	return tables, db, nil
 }
 
 // readGlobals updates the global tables on a goroutine of g. The returned channel is closed once they have caught up to
 // the end offsets that their topics had at startup.
-func (a *App) readGlobals(ctx context.Context, g *errgroup.Group, admin *client.Admin, tables *task.GlobalTables, setup *runtime.Setup) <-chan struct{} {
+func (a *App) readGlobals(ctx context.Context, g *errgroup.Group, admin *client.Admin, tables *global.Tables, setup *runtime.Setup) <-chan struct{} {
 	loaded := make(chan struct{})
 	if tables == nil {
 		close(loaded)

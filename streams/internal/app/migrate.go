@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/runtime"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -45,7 +45,7 @@ func (a *App) loadLocalState(h *stateDir, setup *runtime.Setup) (*runtime.Offset
 	for _, name := range names {
 		of, engine, _ := strings.Cut(name, formerEngine)
 		if id, ok := runtime.ParseTaskID(of); ok {
-			if err := a.migrateDir(h, name, id, strings.TrimRight(engine, uniqueSuffix), func(p task.Positions) { holdings.SetFromPositions(id, p, setup) }); err != nil {
+			if err := a.migrateDir(h, name, id, strings.TrimRight(engine, uniqueSuffix), func(p taskdb.Positions) { holdings.SetFromPositions(id, p, setup) }); err != nil {
 				return nil, h.explain(fmt.Errorf("state of task %s: %w", id, err))
 			}
 		}
@@ -85,7 +85,7 @@ func (a *App) separateEngines(h *stateDir) error {
 
 // migrateDir moves or deletes the stores that no longer belong in a directory, and deletes the directory if none remain.
 // former is the name of the previous engine that wrote it, or empty for a current task directory.
-func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former string, recordPositions func(task.Positions)) error {
+func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former string, recordPositions func(taskdb.Positions)) error {
 	log := a.log.With(slog.String("directory", name))
 	engine, subtopology := h.engine, id.Subtopology
 	if former != "" {
@@ -103,7 +103,7 @@ func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former s
 	if err != nil {
 		return a.handleUnreadable(h, name, former != "", err)
 	}
-	t := task.Cleaner{
+	t := taskdb.Cleaner{
 		ApplicationID: a.config.ApplicationID, Topology: a.topology.Graph(), Now: time.Now(), Log: log,
 		With: func(subtopology int, f func(statestore.DB) error) error {
 			to, err := h.open(processor.TaskID{Subtopology: subtopology, Partition: id.Partition}.String())
@@ -118,8 +118,8 @@ func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former s
 		h.unloggedTasks = append(h.unloggedTasks, id)
 	}
 	if err == nil && subtopology >= 0 {
-		var p task.Positions
-		p, err = task.ReadPositions(db)
+		var p taskdb.Positions
+		p, err = taskdb.ReadPositions(db)
 		recordPositions(p)
 	}
 	switch err := errors.Join(err, db.Close()); {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // refusals tracks the topics for which the broker has rejected records. The broker rejects a whole batch, and the client
@@ -72,7 +73,9 @@ type refusal struct {
 	code int16
 }
 
-// KafkaCode returns the Kafka error code.
+var _ task.CodedError = refusal{}
+
+// KafkaCode implements task.CodedError.
 func (r refusal) KafkaCode() int16 { return r.code }
 
 // Unwrap returns the broker's error.

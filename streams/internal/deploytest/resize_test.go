@@ -21,7 +21,7 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -367,23 +367,23 @@ func TestADamagedCopy(t *testing.T) {
 func TestAnInterruptedResetOrFill(t *testing.T) {
 	t.Parallel()
 	c := newCounter(t, nil)
-	commit := func(metadata string) {
+	setMetadata := func(metadata string) {
 		offsets, err := c.adm.FetchOffsets(c.ctx, "app")
 		c.check(err)
 		next := kadm.Offsets{}
 		next.Add(kadm.Offset{Topic: "in", At: offsets["in"][0].At, LeaderEpoch: -1, Metadata: metadata})
 		c.check(c.adm.CommitAllOffsets(c.ctx, "app", next))
 	}
-	commit(saved.Resetting)
+	setMetadata(saved.Resetting)
 	c.refused(to(4), "repeat weir streams reset")
-	commit(task.OffsetMetadata{Time: 5, Marks: map[string]int64{"feed/a": 3}}.Encode())
+	setMetadata(commit.Metadata{Time: 5, Marks: map[string]int64{"feed/a": 3}}.Encode())
 	c.refused(to(4), "still being filled")
-	commit(task.OffsetMetadata{Time: 5, Marks: map[string]int64{"feed/a": 4, "mine": 9}}.Encode())
+	setMetadata(commit.Metadata{Time: 5, Marks: map[string]int64{"feed/a": 4, "mine": 9}}.Encode())
 	c.resize(to(4))
 	offsets, err := c.adm.FetchOffsets(c.ctx, "app")
 	c.check(err)
 	for p, want := range []string{"map[mine:9 moved:0]", "map[moved:0]", "map[mine:9 moved:0]", "map[moved:0]"} {
-		if got := fmt.Sprint(task.DecodeOffsetMetadata(offsets["in"][int32(p)].Metadata).Marks); got != want {
+		if got := fmt.Sprint(commit.Decode(offsets["in"][int32(p)].Metadata).Marks); got != want {
 			t.Errorf("partition %d has the marks %s, want %s", p, got, want)
 		}
 	}
@@ -471,7 +471,7 @@ func TestMarksThatDoNotFitTogether(t *testing.T) {
 	c.check(err)
 	offsets := kadm.Offsets{}
 	for _, o := range committed.Sorted() {
-		o.Metadata = task.OffsetMetadata{Marks: map[string]int64{strings.Repeat(fmt.Sprint(o.Partition), 2000): 0}}.Encode()
+		o.Metadata = commit.Metadata{Marks: map[string]int64{strings.Repeat(fmt.Sprint(o.Partition), 2000): 0}}.Encode()
 		offsets.Add(o.Offset)
 	}
 	c.check(c.adm.CommitAllOffsets(c.ctx, "app", offsets))

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -187,7 +188,7 @@ func failure(err error) *appreport.Failure {
 	if failed, ok := errors.AsType[*task.FailureError](err); ok {
 		return recordFailure(&failed.Cause)
 	}
-	for _, known := range []error{graph.ErrNoTopic, graph.ErrOverlap, runtime.ErrDeleted, runtime.ErrPartitions, task.ErrStale} {
+	for _, known := range []error{graph.ErrNoTopic, graph.ErrOverlap, runtime.ErrDeleted, runtime.ErrPartitions, taskdb.ErrStale} {
 		if errors.Is(err, known) {
 			return &appreport.Failure{Cause: known.Error()}
 		}

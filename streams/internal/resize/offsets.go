@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -36,7 +36,7 @@ func (m *mover) checkDeployed(ctx context.Context, p *plan, o *observation) erro
 		if _, read := p.inputs[c.Topic]; !read {
 			continue
 		}
-		for name, n := range task.DecodeOffsetMetadata(c.Metadata).Marks {
+		for name, n := range commit.Decode(c.Metadata).Marks {
 			pending = pending || strings.HasPrefix(name, fill.Prefix) && n%2 != 0
 		}
 	}
@@ -76,13 +76,13 @@ type lineage struct {
 	feeds   *fill.Feeds
 	topics  []string
 	tasks   counts
-	regular bool                             // keys follow the default partitioner, and all inputs have the same counts
-	old     map[string][]task.OffsetMetadata // by topic and partition
-	marks   []map[string]int64               // by old task; nil if it has processed nothing
+	regular bool                         // keys follow the default partitioner, and all inputs have the same counts
+	old     map[string][]commit.Metadata // by topic and partition
+	marks   []map[string]int64           // by old task; nil if it has processed nothing
 }
 
 func newLineage(p *plan, sub *graph.Subtopology, o *observation) *lineage {
-	l := &lineage{p: p, sub: sub, o: o, feeds: fill.Find(p.graph), topics: sub.SourceTopics(p.app.ID), old: map[string][]task.OffsetMetadata{}}
+	l := &lineage{p: p, sub: sub, o: o, feeds: fill.Find(p.graph), topics: sub.SourceTopics(p.app.ID), old: map[string][]commit.Metadata{}}
 	for _, name := range l.topics {
 		l.tasks = counts{max(l.tasks.from, p.inputs[name].from), max(l.tasks.to, p.inputs[name].to)}
 	}
@@ -92,7 +92,7 @@ func newLineage(p *plan, sub *graph.Subtopology, o *observation) *lineage {
 	for _, name := range l.topics {
 		for partition := range p.inputs[name].from {
 			c, _ := o.offsets.Lookup(name, partition)
-			m := task.DecodeOffsetMetadata(c.Metadata)
+			m := commit.Decode(c.Metadata)
 			l.old[name] = append(l.old[name], m)
 			if m.Time >= 0 || len(m.Marks) > 0 {
 				l.marks[partition] = mergeMax(l.marks[partition], m.Marks)
@@ -165,8 +165,8 @@ func (l *lineage) offsets() (offsets []offset, err error) {
 
 // newTime returns the time and the progress of a new partition. The progress says that results may be due, and says nothing of what
 // the task holds back, so other tasks and App.Drained wait until the task has committed.
-func (l *lineage) newTime(topic string, partition int32) task.OffsetMetadata {
-	m, e, timed := task.OffsetMetadata{Time: watermark.None}, watermark.NoEventTime(), false
+func (l *lineage) newTime(topic string, partition int32) commit.Metadata {
+	m, e, timed := commit.Metadata{Time: watermark.None}, watermark.NoEventTime(), false
 	for _, parent := range l.parents(l.p.inputs[topic], partition) {
 		old := l.old[topic][parent]
 		if m.Time = max(m.Time, old.Time); old.Progress != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -128,7 +128,7 @@ func (w *Worker) stopTask(s *slot, b bounds) {
 	}
 	for _, tp := range s.tps {
 		if !w.o.Setup.isRepartition(tp) {
-			stop, _ := w.o.Time.bound.stop(tp, task.DecodeOffsetMetadata(b.committed[tp].Metadata).Progress)
+			stop, _ := w.o.Time.bound.stop(tp, commit.Decode(b.committed[tp].Metadata).Progress)
 			s.task.StopAt(tp, stop)
 		}
 	}

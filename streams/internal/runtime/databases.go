@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // openTask opens a task's databases and stores. A store that does not match the cluster is emptied so that it is
@@ -96,9 +97,9 @@ func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds)
 	if db == nil {
 		return nil
 	}
-	c := &task.Cluster{
+	c := &taskdb.Cluster{
 		ApplicationID: w.o.ApplicationID, Partition: s.id.Partition, TopicIDs: w.o.Setup.TopicIDs,
-		Starts: b.starts, Ends: b.ends, Sources: map[string]task.Source{}, Inputs: map[string]string{},
+		Starts: b.starts, Ends: b.ends, Sources: map[string]taskdb.Source{}, Inputs: map[string]string{},
 		OnSuspect: func(store, reason string) {
 			w.log.Warn("a store without a changelog keeps its rows, and may count records twice; "+
 				"if the application was to start over, stop it, reset it and call App.CleanUp",
@@ -119,12 +120,12 @@ func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds)
 		} else if w.startsAtEnd(tp, s.id) {
 			next = b.readable[tp]
 		}
-		c.Sources[tp.Topic] = task.Source{Start: b.starts[tp], Next: next}
+		c.Sources[tp.Topic] = taskdb.Source{Start: b.starts[tp], Next: next}
 	}
 	stores := slices.DeleteFunc(slices.Clone(w.o.Program.Graph().Subtopologies[s.id.Subtopology].Stores), func(store graph.Store) bool {
 		return store.Persistent != persistent
 	})
-	dropped, err := task.Reconcile(db, stores, c)
+	dropped, err := taskdb.Reconcile(db, stores, c)
 	for store, reason := range dropped {
 		w.log.Warn("deleted the local rows of a store; it will be restored if it has a changelog",
 			slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", reason))

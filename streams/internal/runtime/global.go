@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 )
 
 // TopicReader reads partitions outside of any group.
@@ -37,7 +37,7 @@ var errGlobalsChanged = errors.New("the topic of a global table has changed")
 
 // globalReader keeps global tables current.
 type globalReader struct {
-	tables       *task.GlobalTables
+	tables       *global.Tables
 	kafka        TopicReader
 	log          *slog.Logger
 	names        []string
@@ -47,7 +47,7 @@ type globalReader struct {
 
 // ReadGlobals keeps the global tables up to date until ctx is done. It calls ready once it has read everything that was
 // readable when it started. It handles topics that gain partitions or are recreated.
-func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, setup *Setup, log *slog.Logger, ready func()) error {
+func ReadGlobals(ctx context.Context, t *global.Tables, kafka TopicReader, setup *Setup, log *slog.Logger, ready func()) error {
 	r := &globalReader{tables: t, kafka: kafka, log: log, topics: map[string]Topic{}}
 	for _, tp := range setup.Globals {
 		r.topics[tp.Topic] = Topic{ID: setup.TopicIDs[tp.Topic], Partitions: max(r.topics[tp.Topic].Partitions, tp.Partition+1)}

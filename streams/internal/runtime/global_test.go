@@ -13,7 +13,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 )
 
 // fakeTopicReader is a TopicReader for one in-memory topic. Each Poll returns one record; after the last, it calls done.
@@ -82,7 +82,7 @@ func (f *fakeTopicReader) Poll(context.Context, time.Duration, int) ([]Fetched, 
 	return nil, nil
 }
 
-func rowsOfGlobal(t *testing.T, tables *task.GlobalTables, keys ...string) map[string]string {
+func rowsOfGlobal(t *testing.T, tables *global.Tables, keys ...string) map[string]string {
 	t.Helper()
 	rows, err := tables.Rows("rows")
 	if err != nil {
@@ -133,7 +133,7 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithCancel(t.Context())
 		f.done = cancel
-		tables := task.NewGlobalTables(g, db)
+		tables := global.New(g, db)
 		ready := func() { atReady = rowsOfGlobal(t, tables, "a", "b", "c", "d") }
 		if err := ReadGlobals(ctx, tables, f, setup, slog.New(slog.DiscardHandler), ready); err != nil {
 			t.Fatal(err)
@@ -167,11 +167,11 @@ func TestGlobalTablesThatFail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tables := task.NewGlobalTables(b.Build(), db)
+	tables := global.New(b.Build(), db)
 	if _, err := tables.Rows("other"); err == nil {
 		t.Error("a table that does not exist was opened")
 	}
-	if _, err := (*task.GlobalTables)(nil).Rows("rows"); err == nil {
+	if _, err := (*global.Tables)(nil).Rows("rows"); err == nil {
 		t.Error("a table of a topology without any was opened")
 	}
 	var batch statestore.Batch
@@ -202,7 +202,7 @@ func TestGlobalTablesSurviveInterruptedLoads(t *testing.T) {
 	must(t, b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 	db, err := statestore.Memory().Open("")
 	must(t, err)
-	tables := task.NewGlobalTables(b.Build(), db)
+	tables := global.New(b.Build(), db)
 	p0, p1 := TopicPartition{Topic: "g", Partition: 0}, TopicPartition{Topic: "g", Partition: 1}
 	setup := &Setup{Globals: []TopicPartition{p0, p1}}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 )
 
 func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
@@ -21,7 +21,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		must(t, b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 		db, err := statestore.Memory().Open("")
 		must(t, err)
-		tables := task.NewGlobalTables(b.Build(), NewGlobalDB(db))
+		tables := global.New(b.Build(), NewGlobalDB(db))
 		p0, p1 := TopicPartition{Topic: "g", Partition: 0}, TopicPartition{Topic: "g", Partition: 1}
 		row := func(key string) []Message { return []Message{{Key: []byte(key), Value: []byte("v")}} }
 		f := &fakeTopicReader{id: "one", log: map[TopicPartition][]Message{p0: row("a")}}
@@ -63,7 +63,7 @@ func TestTasksWaitWhileAGlobalTableIsReadAgain(t *testing.T) {
 		must(t, g.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 		db, err := statestore.Memory().Open("")
 		must(t, err)
-		tables := task.NewGlobalTables(g.Build(), NewGlobalDB(db))
+		tables := global.New(g.Build(), NewGlobalDB(db))
 		load := func(id, key string) {
 			_, _, err := tables.Reconcile(map[string]string{"g": id}, map[TopicPartition]int64{tp: 0}, map[TopicPartition]int64{tp: 1})
 			must(t, errors.Join(err, tables.Apply(tp, []Message{{Key: []byte(key), Value: []byte("v")}}, 1)))

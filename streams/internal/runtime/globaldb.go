@@ -6,9 +6,10 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 )
 
-// globalDB is the database of the global tables, and a task.Reloader. During a reload, workers start no new records.
+// globalDB is the database of the global tables, and a global.Reloader. During a reload, workers start no new records.
 // Lookups that cannot wait, from a record in progress or from a flush, read a snapshot taken before the reload.
 type globalDB struct {
 	statestore.DB
@@ -19,7 +20,12 @@ type globalDB struct {
 	before statestore.Snapshot // nil outside of a reload
 }
 
-// NewGlobalDB wraps db for [task.NewGlobalTables]. Closing the result closes db.
+var (
+	_ global.Reloader  = (*globalDB)(nil)
+	_ global.Versioner = (*globalDB)(nil)
+)
+
+// NewGlobalDB wraps db for [global.New]. Closing the result closes db.
 func NewGlobalDB(db statestore.DB) statestore.DB { return &globalDB{DB: db} }
 
 // Get implements statestore.Reader. It takes a lock only around a reload.
@@ -51,7 +57,7 @@ func (d *globalDB) Load(b *statestore.Batch, positions map[string]int64) error {
 	return d.DB.Load(b, positions)
 }
 
-// Version returns a number that stays the same as long as all rows do, or 0 while they are changing. Tasks cache rows by it.
+// Version implements global.Versioner.
 func (d *globalDB) Version() uint64 {
 	if phase, writes := d.phase.Load(), d.writes.Load(); (phase|writes)%2 == 0 {
 		return 1 + phase + writes
@@ -59,10 +65,10 @@ func (d *globalDB) Version() uint64 {
 	return 0
 }
 
-// Reloading implements task.Reloader.
+// Reloading implements global.Reloader.
 func (d *globalDB) Reloading() bool { return d.phase.Load()%2 == 1 }
 
-// BeginReload implements task.Reloader.
+// BeginReload implements global.Reloader.
 func (d *globalDB) BeginReload() error {
 	before, err := d.Snapshot()
 	if err != nil {
@@ -75,7 +81,7 @@ func (d *globalDB) BeginReload() error {
 	return nil
 }
 
-// EndReload implements task.Reloader.
+// EndReload implements global.Reloader.
 func (d *globalDB) EndReload() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

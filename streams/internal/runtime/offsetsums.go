@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // OffsetSums tracks how current each task's state is in one state directory: the sum of its changelog positions, or
@@ -37,10 +37,10 @@ func (s *OffsetSums) State() map[TaskID]int64 {
 }
 
 // SetFromPositions sets a task's offset sum from its database's positions. Only positions in its current changelogs count.
-func (s *OffsetSums) SetFromPositions(id TaskID, positions task.Positions, setup *Setup) {
+func (s *OffsetSums) SetFromPositions(id TaskID, positions taskdb.Positions, setup *Setup) {
 	at := int64(0)
 	for _, tp := range setup.Layout.Changelogs(id) {
-		at += positions[task.PositionKey(tp.Topic, setup.TopicIDs)]
+		at += positions[taskdb.PositionKey(tp.Topic, setup.TopicIDs)]
 	}
 	s.Set(id, at)
 }

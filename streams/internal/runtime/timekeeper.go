@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -203,7 +203,7 @@ func (k *Timekeeper) round(ctx context.Context) (changed bool, err error) {
 func Commits(offsets map[TopicPartition]Offset) map[TopicPartition]watermark.Commit {
 	commits := make(map[TopicPartition]watermark.Commit, len(offsets))
 	for tp, o := range offsets {
-		commits[tp] = watermark.Commit{Offset: o.Offset, Progress: task.DecodeOffsetMetadata(o.Metadata).Progress}
+		commits[tp] = watermark.Commit{Offset: o.Offset, Progress: commit.Decode(o.Metadata).Progress}
 	}
 	return commits
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -31,7 +31,7 @@ func (o *oneInput) Readable(ctx context.Context, tps []TopicPartition) (map[Topi
 }
 
 func (o *oneInput) LastCommits(_ context.Context, tps []TopicPartition) (map[TopicPartition]Offset, error) {
-	return map[TopicPartition]Offset{tps[0]: {Metadata: task.OffsetMetadata{Progress: o.progress}.Encode()}}, nil
+	return map[TopicPartition]Offset{tps[0]: {Metadata: commit.Metadata{Progress: o.progress}.Encode()}}, nil
 }
 
 func (o *oneInput) Runs(context.Context) ([]uint32, bool, error) { return o.runs, true, nil }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/runtime/barrier"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -36,9 +37,9 @@ type WorkerOptions struct {
 	Program       task.Program
 	Setup         *Setup
 	Databases     Databases
-	OffsetSums    *OffsetSums        // shared by the process
-	Globals       *task.GlobalTables // nil if the topology has none
-	Time          *Timekeeper        // shared by the process; nil lets time follow the highest timestamp
+	OffsetSums    *OffsetSums    // shared by the process
+	Globals       *global.Tables // nil if the topology has none
+	Time          *Timekeeper    // shared by the process; nil lets time follow the highest timestamp
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
 	BeforeOpen    func(ctx context.Context) error // called before active tasks open; an error keeps them closed; may be nil
 	// Plan returns what each active task has to do before it processes records. It is called after BeforeOpen, and may be nil.

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/runtime"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 )
 
 // hasEvidence reports whether the cluster has what makes a finding matter for one of its entries.
@@ -141,7 +141,7 @@ func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, evidence top
 	for _, topic := range (topology.Snapshot{Entries: []topology.Entry{*e}}).Inputs(g.app.ID, slices.Collect(maps.Keys(offsets))) {
 		consumed := false
 		for _, o := range offsets[topic] {
-			consumed = consumed || o.At > 0 && task.HasOffsetMetadata(o.Metadata)
+			consumed = consumed || o.At > 0 && commit.HasMetadata(o.Metadata)
 		}
 		switch {
 		case !consumed:
@@ -189,7 +189,7 @@ func (g *Guard) isUnrepeatable(ctx context.Context, topic string, committed map[
 	starts, err := kafka.Check(kadm.NewClient(g.app.Client).ListStartOffsets(ctx, topic))
 	changed := false
 	starts.Each(func(o kadm.ListedOffset) {
-		marks := task.DecodeOffsetMetadata(committed[o.Partition].Metadata).Marks
+		marks := commit.Decode(committed[o.Partition].Metadata).Marks
 		changed = changed || o.Offset > 0 || fill.HasGrown(marks, topic, len(starts[topic]))
 	})
 	return changed, err

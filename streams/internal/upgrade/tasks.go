@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 )
 
 // groupState is what the cluster has of the application's feeds.
@@ -54,7 +54,7 @@ func (g *Guard) loadState(ctx context.Context, latest *topology.Snapshot) (s *gr
 		}
 		t := &s.tasks[index[id]]
 		t.Committed = append(t.Committed, runtime.Offset{TopicPartition: tp, Offset: o.At, Metadata: o.Metadata})
-		for name, value := range task.DecodeOffsetMetadata(o.Metadata).Marks {
+		for name, value := range commit.Decode(o.Metadata).Marks {
 			s.marks[name] = append(s.marks[name], value)
 		}
 	})
@@ -151,8 +151,8 @@ func (g *Guard) facts(t *runtime.TaskState, latest *topology.Snapshot, s *groupS
 		Others:     func(mark string) []int64 { return s.marks[mark] },
 	}
 	for _, o := range t.Committed {
-		facts.Blind = facts.Blind && !task.HasOffsetMetadata(o.Metadata)
-		marks := task.DecodeOffsetMetadata(o.Metadata).Marks
+		facts.Blind = facts.Blind && !commit.HasMetadata(o.Metadata)
+		marks := commit.Decode(o.Metadata).Marks
 		fill.Merge(facts.Marks, marks)
 		if stamp, ok := marks[fill.Prefix]; ok && stamp != fill.Stamp(o.Topic, o.Offset) {
 			facts.Untracked = true

@@ -59,19 +59,19 @@ type changelog struct {
 
 func newChangelog(t *Task, s *storeState) *changelog {
 	c := &changelog{t: t, s: s, earliest: math.MinInt64, latest: -1}
-	if t.sync != nil && s.desc.Logged {
+	if t.sync != nil && s.Desc.Logged {
 		c.sync = t.sync
-		if c.maxSize, c.strict = t.sync.Limits(s.topic); c.strict {
+		if c.maxSize, c.strict = t.sync.Limits(s.Topic); c.strict {
 			c.maxSize, c.earliest = 0, math.MaxInt64
 		}
-		c.hasFailedRows = t.o.History[namedKey(s.topic)] != nil
+		c.hasFailedRows = t.o.History[namedKey(s.Topic)] != nil
 	}
 	return c
 }
 
 // Writing is called before a store applies a change. See the observer interface in package statestore.
 func (c *changelog) Writing(size int, timestamp int64) (origin uint64, check bool) {
-	if c.s.desc.Cached {
+	if c.s.Desc.Cached {
 		origin = c.t.Origin()
 	}
 	return origin, c.sync != nil && (c.hasFailedRows || !c.withinLimits(size, timestamp))
@@ -113,17 +113,17 @@ func (c *changelog) Check(key, value []byte, timestamp int64) error {
 		}
 		return nil
 	case !refusedForContent(err):
-		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err))
+		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.Topic, err))
 	}
 	// A record with a bad timestamp has already advanced stream time, and one that merges sessions has deleted the old ones.
-	undo := kafkaCode(err) == codeInvalidTimestamp || c.s.desc.Kind == graph.Session
+	undo := kafkaCode(err) == codeInvalidTimestamp || c.s.Desc.Kind == graph.Session
 	return &processor.Error{Operator: c.operator(), Stage: processor.Produce, Err: &changeError{c.explain(key, size, timestamp, err), undo}}
 }
 
 // Log implements statestore.Changelog. Its errors bypass the error handler, since a store must not diverge from its changelog.
 func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
-	if c.s.relog != nil {
-		delete(c.s.relog.deleted, string(key))
+	if c.s.Backfill != nil {
+		delete(c.s.Backfill.Deleted, string(key))
 	}
 	c.t.effects++
 	if c.windows != nil {
@@ -146,13 +146,13 @@ func (c *changelog) logNow(key, value []byte, timestamp int64) error {
 	case err == nil:
 		return nil
 	case !refusedForContent(err):
-		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err))
+		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.Topic, err))
 	}
 	err = c.explain(key, len(key)+len(value), timestamp, err)
 	if c.sync == nil || c.hasFailedRows && c.t.o.History[c.rowKey(key)] != nil {
 		return c.t.fail(err)
 	}
-	c.t.retryStateFor(namedKey(c.s.topic))
+	c.t.retryStateFor(namedKey(c.s.Topic))
 	c.t.retryStateFor(c.rowKey(key))
 	return c.t.fail(fmt.Errorf("%w: the changes of the row are checked one by one: %w", ErrRewind, err))
 }
@@ -164,12 +164,12 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 		key = []byte{}
 	}
 	o := &c.out
-	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
-	if c.s.limited != nil && c.sync != nil {
-		o.Headers = c.expiry.headers(c.s.limited)
+	*o = processor.Outgoing{Topic: c.s.Topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
+	if c.s.limited && c.sync != nil {
+		o.Headers = c.expiry.headers(c.s.Rows)
 	}
-	if v := c.s.version.header; v != nil {
-		o.Headers = append(append(c.headers[:0], o.Headers...), processor.Header{Key: versionHeader, Value: v})
+	if c.s.Version.Number > 0 {
+		o.Headers = c.s.Version.AppendHeader(append(c.headers[:0], o.Headers...))
 	}
 	defer func() { o.Key, o.Value = nil, nil }() // value would keep all entries of the store's last commit in memory
 	if timestamp >= 0 {
@@ -186,16 +186,16 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 }
 
 // rowKey returns the failure key of a row that a flush could not write to the changelog.
-func (c *changelog) rowKey(key []byte) failureKey { return namedKey(c.s.topic + " " + string(key)) }
+func (c *changelog) rowKey(key []byte) failureKey { return namedKey(c.s.Topic + " " + string(key)) }
 
 // operator returns the first node that uses the store.
 func (c *changelog) operator() string {
 	for i := range c.t.sub.Nodes {
-		if n := &c.t.sub.Nodes[i]; slices.Contains(n.Stores, c.s.desc.Name) {
+		if n := &c.t.sub.Nodes[i]; slices.Contains(n.Stores, c.s.Desc.Name) {
 			return n.Name
 		}
 	}
-	return c.s.desc.Name
+	return c.s.Desc.Name
 }
 
 func (c *changelog) explain(key []byte, size int, timestamp int64, err error) error {
@@ -207,7 +207,7 @@ func (c *changelog) explain(key []byte, size int, timestamp int64, err error) er
 		advice = "check that timestamps are in milliseconds, or raise message.timestamp.after.max.ms or .before.max.ms of the topic"
 	}
 	return fmt.Errorf("store %s cannot log key %s (%d bytes, timestamp %d) to %s: %w; %s; Config.OnError can skip the record",
-		c.s.desc.Name, formatKey(key), size, timestamp, c.s.topic, err, advice)
+		c.s.Desc.Name, formatKey(key), size, timestamp, c.s.Topic, err, advice)
 }
 
 // changeError reports a change that a store did not apply because its changelog rejected it.
@@ -227,12 +227,15 @@ const (
 	codeInvalidRecord      = 87
 )
 
+// CodedError is an error of a [Collector] that has a Kafka error code.
+type CodedError interface {
+	error
+	KafkaCode() int16
+}
+
 // kafkaCode returns the Kafka error code of err, or 0 if it has none.
 func kafkaCode(err error) int16 {
-	if err == nil {
-		return 0
-	}
-	if coded := (interface{ KafkaCode() int16 })(nil); errors.As(err, &coded) {
+	if coded, ok := errors.AsType[CodedError](err); ok {
 		return coded.KafkaCode()
 	}
 	return 0

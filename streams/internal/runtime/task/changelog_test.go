@@ -35,7 +35,7 @@ func TestGroupIsLoggedAroundItsUnnamedRow(t *testing.T) {
 	r := newFixture(t, func(*fixture) {})
 	r.sync = &awaitStub{out: r.out}
 	s := r.stores[0]
-	s.desc.AfterOutput, s.desc.Keys.Layout = true, graph.GroupKeys
+	s.Desc.AfterOutput, s.Desc.Keys.Layout = true, graph.GroupKeys
 	for _, key := range []string{"a", "a1", "a2"} {
 		must(t, s.log.Log("", []byte(key), []byte("row"), 1))
 	}
@@ -121,7 +121,7 @@ func TestHeldTombstonesDoNotRetryARejectedStreamTime(t *testing.T) {
 	r.put(t, "in", 1, "b", 7)
 	r.drain(t)
 	must(t, r.Flush())
-	kv, err := statestore.AsKeyValue(r.stores[0].store, tasktest.Text{}, tasktest.Number{})
+	kv, err := statestore.AsKeyValue(r.stores[0].Rows, tasktest.Text{}, tasktest.Number{})
 	must(t, err)
 	for _, key := range []string{"a", "b"} {
 		must(t, errors.Join(kv.Delete(key), r.Flush()))
@@ -180,9 +180,9 @@ func TestRestoreSkipsProbes(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, func(*fixture) {})
 	s := r.stores[0]
-	before := s.store.PendingBytes()
-	must(t, r.Restore(s.topic, []processor.Message{{Key: []byte(graph.ProbeKey), Offset: 5}}, 6))
-	if s.store.PendingBytes() != before || s.position != 6 {
-		t.Errorf("the store has %d pending bytes at position %d", s.store.PendingBytes(), s.position)
+	before := s.Rows.PendingBytes()
+	must(t, r.Restore(s.Topic, []processor.Message{{Key: []byte(graph.ProbeKey), Offset: 5}}, 6))
+	if s.Rows.PendingBytes() != before || s.Position != 6 {
+		t.Errorf("the store has %d pending bytes at position %d", s.Rows.PendingBytes(), s.Position)
 	}
 }

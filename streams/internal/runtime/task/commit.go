@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -27,7 +28,7 @@ func (t *Task) Flush() error {
 		}
 	}
 	for _, s := range t.stores {
-		if s.limited != nil { // rows may have expired without a write
+		if s.limited { // rows may have expired without a write
 			if err := t.flushStore(s); err != nil {
 				return err
 			}
@@ -56,7 +57,7 @@ func (t *Task) flushOnce() (dirty bool, err error) {
 		err = t.settle()
 	}
 	for _, s := range t.stores {
-		if err == nil && s.store.Dirty() {
+		if err == nil && s.Rows.Dirty() {
 			dirty, err = true, t.flushStore(s)
 		}
 	}
@@ -66,12 +67,12 @@ func (t *Task) flushOnce() (dirty bool, err error) {
 // flushStore flushes one store. The operators that its cache has held back then catch up, so that their results are in the same commit.
 func (t *Task) flushStore(s *storeState) error {
 	if err := s.log.flush(); err != nil {
-		return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err))
+		return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.Desc.Name, err))
 	}
 	if err := t.settle(); err != nil {
 		return err
 	}
-	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.desc.Name) {
+	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.Desc.Name) {
 		return nil
 	}
 	_, err := t.tick()
@@ -171,8 +172,8 @@ func (t *Task) Offsets() []Offset {
 // acknowledged record, and omits topics without new records.
 func (t *Task) Applied(acked map[string]int64) error {
 	for _, s := range t.stores {
-		if last, ok := acked[s.topic]; ok && s.desc.Logged {
-			s.position = max(s.position, last+1)
+		if last, ok := acked[s.Topic]; ok && s.Desc.Logged {
+			s.Position = max(s.Position, last+1)
 		}
 	}
 	if err := t.apply(statestore.DB.Apply); err != nil {
@@ -201,19 +202,16 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 	}
 	batch := t.o.Batch
 	batch.Reset()
-	positions := map[string]int64{}
+	positions, unlogged := taskdb.Positions{}, false
 	for _, s := range t.stores {
-		if s.desc.Persistent != persistent {
-			continue
-		}
-		s.store.Pending(batch)
-		s.version.save(s.desc.Name, batch, positions)
-		if s.desc.Logged && s.position >= 0 {
-			positions[s.key] = s.position
+		if s.Desc.Persistent == persistent {
+			unlogged = s.Save(batch, positions) || unlogged
 		}
 	}
-	if persistent {
-		t.describeUnlogged(positions)
+	for _, q := range t.queues {
+		if at := q.position(); unlogged && at >= 0 {
+			positions.SetSource(q.tp.Topic, at)
+		}
 	}
 	if batch.Len() == 0 && len(positions) == 0 {
 		return nil
@@ -222,8 +220,8 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 		return fmt.Errorf("task %s: apply: %w", t.id, err)
 	}
 	for _, s := range t.stores {
-		if at, ok := positions[s.key]; ok && s.desc.Persistent == persistent {
-			s.saved = at
+		if s.Desc.Persistent == persistent {
+			s.Saved = s.Position
 		}
 	}
 	return nil
@@ -233,7 +231,7 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 func (t *Task) PendingBytes() int {
 	total := 0
 	for _, s := range t.stores {
-		total += s.store.PendingBytes() + len(s.held.rows.bytes)
+		total += s.Rows.PendingBytes() + len(s.held.rows.bytes)
 	}
 	return total
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // After a deploy, a task may have to change its state before it processes a record. That work has phases: migrations (migrate.go),
@@ -46,7 +47,7 @@ func (t *Task) Router() *fill.Router { return t.router }
 func (t *Task) Incomplete(store string) bool { return t.o.Plan != nil && t.o.Plan.Incomplete[store] }
 
 // incomplete reports whether the flush listener may get the deletion of a row that it has never got.
-func (c *changelog) incomplete() bool { return c.t.Incomplete(c.s.desc.Name) }
+func (c *changelog) incomplete() bool { return c.t.Incomplete(c.s.Desc.Name) }
 
 // Upgrading reports whether the task is changing its state instead of processing records.
 func (t *Task) Upgrading() bool { return t.deployment != nil && len(t.deployment.phases) > 0 }
@@ -156,22 +157,14 @@ func (t *Task) deploymentCommitted() {
 	t.Wake()
 }
 
-// scanner is the part of a store that is not in statestore.Store.
-type scanner interface {
-	Scan(first, last []byte, since, until int64, start []byte, order statestore.Order, f func([]byte, *fill.Row) bool) error
-	LogKey(dst, position []byte) ([]byte, error)
-	Position(logKey []byte) ([]byte, error)
-}
-
 // cursor reads the rows of a store in steps.
 type cursor struct {
-	store scanner
+	store taskdb.Rows
 	next  []byte // the position at which to continue; nil at the start
 }
 
 func newCursor(s *storeState) *cursor {
-	store, _ := s.store.(scanner)
-	return &cursor{store: store}
+	return &cursor{store: s.Rows}
 }
 
 // step passes up to limit rows to f, and reports whether those were the last.
@@ -196,7 +189,7 @@ func (c *cursor) step(limit int, f func(position []byte, r *fill.Row) error) (do
 
 func (t *Task) storeState(name string) *storeState {
 	for _, s := range t.stores {
-		if s.desc.Name == name {
+		if s.Desc.Name == name {
 			return s
 		}
 	}
@@ -207,7 +200,7 @@ func (t *Task) storeState(name string) *storeState {
 func (t *Task) deleteRows(s *storeState, f func(*fill.Row) error) func() (worked, done bool, err error) {
 	c := newCursor(s)
 	return func() (bool, bool, error) {
-		rows, err := statestore.AsKeyValue(s.store, rawCodec{}, rawCodec{})
+		rows, err := statestore.AsKeyValue(s.Rows, rawCodec{}, rawCodec{})
 		if err != nil {
 			return false, false, err
 		}

@@ -45,6 +45,4 @@ var (
 	// ErrRetry means that a commit or request failed transiently. The worker discards uncommitted work, rewinds to the
 	// committed offsets and retries after a backoff.
 	ErrRetry = errors.New("temporary failure")
-	// ErrStale means that a task's database does not match the current changelog topics. It is wiped and restored.
-	ErrStale = errors.New("state does not belong to its changelog")
 )

@@ -9,28 +9,22 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// limitedStore is the part of a window, session or versioned store that is not in statestore.Store.
-type limitedStore interface {
-	LimitExpiry(limit func(newest int64) int64)
-	AdvanceExpiry()
-	ExpiryTime() (at int64, lags bool)
-}
-
 // limitExpiry makes a store keep its rows until the watermarks of all its users have passed them.
 func (t *Task) limitExpiry(s *storeState) {
-	if t.o.Timeline == nil || !s.desc.Expires() {
+	if t.o.Timeline == nil || !s.Desc.Expires() {
 		return
 	}
-	s.purgeAfter = purgeAfter(&s.desc, t.o.ChangelogConfig)
-	if s.gate = t.o.Timeline.StoreGate(&s.desc); s.desc.Kind == graph.KeyValue {
+	s.purgeAfter = purgeAfter(&s.Desc, t.o.ChangelogConfig)
+	if s.gate = t.o.Timeline.StoreGate(&s.Desc); s.Desc.Kind == graph.KeyValue {
 		return
 	}
-	s.limited, _ = s.store.(limitedStore)
-	s.limited.LimitExpiry(func(newest int64) int64 {
+	s.limited = true
+	s.Rows.LimitExpiry(func(newest int64) int64 {
 		switch {
 		case t.operators == nil:
 			return min(newest, s.restoredAt)
@@ -53,7 +47,7 @@ type expiryHeader struct {
 }
 
 // headers returns the headers of a store's next changelog record.
-func (h *expiryHeader) headers(s limitedStore) []processor.Header {
+func (h *expiryHeader) headers(s taskdb.Rows) []processor.Header {
 	at, lags := s.ExpiryTime()
 	if !lags {
 		return nil
@@ -74,11 +68,11 @@ func expiryTimeOf(r *processor.Message) int64 {
 // Expired sets, for each changelog, the timestamp before which a restore needs no records, as of the last commit.
 func (t *Task) Expired(before map[TopicPartition]int64) {
 	for _, s := range t.stores {
-		if s.limited == nil || s.purgeAfter == 0 {
+		if !s.limited || s.purgeAfter == 0 {
 			continue
 		}
-		if at, _ := s.limited.ExpiryTime(); at > s.purgeAfter {
-			before[TopicPartition{Topic: s.topic, Partition: t.id.Partition}] = at - s.purgeAfter
+		if at, _ := s.Rows.ExpiryTime(); at > s.purgeAfter {
+			before[TopicPartition{Topic: s.Topic, Partition: t.id.Partition}] = at - s.purgeAfter
 		}
 	}
 }
@@ -113,12 +107,12 @@ func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
 // writes. Brokers expire data by wall-clock time, stores by stream time.
 func (t *Task) warnOfExpiry() {
 	for _, s := range t.stores {
-		if s.retention == 0 || t.time < 0 || s.store.Writes() == 0 || t.Now().UnixMilli()-t.time <= s.retention {
+		if s.retention == 0 || t.time < 0 || s.Rows.Writes() == 0 || t.Now().UnixMilli()-t.time <= s.retention {
 			continue
 		}
 		t.log.Warn("records are older than the retention of a changelog, so a restore will lack their windows: "+
 			"give the store TopicConfig with a longer retention.ms, or -1, while old data is processed",
-			slog.String("store", s.desc.Name), slog.String("topic", s.topic),
+			slog.String("store", s.Desc.Name), slog.String("topic", s.Topic),
 			slog.Time("stream_time", time.UnixMilli(t.time)), slog.Int64("retention_ms", s.retention))
 		s.retention = 0
 	}

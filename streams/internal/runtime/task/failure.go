@@ -357,7 +357,7 @@ func (t *Task) sink(topic string) string {
 func (t *Task) sideEffects() uint64 {
 	n := t.effects
 	for _, s := range t.stores {
-		n += s.store.Writes()
+		n += s.Rows.Writes()
 	}
 	return n
 }

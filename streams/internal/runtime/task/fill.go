@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // fillPhases returns the phases of a plan's jobs. Outdated rows are deleted first. Then the sources are read again, for all jobs
@@ -46,7 +47,7 @@ func sourceRoots(j *fill.Job) (n int) {
 
 // mustClear reports whether a job deletes the rows that its store has from earlier times.
 func (t *Task) mustClear(j *fill.Job) bool {
-	if !j.Clear || t.fillState(j).Cleared() || t.storeState(j.Feed.Target).desc.Kind != graph.KeyValue {
+	if !j.Clear || t.fillState(j).Cleared() || t.storeState(j.Feed.Target).Desc.Kind != graph.KeyValue {
 		return false
 	}
 	return !slices.ContainsFunc(t.queues, func(q *queue) bool { return t.rereads(j, q.tp) && (q.trimmed || q.resumeAt <= 0) })
@@ -204,14 +205,10 @@ func (t *Task) scanPhase(j *fill.Job) phase {
 	}
 }
 
-// blindWriter is a store that can write a row without reading the old one.
-type blindWriter interface{ SkipOldValues(bool) }
-
 // target returns the store that the job writes directly, if there is one. The operators behind it get nothing during the fill.
-func (s *scan) target() (blindWriter, bool) {
+func (s *scan) target() (taskdb.Rows, bool) {
 	if f := s.job.Feed; f.Kind == fill.Store && s.job.Roots[s.root].Path[f.Node.Name] {
-		w, ok := s.t.storeState(f.Target).store.(blindWriter)
-		return w, ok
+		return s.t.storeState(f.Target).Rows, true
 	}
 	return nil, false
 }

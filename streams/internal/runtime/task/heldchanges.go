@@ -29,7 +29,7 @@ func (c *changelog) holdsChanges() bool { return !c.t.o.Transactional && c.t.syn
 
 // holdsTombstones reports whether the store's tombstones are held back.
 func (c *changelog) holdsTombstones() bool {
-	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session)
+	return c.holdsChanges() && (c.s.Desc.Kind == graph.KeyValue || c.s.Desc.Kind == graph.Session)
 }
 
 // holdBack keeps a change for [Task.logHeldChanges] if it has to wait, and reports whether it did.
@@ -43,7 +43,7 @@ func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 		return true
 	}
 	delete(held.tombstones, string(key))
-	if !c.holdsChanges() || !c.s.desc.WaitsForOutput(key) {
+	if !c.holdsChanges() || !c.s.Desc.WaitsForOutput(key) {
 		return false
 	}
 	held.rows.add(key, value, timestamp)
@@ -61,7 +61,7 @@ func (t *Task) logHeldChanges() error {
 			return fmt.Errorf("task %s: %w", t.id, err)
 		}
 		if err := s.log.logHeld(); err != nil {
-			return fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err)
+			return fmt.Errorf("task %s: flush store %s: %w", t.id, s.Desc.Name, err)
 		}
 		s.held = heldChanges{}
 	}
@@ -72,7 +72,7 @@ func (t *Task) logHeldChanges() error {
 // foreign-key join rely on that order.
 func (c *changelog) logHeld() error {
 	held := &c.s.held
-	if d := &c.s.desc; d.Kind == graph.KeyValue && d.Keys.Layout == graph.GroupKeys { // the row without a name describes the rest of its group
+	if d := &c.s.Desc; d.Kind == graph.KeyValue && d.Keys.Layout == graph.GroupKeys { // the row without a name describes the rest of its group
 		slices.SortStableFunc(held.rows.changes, func(a, b change) int { return bytes.Compare(b.key, a.key) })
 	}
 	if err := logAll(held.rows.changes, c.logNow); err != nil {
@@ -80,7 +80,7 @@ func (c *changelog) logHeld() error {
 	}
 	var last []string
 	for key, timestamp := range held.tombstones {
-		if c.s.desc.WaitsForOutput([]byte(key)) {
+		if c.s.Desc.WaitsForOutput([]byte(key)) {
 			last = append(last, key)
 		} else if err := c.logNow([]byte(key), nil, timestamp); err != nil {
 			return err
@@ -103,11 +103,11 @@ func sortDownstreamFirst(sub *graph.Subtopology, stores []*storeState) []*storeS
 	depth := sub.Depths()
 	return slices.SortedStableFunc(slices.Values(stores), func(a, b *storeState) int {
 		switch {
-		case a.desc.Seen && !b.desc.Seen:
+		case a.Desc.Seen && !b.Desc.Seen:
 			return 1
-		case b.desc.Seen && !a.desc.Seen:
+		case b.Desc.Seen && !a.Desc.Seen:
 			return -1
 		}
-		return cmp.Compare(depth[b.desc.Origin.Node], depth[a.desc.Origin.Node])
+		return cmp.Compare(depth[b.Desc.Origin.Node], depth[a.Desc.Origin.Node])
 	})
 }

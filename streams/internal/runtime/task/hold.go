@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -25,7 +26,7 @@ func (t *Task) addQueue(topic string) *queue {
 	q.rank = t.sub.Rank(t.o.ApplicationID, topic)
 	q.held, q.upstream = t.o.Wait && t.sub.Holds(t.o.ApplicationID, topic), t.program.Graph().IsUpstream(topic)
 	if q.input = t.o.Timeline.AddInput(q.tp); q.input != nil {
-		q.reports.metadata = OffsetMetadata{Time: watermark.None, Progress: new(q.input.Progress(nil))}
+		q.reports.metadata = commit.Metadata{Time: watermark.None, Progress: new(q.input.Progress(nil))}
 	}
 	t.queues = append(t.queues, q)
 	return q

@@ -20,7 +20,7 @@ func (t *Task) TaskID() processor.TaskID { return t.id }
 // Store implements processor.Host.
 func (t *Task) Store(name string) (statestore.Store, error) {
 	if s := t.storeState(name); s != nil {
-		return s.store, nil
+		return s.Rows, nil
 	}
 	return nil, fmt.Errorf("task %s has no store %s", t.id, name)
 }

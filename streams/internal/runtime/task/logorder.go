@@ -51,12 +51,12 @@ func (w *change) windowStart() int64 {
 
 // flush flushes the store, and sends its changes in an order that a failure may interrupt.
 func (c *changelog) flush() error {
-	if !c.s.desc.Sliding || c.t.o.Transactional {
-		return c.s.store.Flush()
+	if !c.s.Desc.Sliding || c.t.o.Transactional {
+		return c.s.Rows.Flush()
 	}
 	c.windows = &changeList{}
 	defer func() { c.windows = nil }()
-	if err := c.s.store.Flush(); err != nil {
+	if err := c.s.Rows.Flush(); err != nil {
 		return err
 	}
 	slices.SortStableFunc(c.windows.changes, func(a, b change) int { return cmp.Compare(b.windowStart(), a.windowStart()) })

@@ -4,15 +4,16 @@ import (
 	"maps"
 
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
 // reports is what a queue has told the group about its progress. See [watermark.Progress].
 type reports struct {
 	start     int64               // the offset at which the task started
-	metadata  OffsetMetadata      // of the last commit, with the progress of that time
+	metadata  commit.Metadata     // of the last commit, with the progress of that time
 	published *watermark.Progress // the last that the group has got, in any way; nil for none
-	sending   OffsetMetadata      // in the commit that is under way
+	sending   commit.Metadata     // in the commit that is under way
 	holds     []watermark.Held    // memory for the next progress
 }
 
@@ -36,15 +37,15 @@ func (t *Task) progress(q *queue) watermark.Progress {
 }
 
 // metadata returns the metadata for a commit of a queue's position.
-func (t *Task) metadata(q *queue) OffsetMetadata {
-	m := OffsetMetadata{Time: q.time, Marks: t.marks}
+func (t *Task) metadata(q *queue) commit.Metadata {
+	m := commit.Metadata{Time: q.time, Marks: t.marks}
 	if _, ok := t.marks[fill.Prefix]; ok && t.o.Plan != nil {
 		m.Marks = maps.Clone(t.marks)
 		m.Marks[fill.Prefix] = fill.Stamp(q.tp.Topic, q.position())
 	}
 	if q.input != nil {
 		p := t.progress(q)
-		m = m.with(&p)
+		m = m.With(&p)
 	}
 	return m
 }
@@ -86,7 +87,7 @@ func (t *Task) InterimOffsets() (offsets []Offset) {
 	for _, q := range t.queues {
 		if q.input != nil && q.position() >= 0 {
 			offset, p := t.interim(q)
-			q.reports.sending = q.reports.metadata.with(&p)
+			q.reports.sending = q.reports.metadata.With(&p)
 			offsets = append(offsets, Offset{TopicPartition: q.tp, Offset: offset, Metadata: q.reports.sending.Encode()})
 		}
 	}

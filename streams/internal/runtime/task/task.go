@@ -14,6 +14,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -26,7 +28,7 @@ type Options struct {
 	Disk          statestore.DB     // for persistent stores; owned by the caller
 	Memory        statestore.DB     // for in-memory stores; owned by the caller
 	TopicIDs      map[string]string // changelog topic IDs, to detect recreated topics; nil disables the check
-	Globals       *GlobalTables     // nil if the topology has none
+	Globals       *global.Tables    // nil if the topology has none
 	Collector     Collector
 	Now           func() time.Time // wall clock; nil is fixed at the Unix epoch
 	Logger        *slog.Logger     // nil discards
@@ -242,7 +244,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 	if committed {
 		q.committed = from.Offset
 	}
-	m := DecodeOffsetMetadata(from.Metadata)
+	m := commit.Decode(from.Metadata)
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	if q.input != nil {
 		q.input.Resume(m.Time, m.Progress)

@@ -9,6 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -146,7 +148,7 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 
 func TestTaskDropsDuplicates(t *testing.T) {
 	r := newFixture(t, nil)
-	r.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 5, Metadata: OffsetMetadata{Time: 77}.Encode()}, true)
+	r.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 5, Metadata: commit.Metadata{Time: 77}.Encode()}, true)
 	if r.StreamTime() != 77 {
 		t.Errorf("stream time %d", r.StreamTime())
 	}
@@ -178,7 +180,7 @@ func TestDatabaseIsNeverAheadOfTheCommit(t *testing.T) {
 	if diff := cmp.Diff([]string{changelog + ":a=#", "out:a=2"}, r.out.out); diff != "" {
 		t.Error(diff)
 	}
-	want := []Offset{{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 2, Metadata: OffsetMetadata{Time: 11}.Encode()}}
+	want := []Offset{{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 2, Metadata: commit.Metadata{Time: 11}.Encode()}}
 	if diff := cmp.Diff(want, r.Offsets()); diff != "" {
 		t.Error(diff)
 	}
@@ -258,7 +260,7 @@ func TestStateOfAnotherChangelogIsStale(t *testing.T) {
 	must(t, r.Applied(map[string]int64{"app-counts-changelog": 0}))
 	must(t, r.Close())
 	r.o.TopicIDs = map[string]string{"app-counts-changelog": "two"}
-	if _, err := New(r.prog, processor.TaskID{}, r.o); !errors.Is(err, ErrStale) {
+	if _, err := New(r.prog, processor.TaskID{}, r.o); !errors.Is(err, taskdb.ErrStale) {
 		t.Errorf("opened with %v", err)
 	}
 	r.o.TopicIDs = map[string]string{"app-counts-changelog": "one"}

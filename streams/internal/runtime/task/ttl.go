@@ -8,13 +8,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
-// expiringStore is the part of a store with a TTL that is not in statestore.Store.
-type expiringStore interface {
-	SetTime(now int64)
-	HideExpired(now int64)
-	ExpireNext(now int64, f func(key []byte, now int64) error) (bool, error)
-}
-
 // expiry is the state of a task that has stores with a TTL.
 //
 // Its clock is the task's stream time, except that it never passes the wall clock. Stream time itself would not do: one
@@ -40,8 +33,7 @@ const (
 func (t *Task) startExpiry() {
 	e := &expiry{now: -1, handlers: map[string]func([]byte, int64) error{}}
 	for _, s := range t.stores {
-		if s.desc.TTLMs > 0 {
-			s.expiring, _ = s.store.(expiringStore)
+		if s.Desc.TTLMs > 0 {
 			e.stores = append(e.stores, s)
 		}
 	}
@@ -62,7 +54,7 @@ func (t *Task) startExpiry() {
 
 func (e *expiry) setTime(now int64) {
 	for _, s := range e.stores {
-		s.expiring.SetTime(now)
+		s.Rows.SetTime(now)
 	}
 }
 
@@ -74,8 +66,8 @@ func (e *expiry) enter(timestamp int64) {
 	}
 	for _, s := range e.stores {
 		now := max(s.ttlTime, min(timestamp, e.now))
-		if s.expiring.SetTime(now); e.handlers[s.desc.Name] == nil && now > s.ttlTime {
-			s.expiring.HideExpired(now)
+		if s.Rows.SetTime(now); e.handlers[s.Desc.Name] == nil && now > s.ttlTime {
+			s.Rows.HideExpired(now)
 		}
 	}
 }
@@ -85,8 +77,8 @@ func (e *expiry) leave() {
 		return
 	}
 	for _, s := range e.stores {
-		s.expiring.SetTime(max(e.now, s.ttlTime))
-		s.expiring.HideExpired(0)
+		s.Rows.SetTime(max(e.now, s.ttlTime))
+		s.Rows.HideExpired(0)
 	}
 }
 
@@ -161,9 +153,9 @@ func (t *Task) expireNext() (bool, error) {
 		return false, nil
 	}
 	for _, s := range t.ttl.stores {
-		more, err := s.expiring.ExpireNext(s.ttlTime, t.ttl.handlers[s.desc.Name])
+		more, err := s.Rows.ExpireNext(s.ttlTime, t.ttl.handlers[s.Desc.Name])
 		if err != nil {
-			return false, fmt.Errorf("task %s: expire a row of store %s: %w", t.id, s.desc.Name, err)
+			return false, fmt.Errorf("task %s: expire a row of store %s: %w", t.id, s.Desc.Name, err)
 		}
 		if more {
 			t.dirty = true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -75,19 +76,19 @@ func TestRowThatIsWrittenAgainLosesItsTombstone(t *testing.T) {
 func TestClockStartsAtStreamTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		committed OffsetMetadata
+		committed commit.Metadata
 		want      int64
 	}{
-		{OffsetMetadata{Time: 500}, 500},
-		{OffsetMetadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
-		{OffsetMetadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
+		{commit.Metadata{Time: 500}, 500},
+		{commit.Metadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
+		{commit.Metadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
 	} {
 		r := newFixture(t, withTTL)
 		task, err := New(r.prog, processor.TaskID{}, r.o)
 		must(t, err)
 		task.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Metadata: c.committed.Encode()}, true)
 		must(t, task.Start())
-		kv, err := statestore.AsKeyValue(task.stores[0].store, tasktest.Text{}, tasktest.Number{})
+		kv, err := statestore.AsKeyValue(task.stores[0].Rows, tasktest.Text{}, tasktest.Number{})
 		must(t, err)
 		r.Task = task
 		r.put(t, "in", 0, "late", 1)

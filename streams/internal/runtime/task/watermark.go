@@ -102,10 +102,10 @@ func (t *Task) tick() (more bool, err error) {
 		return false, err
 	}
 	for _, s := range t.stores {
-		if s.limited != nil {
-			s.limited.AdvanceExpiry()
+		if s.limited {
+			s.Rows.AdvanceExpiry()
 		}
-		t.dirty = t.dirty || s.store.Dirty()
+		t.dirty = t.dirty || s.Rows.Dirty()
 	}
 	more = t.advanceTTL() || k.due == watermark.DueNow
 	t.compareProgress()

@@ -1,4 +1,4 @@
-package task
+package commit
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ import (
 // The expected strings were written by Kafka Streams' TopicPartitionMetadata.
 func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
 	t.Parallel()
-	for want, m := range map[string]OffsetMetadata{
+	for want, m := range map[string]Metadata{
 		"Av//////////":                         {Time: -1},
 		"AgAAAAAAAAAA":                         {},
 		"AgAAAU1hVXTg":                         {Time: 1431857100000},
@@ -23,24 +23,24 @@ func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
 		if m.Marks == nil {
 			m.Marks = map[string]int64{}
 		}
-		if diff := cmp.Diff(m, DecodeOffsetMetadata(want)); diff != "" {
+		if diff := cmp.Diff(m, Decode(want)); diff != "" {
 			t.Errorf("%s: %s", want, diff)
 		}
 	}
-	two := DecodeOffsetMetadata("AgAAAAAAAABkAAAAAgAAAAJzdAAAAAAAAAAFAAAABmNvdW50cwAAAAAAABtY")
-	if diff := cmp.Diff(OffsetMetadata{Time: 100, Marks: map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
+	two := Decode("AgAAAAAAAABkAAAAAgAAAAJzdAAAAAAAAAAFAAAABmNvdW50cwAAAAAAABtY")
+	if diff := cmp.Diff(Metadata{Time: 100, Marks: map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
 	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
-		if diff := cmp.Diff(OffsetMetadata{Time: -1, Marks: map[string]int64{}}, DecodeOffsetMetadata(bad)); diff != "" {
+		if diff := cmp.Diff(Metadata{Time: -1, Marks: map[string]int64{}}, Decode(bad)); diff != "" {
 			t.Errorf("%q: %s", bad, diff)
 		}
 	}
 	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
-		if diff := cmp.Diff(OffsetMetadata{Time: 100, Marks: map[string]int64{}}, DecodeOffsetMetadata(truncated)); diff != "" {
+		if diff := cmp.Diff(Metadata{Time: 100, Marks: map[string]int64{}}, Decode(truncated)); diff != "" {
 			t.Errorf("%q: %s", truncated, diff)
 		}
 	}
@@ -48,8 +48,8 @@ func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
 
 func TestProgressFollowsTheMarks(t *testing.T) {
 	for _, marks := range []map[string]int64{{}, {"st": 5}} {
-		m := OffsetMetadata{Time: 100, Marks: marks, Progress: &watermark.Progress{Waiting: 7, Stop: watermark.None}}
-		if diff := cmp.Diff(m, DecodeOffsetMetadata(m.Encode())); diff != "" {
+		m := Metadata{Time: 100, Marks: marks, Progress: &watermark.Progress{Waiting: 7, Stop: watermark.None}}
+		if diff := cmp.Diff(m, Decode(m.Encode())); diff != "" {
 			t.Error(diff)
 		}
 	}

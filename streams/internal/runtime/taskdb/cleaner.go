@@ -1,4 +1,4 @@
-package task
+package taskdb
 
 import (
 	"fmt"
@@ -44,7 +44,7 @@ func (c *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, er
 		if kept {
 			left++
 		}
-		if kept && !p.restorable(c.ApplicationID, name) {
+		if kept && !p.Restorable(c.ApplicationID, name) {
 			unlogged++
 		}
 	}
@@ -56,10 +56,10 @@ func (c *Cleaner) cleanStore(db statestore.DB, p Positions, subtopology int, nam
 	store := slog.String("store", name)
 	switch {
 	case owner >= 0 && owner == subtopology && p.has(spareKey+name):
-		return true, db.Apply(&statestore.Batch{}, Positions{spareKey + name: none})
+		return true, db.Apply(&statestore.Batch{}, Positions{spareKey + name: None})
 	case owner >= 0 && owner == subtopology:
 		return true, nil
-	case p.restorable(c.ApplicationID, name) && (owner < 0 || logged):
+	case p.Restorable(c.ApplicationID, name) && (owner < 0 || logged):
 		c.Log.Info("deleting local rows: the store is no longer kept here, and its changelog has them", store)
 		return false, nil
 	case owner >= 0 && !p.has(spareKey+name):

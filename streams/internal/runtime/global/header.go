@@ -1,4 +1,4 @@
-package task
+package global
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ func headerKey(rowKey []byte, prefix int) []byte {
 }
 
 // putHeader adds the header of m to the batch, if it has one.
-func (t *GlobalTables) putHeader(m *processor.Message, key []byte, prefix int, row []byte) {
+func (t *Tables) putHeader(m *processor.Message, key []byte, prefix int, row []byte) {
 	for i, name := range keptHeaders() {
 		for _, h := range slices.Backward(m.Headers) {
 			if h.Key == name {
@@ -37,7 +37,7 @@ func (t *GlobalTables) putHeader(m *processor.Message, key []byte, prefix int, r
 }
 
 // Headers returns the stored headers of the row that Get has just returned.
-func (r *globalRows) Headers() ([]processor.Header, error) {
+func (r *reader) Headers() ([]processor.Header, error) {
 	stored, ok, err := r.db.Get(nil, headerKey(r.key, r.prefix))
 	if err != nil || !ok || len(stored) < crc32.Size {
 		return nil, err

@@ -1,4 +1,4 @@
-package task
+package taskdb
 
 import (
 	"errors"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/processor"
 )
 
 // storedDB returns a database with stores and positions.
@@ -59,10 +58,10 @@ func TestMismatchedStoresAreDropped(t *testing.T) {
 	} {
 		db, all := storedDB(t, c.positions, "l", "u"), map[string]string{}
 		for _, committed := range c.committed {
-			log := TopicPartition{Topic: "app-l-changelog"}
+			log := graph.TopicPartition{Topic: "app-l-changelog"}
 			cluster := &Cluster{
 				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"},
-				Starts: map[TopicPartition]int64{log: 3}, Ends: map[TopicPartition]int64{log: 10},
+				Starts: map[graph.TopicPartition]int64{log: 3}, Ends: map[graph.TopicPartition]int64{log: 10},
 			}
 			cluster.Inputs = map[string]string{"in": "1"}
 			if committed != standby {
@@ -133,26 +132,16 @@ func TestMoveDistinguishesItsOwnCopy(t *testing.T) {
 	}
 }
 
-// The changelog has a and b. While logging was disabled, b was deleted and a was changed.
-func TestRowsWrittenWithoutAChangelogAreLogged(t *testing.T) {
-	t.Parallel()
-	const topic = "app-counts-changelog"
-	r := newFixture(t, func(*fixture) {})
-	must(t, r.Restore(topic, []processor.Message{{Offset: 1, Key: []byte("a"), Value: []byte{7: 7}}}, 2))
-	must(t, r.Load())
-	must(t, r.Close())
-	must(t, r.db.Apply(&statestore.Batch{}, Positions{unloggedKey + "counts": 1}))
-	r.open(t)
-	if from := r.Changelogs()[0].Position; from != -1 {
-		t.Errorf("the changelog is read from %d", from)
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
-	must(t, r.Restore(topic, []processor.Message{{Key: []byte("b"), Value: []byte{7: 1}}, {Offset: 1, Key: []byte("a"), Value: []byte{7: 1}}}, 2))
-	r.drain(t)
-	if !slices.Equal(r.out.out, []string{topic + ":a=#", topic + ":b=#"}) {
-		t.Errorf("sent %q", r.out.out)
-	}
-	must(t, r.Applied(map[string]int64{topic: 3}))
-	if p, err := ReadPositions(r.db); err != nil || !p.restorable("app", "counts") {
-		t.Errorf("positions %v, %v", p, err)
-	}
+}
+
+func memory(t *testing.T) statestore.DB {
+	t.Helper()
+	db, err := statestore.Memory().Open("")
+	must(t, err)
+	return db
 }

@@ -1,4 +1,4 @@
-package task
+package taskdb
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 // The keys under which statestore keeps a store. Released versions wrote them, so they do not change.
 const (
 	registryPrefix = "\xffs"    // + name: the store's ID, then its layout
-	markPrefix     = "\xfft"    // + ID: the store's stream time
+	timePrefix     = "\xfft"    // + ID: the store's stream time
 	indexPrefix    = "\xffe"    // + ID: the index of a store with a TTL
 	indexedSuffix  = " indexed" // ends the layout of a store that has that index
 	idLen          = 4          // each row's key starts with the store's ID
@@ -89,12 +89,12 @@ func copyStore(to statestore.DB, from statestore.Reader, name string, positions 
 		key = append(append(key[:0], id...), p.Key[idLen:]...)
 		b.Put(key, p.Value)
 	}
-	mark, ok, err := from.Get(nil, append([]byte(markPrefix), old...))
+	streamTime, ok, err := from.Get(nil, append([]byte(timePrefix), old...))
 	if err != nil {
 		return err
 	}
 	if ok {
-		b.Put(append([]byte(markPrefix), id...), mark)
+		b.Put(append([]byte(timePrefix), id...), streamTime)
 	}
 	if last, ok, err := from.Get(nil, []byte(cursorPrefix+name)); err != nil {
 		return err
@@ -139,17 +139,14 @@ func clearStore(b *statestore.Batch, id []byte) {
 	b.DeleteRange(id, prefixEnd(id))
 	index := append([]byte(indexPrefix), id...)
 	b.DeleteRange(index, prefixEnd(index))
-	b.Delete(append([]byte(markPrefix), id...))
+	b.Delete(append([]byte(timePrefix), id...))
 }
 
-// relogRows sends up to limit rows of a logged store to its changelog, starting at from, which is nil on the first call. It
+// RelogRows sends up to limit rows of a logged store to its changelog, starting at from, which is nil on the first call. It
 // returns where to continue, or nil after the last row.
-func relogRows(s statestore.Store, from []byte, limit int) (next []byte, err error) {
-	r, ok := s.(interface {
-		Relog(from []byte, limit int) ([]byte, error)
-	})
-	if !ok || !s.Spec().Logged {
+func RelogRows(s Rows, from []byte, limit int) (next []byte, err error) {
+	if !s.Spec().Logged {
 		return nil, fmt.Errorf("store %s has no changelog: %w", s.Name(), statestore.ErrKind)
 	}
-	return r.Relog(from, limit)
+	return s.Relog(from, limit)
 }

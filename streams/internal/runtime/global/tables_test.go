@@ -1,4 +1,4 @@
-package task
+package global
 
 import (
 	"errors"
@@ -11,16 +11,16 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-func globalsOf(t *testing.T, db statestore.DB, tables ...graph.Global) *GlobalTables {
+func globalsOf(t *testing.T, db statestore.DB, tables ...graph.Global) *Tables {
 	t.Helper()
 	b := graph.NewBuilder()
 	for _, g := range tables {
 		must(t, b.AddGlobal("source-"+g.Topic, "table-"+g.Topic, g))
 	}
-	return NewGlobalTables(b.Build(), db)
+	return New(b.Build(), db)
 }
 
-func globalRow(t *testing.T, tables *GlobalTables, store, key string) string {
+func globalRow(t *testing.T, tables *Tables, store, key string) string {
 	t.Helper()
 	rows, err := tables.Rows(store)
 	must(t, err)
@@ -39,11 +39,11 @@ func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
 	for range 200 {
 		id := []string{"1", "2"}[random.IntN(2)]
 		var wanted []graph.Global
-		starts, ends, ids := map[TopicPartition]int64{}, map[TopicPartition]int64{}, map[string]string{}
+		starts, ends, ids := map[graph.TopicPartition]int64{}, map[graph.TopicPartition]int64{}, map[string]string{}
 		names := random.Perm(3)
 		for i, topic := range random.Perm(3)[:1+random.IntN(3)] {
 			wanted = append(wanted, graph.Global{Topic: topics[topic], Store: stores[names[i]]})
-			starts[TopicPartition{Topic: topics[topic], Partition: 0}], ends[TopicPartition{Topic: topics[topic], Partition: 0}], ids[topics[topic]] = 0, 1, id
+			starts[graph.TopicPartition{Topic: topics[topic], Partition: 0}], ends[graph.TopicPartition{Topic: topics[topic], Partition: 0}], ids[topics[topic]] = 0, 1, id
 		}
 		tables := globalsOf(t, db, wanted...)
 		next, _, err := tables.Reconcile(ids, starts, ends)
@@ -88,8 +88,8 @@ func TestGlobalTablesOfEarlierReleases(t *testing.T) {
 		var b statestore.Batch
 		b.Put([]byte(c.store+"\x00k"), []byte("12345678v"))
 		must(t, db.Apply(&b, c.positions))
-		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TopicPartition{Topic: "a", Partition: 0}
-		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[TopicPartition]int64{tp: c.start}, map[TopicPartition]int64{tp: 5})
+		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), graph.TopicPartition{Topic: "a", Partition: 0}
+		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[graph.TopicPartition]int64{tp: c.start}, map[graph.TopicPartition]int64{tp: 5})
 		must(t, err)
 		if got := globalRow(t, tables, "x", "k"); got != c.want || next[tp] != c.start {
 			t.Errorf("%s: row %q, read from %d", name, got, next[tp])
@@ -118,7 +118,7 @@ func TestGlobalTableRetriesInvalidKeysAtTheNextStart(t *testing.T) {
 	t.Parallel()
 	db, err := statestore.Memory().Open("")
 	must(t, err)
-	tp, records := TopicPartition{Topic: "a", Partition: 0}, make([]processor.Message, 4)
+	tp, records := graph.TopicPartition{Topic: "a", Partition: 0}, make([]processor.Message, 4)
 	for i := range records {
 		records[i] = processor.Message{Key: []byte{'0' + byte(i)}, Value: []byte("v"), Offset: int64(i)}
 	}
@@ -128,7 +128,7 @@ func TestGlobalTableRetriesInvalidKeysAtTheNextStart(t *testing.T) {
 	}{{"02", 0}, {"012", 1}, {"0123", 3}, {"0123", 4}} {
 		tables := globalsOf(t, db, graph.Global{Topic: "a", Store: "x", Keys: run.keys})
 		for _, want := range []int64{run.from, 4} { // the reader may begin again within a run
-			next, dropped, err := tables.Reconcile(map[string]string{"a": "1"}, map[TopicPartition]int64{tp: 0}, map[TopicPartition]int64{tp: 4})
+			next, dropped, err := tables.Reconcile(map[string]string{"a": "1"}, map[graph.TopicPartition]int64{tp: 0}, map[graph.TopicPartition]int64{tp: 4})
 			if err != nil || next[tp] != want || len(dropped) > 0 {
 				t.Fatalf("%s: reads from %d, want %d; dropped %v, %v", run.keys, next[tp], want, dropped, err)
 			}
@@ -139,5 +139,12 @@ func TestGlobalTableRetriesInvalidKeysAtTheNextStart(t *testing.T) {
 				t.Errorf("%s: no row for %c", run.keys, key)
 			}
 		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,4 +1,4 @@
-package task
+package taskdb
 
 import (
 	"errors"
@@ -62,7 +62,7 @@ func Example_copyStore() {
 	s, err := statestore.Open(to, spec, printedLog{})
 	var next []byte
 	for more := true; more && err == nil; more = next != nil {
-		next, err = relogRows(s, next, 1)
+		next, err = RelogRows(s.(Rows), next, 1)
 	}
 	fmt.Println(err)
 	// Output:
@@ -71,11 +71,11 @@ func Example_copyStore() {
 	// <nil>
 }
 
-func Example_relogRows() {
+func ExampleRelogRows() {
 	_, s := dbWith(statestore.Spec{Name: "prices", Kind: statestore.KindVersioned, RetentionMs: 100, Timestamped: true, Logged: true},
 		textRow{Key: "tea", Value: "3", Timestamp: 1}, textRow{Key: "jam", Value: "4", Timestamp: 2},
 		textRow{Key: "jam", Timestamp: 3}, textRow{Key: "jam", Value: "5", Timestamp: 4})
-	fmt.Println(relogRows(s, nil, 100))
+	fmt.Println(RelogRows(s.(Rows), nil, 100))
 	// Output:
 	// tea=3 deleted=false at=1
 	// jam=4 deleted=false at=2
@@ -92,7 +92,7 @@ func TestCopyAndRelogRejectInvalidStores(t *testing.T) {
 			t.Errorf("copy of %s: %v", name, err)
 		}
 	}
-	if _, err := relogRows(s, nil, 1); !errors.Is(err, statestore.ErrKind) {
+	if _, err := RelogRows(s.(Rows), nil, 1); !errors.Is(err, statestore.ErrKind) {
 		t.Errorf("a store without a changelog: %v", err)
 	}
 }

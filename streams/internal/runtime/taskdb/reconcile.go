@@ -1,4 +1,4 @@
-package task
+package taskdb
 
 import (
 	"errors"
@@ -11,77 +11,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// A task's database stores named positions that describe its rows, like Kafka Streams' checkpoint file. Changelog
-// positions are stored under [PositionKey]. The other keys contain a slash, which no topic name does, so earlier releases
-// ignore them. A position cannot be deleted; a negative value means that it is unset.
-const (
-	unloggedKey  = "unlogged/"  // + store: the store has rows that its changelog lacks
-	sourceKey    = "source/"    // + topic: the source offset up to which unlogged rows are current
-	inputKey     = "input/"     // + topic and ID: the application was reading this topic when unlogged rows were written
-	moveKey      = "move/"      // + store: a token that both copies share after a move
-	spareKey     = "spare/"     // + store: another copy was in use, so this one must not be moved
-	recreatedKey = "recreated/" // a standby found that all changelogs were created again
-	none         = -1
-)
-
-// Positions are the positions of one database.
-type Positions map[string]int64
-
-// ReadPositions returns the positions that a database has.
-func ReadPositions(db statestore.DB) (Positions, error) {
-	p, err := db.Position()
-	if err != nil {
-		return nil, fmt.Errorf("read changelog positions: %w", err)
-	}
-	maps.DeleteFunc(p, func(_ string, at int64) bool { return at < 0 })
-	return p, nil
-}
-
-func (p Positions) has(key string) bool {
-	_, ok := p[key]
-	return ok
-}
-
-// changelogKeys returns the position keys of a topic, for any topic ID.
-func (p Positions) changelogKeys(topic string) []string {
-	var keys []string
-	for key := range p {
-		if name, _, _ := strings.Cut(key, "@"); name == topic {
-			keys = append(keys, key)
-		}
-	}
-	return keys
-}
-
-// forStore returns the positions that describe the rows of one store.
-func (p Positions) forStore(app, store string) Positions {
-	own := Positions{}
-	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store, spareKey+store, versionKey+store) {
-		if at, ok := p[key]; ok {
-			own[key] = at
-		}
-	}
-	return own
-}
-
-// restorable reports whether the changelog of a store has all of its rows.
-func (p Positions) restorable(app, store string) bool {
-	return !p.has(unloggedKey+store) && len(p.changelogKeys(graph.ChangelogTopic(app, store))) > 0
-}
-
-// drop deletes the rows of a store together with its positions.
-func (p Positions) drop(db statestore.DB, app, store string) error {
-	own := p.forStore(app, store)
-	for key := range own {
-		own[key] = none
-		delete(p, key)
-	}
-	if err := dropStore(db, store, own); err != nil {
-		return fmt.Errorf("delete store %s: %w", store, err)
-	}
-	return nil
-}
-
 // Source holds the log start offset of a source partition and the offset at which consumption resumes.
 type Source struct{ Start, Next int64 }
 
@@ -90,9 +19,9 @@ type Cluster struct {
 	ApplicationID string
 	Partition     int32
 	TopicIDs      map[string]string
-	Starts, Ends  map[TopicPartition]int64 // of the changelogs
-	Sources       map[string]Source        // by topic; empty for a standby
-	Inputs        map[string]string        // ids of the source topics of the whole application, without repartition topics
+	Starts, Ends  map[graph.TopicPartition]int64 // of the changelogs
+	Sources       map[string]Source              // by topic; empty for a standby
+	Inputs        map[string]string              // ids of the source topics of the whole application, without repartition topics
 
 	// OnSuspect, if set, is called for an unlogged store whose rows are kept although they may be out of date.
 	OnSuspect func(store, why string)
@@ -100,7 +29,7 @@ type Cluster struct {
 
 // Reconcile deletes the stores in a task's database whose rows do not match the cluster's state, so that they are
 // restored. stores lists the stores that the task keeps in this database. It returns the reason for each deleted store,
-// and must be called before [New].
+// and must be called before [Store.Open].
 //
 // Unlogged rows are the only copy of their data, so a single sign of a reset is not enough to delete them.
 func Reconcile(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string]string, err error) {
@@ -118,7 +47,7 @@ func Reconcile(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[
 	for _, name := range present {
 		if reset {
 			dropped[name] = "the application was reset"
-		} else if warning != "" && c.OnSuspect != nil && !p.restorable(c.ApplicationID, name) {
+		} else if warning != "" && c.OnSuspect != nil && !p.Restorable(c.ApplicationID, name) {
 			c.OnSuspect(name, warning)
 		}
 	}
@@ -146,10 +75,10 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 		if !s.Logged || !p.has(unloggedKey+s.Name) {
 			continue
 		}
-		tp := TopicPartition{Topic: graph.ChangelogTopic(c.ApplicationID, s.Name), Partition: c.Partition}
+		tp := graph.TopicPartition{Topic: graph.ChangelogTopic(c.ApplicationID, s.Name), Partition: c.Partition}
 		for _, key := range p.changelogKeys(tp.Topic) {
 			if key != PositionKey(tp.Topic, c.TopicIDs) || p[key] > c.Ends[tp] {
-				updates[key] = none
+				updates[key] = None
 				delete(p, key)
 			}
 		}
@@ -168,7 +97,7 @@ func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Posit
 	for i := range stores {
 		s := &stores[i]
 		kept := slices.Contains(present, s.Name) && dropped[s.Name] == ""
-		if s.Persistent && !p.has(unloggedKey+s.Name) && (!s.Logged || kept && !p.restorable(c.ApplicationID, s.Name)) {
+		if s.Persistent && !p.has(unloggedKey+s.Name) && (!s.Logged || kept && !p.Restorable(c.ApplicationID, s.Name)) {
 			updates[unloggedKey+s.Name] = 1
 		}
 	}
@@ -181,7 +110,7 @@ func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Posit
 // mismatch returns why the rows of a logged store cannot be used, or "".
 func (c *Cluster) mismatch(db statestore.DB, s *graph.Store, p Positions, present bool) (string, error) {
 	topic := graph.ChangelogTopic(c.ApplicationID, s.Name)
-	start, end := c.Starts[TopicPartition{Topic: topic, Partition: c.Partition}], c.Ends[TopicPartition{Topic: topic, Partition: c.Partition}]
+	start, end := c.Starts[graph.TopicPartition{Topic: topic, Partition: c.Partition}], c.Ends[graph.TopicPartition{Topic: topic, Partition: c.Partition}]
 	at, known := p[PositionKey(topic, c.TopicIDs)]
 	switch {
 	case present && p.has(unloggedKey+s.Name):
@@ -262,7 +191,7 @@ func (c *Cluster) wasReset(stores []graph.Store, p, updates Positions) (reset bo
 	recreated, same := c.compareChangelogs(stores, p)
 	recreated = recreated && !same || p.has(recreatedKey)
 	if topic := c.replacedInput(p, updates); topic != "" {
-		updates[recreatedKey] = none
+		updates[recreatedKey] = None
 		return false, "topic " + topic + " was recreated, or belongs to another cluster"
 	}
 	if len(c.Sources) == 0 {
@@ -272,7 +201,7 @@ func (c *Cluster) wasReset(stores []graph.Store, p, updates Positions) (reset bo
 		return false, ""
 	}
 	if p.has(recreatedKey) {
-		updates[recreatedKey] = none
+		updates[recreatedKey] = None
 	}
 	switch again := c.willReprocess(p, recreated); {
 	case recreated && again:
@@ -290,7 +219,7 @@ func (c *Cluster) replacedInput(p, updates Positions) (replaced string) {
 	for key := range p {
 		was, ok := strings.CutPrefix(key, inputKey)
 		if topic, _, _ := strings.Cut(was, "@"); ok && c.Inputs[topic] != "" && was != PositionKey(topic, c.Inputs) {
-			replaced, updates[key] = topic, none
+			replaced, updates[key] = topic, None
 		}
 	}
 	for topic, id := range c.Inputs {

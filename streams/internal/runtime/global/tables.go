@@ -1,4 +1,5 @@
-package task
+// Package global stores the rows of global tables, which every instance has in full and all its tasks read.
+package global
 
 import (
 	"bytes"
@@ -12,22 +13,23 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// GlobalTables stores the rows of all of an app's global tables in one database. One goroutine writes and any may read.
+// Tables stores the rows of all of an app's global tables in one database. One goroutine writes and any may read.
 // The source topics serve as changelogs, so the database only avoids rereading them.
 //
 // Rows and positions are keyed by topic, so store names do not matter. A row's key is 0x01, the topic, 0x00 and the
 // record key. Its value is an eight-byte timestamp followed by the record value. A position's key is /topic/partition/id.
 // If the table has a [graph.KeyEncoding], the record key is normalized, and the id is followed by the encoding's version.
 // The same key with [retrySuffix] holds the offset of the partition's first record whose key could not be decoded.
-type GlobalTables struct {
+type Tables struct {
 	db     statestore.DB
-	topics map[string]string            // by store
-	ids    map[string]string            // by topic
-	keys   map[string]graph.KeyEncoding // by topic
-	retry  map[TopicPartition]int64     // those offsets, for this run
+	topics map[string]string              // by store
+	ids    map[string]string              // by topic
+	keys   map[string]graph.KeyEncoding   // by topic
+	retry  map[graph.TopicPartition]int64 // those offsets, for this run
 	batch  statestore.Batch
 	reload Reloader // db, or nil if it is not one
 
@@ -47,20 +49,20 @@ type Reloader interface {
 
 // Reloading reports whether a table was emptied or held up by an outage, and has not caught up, so that tasks must
 // wait. It may be called from any goroutine, on nil too.
-func (t *GlobalTables) Reloading() bool { return t != nil && t.reload != nil && t.reload.Reloading() }
+func (t *Tables) Reloading() bool { return t != nil && t.reload != nil && t.reload.Reloading() }
 
-// CaughtUp signals that the tables have reached the end offsets given to the last [GlobalTables.Reconcile].
-func (t *GlobalTables) CaughtUp() error {
+// CaughtUp signals that the tables have reached the end offsets given to the last [Tables.Reconcile].
+func (t *Tables) CaughtUp() error {
 	if !t.Reloading() {
 		return nil
 	}
 	return t.reload.EndReload()
 }
 
-// NewGlobalTables returns the global tables of a topology. The caller retains ownership of db.
-func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
-	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}, keys: map[string]graph.KeyEncoding{}}
-	t.retry = map[TopicPartition]int64{}
+// New returns the global tables of a topology. The caller retains ownership of db.
+func New(g *graph.Topology, db statestore.DB) *Tables {
+	t := &Tables{db: db, topics: map[string]string{}, ids: map[string]string{}, keys: map[string]graph.KeyEncoding{}}
+	t.retry = map[graph.TopicPartition]int64{}
 	t.reload, _ = db.(Reloader)
 	for _, table := range g.Globals() {
 		t.topics[table.Store], t.ids[table.Topic], t.keys[table.Topic] = table.Topic, "", table.Keys
@@ -70,23 +72,24 @@ func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
 
 // Rows returns a reader of a table's rows, for use by one goroutine. Rows itself may be called from any goroutine, and
 // on a nil receiver.
-func (t *GlobalTables) Rows(store string) (processor.GlobalRows, error) {
+func (t *Tables) Rows(store string) (processor.GlobalRows, error) {
 	if t == nil || t.topics[store] == "" {
 		return nil, fmt.Errorf("no global table has the store %s", store)
 	}
 	prefix := rowPrefix(t.topics[store])
-	return &globalRows{db: t.db, prefix: len(prefix), key: prefix}, nil
+	versions, _ := t.db.(Versioner)
+	return &reader{db: t.db, versions: versions, prefix: len(prefix), key: prefix}, nil
 }
 
 func rowPrefix(topic string) []byte { return []byte("\x01" + topic + "\x00") }
 
-func (t *GlobalTables) position(tp TopicPartition) string {
+func (t *Tables) position(tp graph.TopicPartition) string {
 	return "/" + tp.Topic + "/" + strconv.Itoa(int(tp.Partition)) + "/" + t.ids[tp.Topic]
 }
 
 // Apply writes records from one partition to their table, skipping records without a valid key. next is the offset at which
 // to resume. If the key serde reports an outage, Apply returns that error and writes nothing.
-func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, next int64) error {
+func (t *Tables) Apply(tp graph.TopicPartition, records []processor.Message, next int64) error {
 	t.batch.Reset()
 	key := rowPrefix(tp.Topic)
 	prefix := len(key)
@@ -122,14 +125,14 @@ func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, nex
 		t.batch.Put(key, value)
 		t.putHeader(m, key, prefix, value)
 	}
-	positions := Positions{t.position(tp): next}
+	positions := taskdb.Positions{t.position(tp): next}
 	if at, ok := t.retry[tp]; ok {
 		positions[t.position(tp)+retrySuffix] = at
 	}
 	return t.db.Apply(&t.batch, positions)
 }
 
-func (t *GlobalTables) drop(m *processor.Message, reason, advice string) {
+func (t *Tables) drop(m *processor.Message, reason, advice string) {
 	if t.OnDrop != nil {
 		t.OnDrop(m, reason, advice)
 	}
@@ -153,10 +156,10 @@ func appendKey(dst []byte, m *processor.Message, encoding graph.KeyEncoding) ([]
 // Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
 // partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated, is no longer
 // read or has another key encoding. That topic's rows and positions are deleted atomically, and it is returned in dropped.
-func (t *GlobalTables) Reconcile(
-	ids map[string]string, starts, ends map[TopicPartition]int64,
-) (next map[TopicPartition]int64, dropped []string, err error) {
-	p, err := ReadPositions(t.db)
+func (t *Tables) Reconcile(
+	ids map[string]string, starts, ends map[graph.TopicPartition]int64,
+) (next map[graph.TopicPartition]int64, dropped []string, err error) {
+	p, err := taskdb.ReadPositions(t.db)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -186,10 +189,10 @@ func (t *GlobalTables) Reconcile(
 	}
 	for key := range p {
 		if slices.Contains(dropped, topicOf(key)) {
-			p[key] = none
+			p[key] = taskdb.None
 		}
 	}
-	next = map[TopicPartition]int64{}
+	next = map[graph.TopicPartition]int64{}
 	for tp, start := range starts {
 		next[tp] = t.resume(p, tp, start)
 	}
@@ -197,20 +200,20 @@ func (t *GlobalTables) Reconcile(
 }
 
 // resume returns the offset from which to read a partition, and sets it in p.
-func (t *GlobalTables) resume(p Positions, tp TopicPartition, start int64) int64 {
+func (t *Tables) resume(p taskdb.Positions, tp graph.TopicPartition, start int64) int64 {
 	key := t.position(tp)
 	retry, stored := p[key+retrySuffix]
-	if _, thisRun := t.retry[tp]; !stored || retry == none {
+	if _, thisRun := t.retry[tp]; !stored || retry == taskdb.None {
 		delete(t.retry, tp)
 	} else if !thisRun {
-		p[key], p[key+retrySuffix] = min(p[key], retry), none
+		p[key], p[key+retrySuffix] = min(p[key], retry), taskdb.None
 	}
 	p[key] = max(start, p[key])
 	return p[key]
 }
 
 // prepareDrop starts the batch that deletes the rows of topics.
-func (t *GlobalTables) prepareDrop(topics []string) error {
+func (t *Tables) prepareDrop(topics []string) error {
 	t.batch.Reset()
 	for _, topic := range topics {
 		t.batch.DeleteRange(rowPrefix(topic), []byte("\x01"+topic+"\x02")) // with their headers
@@ -221,8 +224,8 @@ func (t *GlobalTables) prepareDrop(topics []string) error {
 	return t.holdTasks()
 }
 
-// holdTasks makes the tasks wait for [GlobalTables.CaughtUp], because their joins would miss rows until then.
-func (t *GlobalTables) holdTasks() error {
+// holdTasks makes the tasks wait for [Tables.CaughtUp], because their joins would miss rows until then.
+func (t *Tables) holdTasks() error {
 	if t.reload == nil || t.Reloading() {
 		return nil
 	}
@@ -241,12 +244,12 @@ const legacyFrom, legacyTo = "\x02", "\xff"
 // upgrade removes data in the legacy layout. Nothing ties legacy rows to their positions, so the topics are reread, as
 // the earlier release also does after a rollback. Legacy rows are carried over only if the topic has since lost records
 // and all legacy positions are valid.
-func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[TopicPartition]int64) error {
-	legacy, trusted := Positions{}, true
+func (t *Tables) upgrade(p taskdb.Positions, valid map[string]bool, starts map[graph.TopicPartition]int64) error {
+	legacy, trusted := taskdb.Positions{}, true
 	for key := range p {
 		trusted = trusted && valid[key] && key[0] != '/'
 		if key[0] != '/' {
-			legacy[key] = none
+			legacy[key] = taskdb.None
 			delete(p, key)
 		}
 	}
@@ -272,7 +275,7 @@ func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[To
 const migrateBatchBytes = 4 << 20
 
 // migrateRows copies the legacy rows of topics whose log start offset is above 0.
-func (t *GlobalTables) migrateRows(starts map[TopicPartition]int64) error {
+func (t *Tables) migrateRows(starts map[graph.TopicPartition]int64) error {
 	truncated := map[string]bool{}
 	for tp, start := range starts {
 		truncated[tp.Topic] = truncated[tp.Topic] || start > 0

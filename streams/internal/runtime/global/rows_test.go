@@ -1,4 +1,4 @@
-package task
+package global
 
 import (
 	"strings"
@@ -25,7 +25,7 @@ func (d *oneRow) Get(dst, _ []byte) ([]byte, bool, error) {
 
 func TestGlobalRowIsReadOnceForEachVersion(t *testing.T) {
 	db := &oneRow{}
-	rows := &globalRows{db: db}
+	rows := &reader{db: db, versions: db}
 	for _, want := range []oneRow{
 		{value: "a", version: 1, reads: 1},
 		{value: "", version: 3, reads: 1},

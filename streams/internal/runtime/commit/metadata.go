@@ -1,4 +1,8 @@
-package task
+// Package commit defines what a task commits with its offsets: the partition time, marks and the progress of event time.
+//
+// A mark is a named number that a task needs again at its next start, such as the state of a fill or the time up to which windows
+// were emitted. Kafka Streams calls it processor metadata.
+package commit
 
 import (
 	"encoding/base64"
@@ -9,10 +13,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
-// OffsetMetadata is the metadata that is committed with an offset.
-type OffsetMetadata struct {
+// Metadata is the metadata that is committed with an offset.
+type Metadata struct {
 	Time  int64            // partition time: the largest timestamp processed, or -1
-	Marks map[string]int64 // processor metadata
+	Marks map[string]int64 // of the whole task
 
 	Progress *watermark.Progress // nil if no watermark depends on the partition
 }
@@ -21,20 +25,20 @@ type OffsetMetadata struct {
 // longer than the metadata, so earlier releases stop there, and do not carry the progress over into their own commits.
 const progressTag = 0xff_ff_ff_fe
 
-// with returns a copy of m with another progress. It shares no memory with either.
-func (m OffsetMetadata) with(p *watermark.Progress) OffsetMetadata {
+// With returns a copy of m with another progress. It shares no memory with either.
+func (m Metadata) With(p *watermark.Progress) Metadata {
 	own := *p
 	own.Holds = slices.Clone(p.Holds)
-	return OffsetMetadata{Time: m.Time, Marks: maps.Clone(m.Marks), Progress: &own}
+	return Metadata{Time: m.Time, Marks: maps.Clone(m.Marks), Progress: &own}
 }
 
-// offsetMetadataVersion is the Kafka Streams metadata version that holds both fields.
-const offsetMetadataVersion = 2
+// metadataVersion is the Kafka Streams metadata version that holds both fields.
+const metadataVersion = 2
 
 // Encode returns the metadata in Kafka Streams' format. That is the base64 encoding of the version, the time and, if
 // there are marks, their count followed by each mark's name length, name and value. Marks are sorted by name.
-func (m OffsetMetadata) Encode() string {
-	b := binary.BigEndian.AppendUint64([]byte{offsetMetadataVersion}, uint64(m.Time))
+func (m Metadata) Encode() string {
+	b := binary.BigEndian.AppendUint64([]byte{metadataVersion}, uint64(m.Time))
 	if len(m.Marks) > 0 || m.Progress != nil {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(m.Marks)))
 	}
@@ -49,22 +53,22 @@ func (m OffsetMetadata) Encode() string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// HasOffsetMetadata reports whether a task has written the metadata of an offset.
-func HasOffsetMetadata(text string) bool { return decodeBase64(text) != nil }
+// HasMetadata reports whether a task has written the metadata of an offset.
+func HasMetadata(text string) bool { return decodeBase64(text) != nil }
 
 // decodeBase64 returns the bytes of metadata, or nil if it has another format.
 func decodeBase64(text string) []byte {
 	b, err := base64.StdEncoding.DecodeString(text)
-	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > offsetMetadataVersion {
+	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > metadataVersion {
 		return nil
 	}
 	return b
 }
 
-// DecodeOffsetMetadata parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
+// Decode parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
 // marks.
-func DecodeOffsetMetadata(text string) OffsetMetadata {
-	m := OffsetMetadata{Time: -1, Marks: map[string]int64{}}
+func Decode(text string) Metadata {
+	m := Metadata{Time: -1, Marks: map[string]int64{}}
 	b := decodeBase64(text)
 	if b == nil {
 		return m

@@ -1,4 +1,4 @@
-package task
+package commit
 
 import (
 	"encoding/json"
@@ -14,7 +14,7 @@ import (
 
 // eachReleasedCommit runs a subtest for each version, with the metadata that an app of internal/released has committed, by
 // partition. The tests there record it, and continue the apps.
-func eachReleasedCommit(t *testing.T, app string, test func(t *testing.T, commits map[string]OffsetMetadata)) {
+func eachReleasedCommit(t *testing.T, app string, test func(t *testing.T, commits map[string]Metadata)) {
 	t.Helper()
 	files, err := filepath.Glob("../../../../internal/released/testdata/*/" + app + "-commits.json")
 	if err != nil || len(files) == 0 {
@@ -27,9 +27,9 @@ func eachReleasedCommit(t *testing.T, app string, test func(t *testing.T, commit
 			if err := errors.Join(err, json.Unmarshal(text, &recorded)); err != nil {
 				t.Fatal(err)
 			}
-			commits := map[string]OffsetMetadata{}
+			commits := map[string]Metadata{}
 			for partition, metadata := range recorded {
-				commits[partition] = DecodeOffsetMetadata(metadata)
+				commits[partition] = Decode(metadata)
 			}
 			test(t, commits)
 		})
@@ -40,7 +40,7 @@ func eachReleasedCommit(t *testing.T, app string, test func(t *testing.T, commit
 // and runs without it.
 func TestReleasedProgress(t *testing.T) {
 	const lastView = (1_699_999_200 + 131) * 1000
-	eachReleasedCommit(t, "reports", func(t *testing.T, commits map[string]OffsetMetadata) {
+	eachReleasedCommit(t, "reports", func(t *testing.T, commits map[string]Metadata) {
 		for _, partition := range []string{"views-0", "views-1"} {
 			m := commits[partition]
 			want := watermark.EventTime{Past: m.Time, Latest: m.Time, Present: true}
@@ -56,7 +56,7 @@ func TestReleasedProgress(t *testing.T) {
 
 // TestReleasedFillMarks finds the one fill that was interrupted, with its last row.
 func TestReleasedFillMarks(t *testing.T) {
-	eachReleasedCommit(t, "census", func(t *testing.T, commits map[string]OffsetMetadata) {
+	eachReleasedCommit(t, "census", func(t *testing.T, commits map[string]Metadata) {
 		marks, running := commits["residents-0"].Marks, 0
 		for name, row := range marks {
 			if feed, ok := strings.CutSuffix(name, fill.RowSuffix); ok && row != 0 && fill.State(marks[feed]).Running() {

@@ -1,4 +1,4 @@
-package task
+package global
 
 import (
 	"encoding/binary"
@@ -6,14 +6,24 @@ import (
 	"hash/maphash"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/host"
 )
 
-// globalRows implements processor.GlobalRows.
-type globalRows struct {
-	db     statestore.DB
-	prefix int
-	key    []byte
-	row    []byte
+// Versioner is a global table database whose rows may be cached.
+type Versioner interface {
+	// Version returns a number that stays the same as long as all rows do, or 0 while they are changing.
+	Version() uint64
+}
+
+var _ host.GlobalHeaders = (*reader)(nil)
+
+// reader implements processor.GlobalRows.
+type reader struct {
+	db       statestore.DB
+	versions Versioner // db, or nil if it is not one
+	prefix   int
+	key      []byte
+	row      []byte
 
 	seed   maphash.Seed
 	recent *[recentRows]recentRow // by the hash of the key; nil until the first read
@@ -32,7 +42,7 @@ const (
 )
 
 // Get implements processor.GlobalRows.
-func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err error) {
+func (r *reader) Get(dst, key []byte) (value []byte, at int64, ok bool, err error) {
 	r.key = append(r.key[:r.prefix], key...)
 	if ok, err = r.read(key); err != nil || !ok {
 		return dst, 0, false, err
@@ -44,13 +54,13 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 }
 
 // read sets r.row to the row of r.key, which ends with key.
-func (r *globalRows) read(key []byte) (ok bool, err error) {
+func (r *reader) read(key []byte) (ok bool, err error) {
 	if r.recent == nil {
 		r.seed, r.recent = maphash.MakeSeed(), new([recentRows]recentRow)
 	}
 	recent, version := &r.recent[maphash.Bytes(r.seed, key)%recentRows], uint64(0)
-	if db, ok := r.db.(interface{ Version() uint64 }); ok {
-		version = db.Version()
+	if r.versions != nil {
+		version = r.versions.Version()
 	}
 	if version != 0 && recent.version == version && string(recent.key) == string(key) {
 		r.row = append(r.row[:0], recent.row...)
