@@ -105,14 +105,12 @@ func (r *interruptedRun) start() {
 		}
 		o, ok := r.committed[tp]
 		o.TopicPartition, r.next = tp, r.next+int(o.Offset)
-		r.task.SetReplayEnd(tp, end, r.seen > 0)
-		r.task.Resume(o, ok)
+		r.task.OpenInput(task.InputStart{From: o, Committed: ok, HasRun: r.seen > 0, End: end, Readable: -1, Stop: watermark.None})
 	}
 	for _, c := range r.task.Changelogs() {
 		log := r.logs[c.Topic]
 		must(r.t, r.task.Restore(c.Topic, log[max(0, c.Position):], int64(len(log))))
 	}
-	must(r.t, r.task.Load())
 	must(r.t, r.task.Start())
 	r.settle()
 }
@@ -133,9 +131,9 @@ func (r *interruptedRun) settle() {
 }
 
 func (r *interruptedRun) commit() {
-	must(r.t, r.task.Flush())
+	offsets := mustValue(r.task.PrepareCommit(nil))
 	must(r.t, r.AwaitAcks())
-	for _, o := range r.task.Offsets() {
+	for _, o := range offsets {
 		r.committed[o.TopicPartition] = o
 	}
 	acked := map[string]int64{}

@@ -134,10 +134,11 @@ func (rt *restartableTask) pipe(t tester, recs string) {
 // commit commits everything that was processed.
 func (rt *restartableTask) commit(t tester) {
 	t.Helper()
-	if err := rt.task.Flush(); err != nil {
+	offsets, err := rt.task.PrepareCommit(nil)
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range rt.task.Offsets() {
+	for _, o := range offsets {
 		rt.committed = o
 	}
 	acked := map[string]int64{}

@@ -18,8 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
-	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -346,29 +345,23 @@ func (s *stepwise) NewTask(sub int, h processor.Host) (processor.Task, error) {
 			}
 		})
 	}
-	t, err := s.Topology.NewTask(sub, immediateHost{h.(*task.Task)})
+	t, err := s.Topology.NewTask(sub, immediateHost{h.(host.Task)})
 	if err != nil {
 		return nil, err
 	}
-	return step{t.(timedTask), h}, nil
+	return step{t.(host.Operators), h}, nil
 }
 
-type immediateHost struct{ *task.Task }
-
-type timedTask interface {
-	processor.Task
-	Tick() (watermark.Due, error)
-	AwaitsWatermark() bool
-}
+type immediateHost struct{ host.Task }
 
 func (immediateHost) EmitInterval() time.Duration { return 0 }
 
 type step struct {
-	timedTask
+	host.Operators
 	h processor.Host
 }
 
 func (s step) Process(m *processor.Message) error {
 	s.h.RequestCommit()
-	return s.timedTask.Process(m)
+	return s.Operators.Process(m)
 }

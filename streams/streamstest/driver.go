@@ -372,7 +372,8 @@ func (d *Driver) rollBack(m checkpoint) {
 
 // commit does what a worker does at a commit.
 func (d *Driver) commit(p *subtopology) error {
-	if err := p.task.Flush(); err != nil {
+	offsets, err := p.task.PrepareCommit(nil)
+	if err != nil {
 		return err
 	}
 	acked := map[string]int64{}
@@ -382,7 +383,7 @@ func (d *Driver) commit(p *subtopology) error {
 			acked[topic] = int64(n - 1)
 		}
 	}
-	for _, o := range p.task.Offsets() {
+	for _, o := range offsets {
 		p.offsets = slices.DeleteFunc(p.offsets, func(old task.Offset) bool { return old.TopicPartition == o.TopicPartition })
 		p.offsets = append(p.offsets, o)
 		p.waiting = slices.DeleteFunc(p.waiting, func(m processor.Message) bool { return m.Topic == o.Topic && m.Offset < o.Offset })
@@ -526,11 +527,11 @@ func (d *Driver) Query(store string, f func(id processor.TaskID, s processor.Sto
 	return nil
 }
 
-// owner returns the task that has a store.
-func (d *Driver) owner(store string) (*task.Task, error) {
+// owner returns the host of the task that has a store.
+func (d *Driver) owner(store string) (processor.Host, error) {
 	for _, p := range d.subtopologies {
 		if _, ok := p.sub.Store(store); ok {
-			return p.task, nil
+			return p.task.Host(), nil
 		}
 	}
 	return nil, fmt.Errorf("no store is named %s", store)

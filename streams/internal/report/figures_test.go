@@ -126,14 +126,14 @@ func TestNextWindow(t *testing.T) {
 		b := streams.NewBuilder()
 		c.add(b, streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())))
 		_, tk := start(t, b, nil)
-		if early := tk.Windows(); len(early) > 0 {
+		if early := tk.Figures().Windows; len(early) > 0 {
 			t.Errorf("%s: a window before the first record: %v", name, early)
 		}
 		process(t, tk, &processor.Message{Topic: "in", Key: []byte("k"), Value: []byte("v"), Timestamp: 105_000})
 		if err := tk.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(tk.Windows()); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(tk.Figures().Windows); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

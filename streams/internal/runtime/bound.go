@@ -121,17 +121,13 @@ func (w *Worker) learnRuns(ctx context.Context) error {
 	return err
 }
 
-// stopTask tells a task where it stops, if the run is bounded.
-func (w *Worker) stopTask(s *slot, b bounds) {
-	if !w.bounded() {
-		return
+// stopOffset returns the offset at which a task stops reading a partition, given its committed metadata, or watermark.None.
+func (w *Worker) stopOffset(tp TopicPartition, metadata string) int64 {
+	if !w.bounded() || w.o.Setup.isRepartition(tp) {
+		return watermark.None
 	}
-	for _, tp := range s.tps {
-		if !w.o.Setup.isRepartition(tp) {
-			stop, _ := w.o.Time.bound.stop(tp, commit.Decode(b.committed[tp].Metadata).Progress)
-			s.task.StopAt(tp, stop)
-		}
-	}
+	stop, _ := w.o.Time.bound.stop(tp, commit.Decode(metadata).Progress)
+	return stop
 }
 
 // cappedLog hides the records that a bounded run does not read, so that nothing waits for them.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -157,7 +158,7 @@ func TestStopDuringOutage(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		b.prog.Hook = func(h processor.Host, _ *Message) error {
 			must(t, h.Send(Outgoing{Topic: "out"}))
-			for h.(*task.Task).Await(unavailable.Err) {
+			for h.(host.Task).Await(unavailable.Err) {
 				continue
 			}
 			return unavailable.Err

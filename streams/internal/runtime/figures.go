@@ -44,10 +44,8 @@ func (w *Worker) Figures() Figures {
 	for _, s := range w.order {
 		t := TaskFigures{ID: s.id, Standby: s.standby, State: s.status(), StreamTime: -1, Paused: s.history.Pause(now)}
 		if s.task != nil {
-			t.StreamTime, t.Windows, t.Stores = s.task.StreamTime(), s.task.Windows(), w.storeFigures(s)
-		}
-		if s.task != nil && !s.standby {
-			t.Inputs, t.Watermark = s.task.Inputs(), s.task.Watermark()
+			own := s.task.Figures() // a standby has no inputs and no watermark
+			t.StreamTime, t.Inputs, t.Windows, t.Watermark, t.Stores = own.StreamTime, own.Inputs, own.Windows, s.task.Status().Watermark, w.storeFigures(s)
 		}
 		if len(s.tps) > 1 && len(s.stalls) > 0 {
 			t.Stalled = map[TopicPartition]time.Time{}
@@ -64,7 +62,7 @@ func (w *Worker) storeFigures(s *slot) (stores []StoreFigures) {
 	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
 	for i := range sub.Stores {
 		f := StoreFigures{Name: sub.Stores[i].Name}
-		if store, err := s.task.Store(f.Name); err == nil {
+		if store, err := s.task.Host().Store(f.Name); err == nil {
 			f.Writes, f.CachedBytes = int64(store.Writes()), int64(store.PendingBytes())
 		}
 		for _, r := range s.restores {

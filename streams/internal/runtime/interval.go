@@ -13,7 +13,7 @@ const minBacklog = 1000
 // commitInterval returns the time from the last commit to the next.
 func (w *Worker) commitInterval() time.Duration {
 	switch {
-	case len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitAwaited() }):
+	case len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.Holds().CommitAwaited() }):
 		return min(w.o.CommitInterval, barrier.CommitInterval)
 	case w.bounded() && !w.behind(), // the run ends with a commit of each sub-topology in turn
 		w.onlyTimeAdvanced():

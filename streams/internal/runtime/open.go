@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // open opens all tasks that are due, batching their offset requests.
@@ -135,11 +136,10 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 // resume sets the offsets at which an active task starts.
 func (w *Worker) resume(s *slot, b bounds) {
 	logged := slices.ContainsFunc(w.o.Setup.Layout.Changelogs(s.id), func(tp TopicPartition) bool { return b.ends[tp] > 0 })
-	s.starts = map[TopicPartition]Offset{}
-	w.stopTask(s, b)
+	s.starts = map[TopicPartition]int64{}
 	for _, tp := range s.tps {
 		c, ok := b.committed[tp]
-		s.task.SetReplayEnd(tp, b.ends[tp], logged || ok && c.Offset >= 0)
+		hasRun := logged || ok && c.Offset >= 0
 		known := ok && c.Offset >= b.starts[tp] && c.Offset <= b.ends[tp]
 		if !known && c.Offset > 0 {
 			w.log.Warn("the committed offset is not in the log any more", slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", c.Offset))
@@ -150,12 +150,10 @@ func (w *Worker) resume(s *slot, b bounds) {
 				c.Offset = b.readable[tp]
 			}
 		}
-		s.task.Resume(c, known)
-		if known {
-			c.Offset = s.task.Reread(tp, b.starts[tp])
-		}
-		s.task.SetEnd(tp, -1, b.readable[tp])
-		s.starts[tp] = c
+		s.starts[tp] = s.task.OpenInput(task.InputStart{
+			From: c, Committed: known, HasRun: hasRun,
+			Start: b.starts[tp], End: b.ends[tp], Readable: b.readable[tp], Stop: w.stopOffset(tp, c.Metadata),
+		})
 	}
 }
 

@@ -13,7 +13,7 @@ func (w *Worker) Readable(store string, f func(id TaskID, standby bool, s proces
 	}
 	for _, s := range w.order {
 		if _, ok := w.o.Program.Graph().Subtopologies[s.id.Subtopology].Store(store); ok && (s.state == running || s.follows(store)) {
-			if err := f(s.id, s.standby, s.task); err != nil {
+			if err := f(s.id, s.standby, s.task.Host()); err != nil {
 				return err
 			}
 		}

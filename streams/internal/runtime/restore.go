@@ -270,7 +270,8 @@ func (w *Worker) Status() (tasks []TaskStatus, ready bool) {
 	for _, s := range w.order {
 		t := TaskStatus{ID: s.id, Worker: w.o.Index, Standby: s.standby, State: s.status(), Partitions: slices.Clone(s.tps), Restored: s.restored}
 		if s.task != nil {
-			t.Processed, t.Dropped, t.Watermark = s.task.Processed(), s.task.Dropped(), s.task.Watermark()
+			own := s.task.Status()
+			t.Processed, t.Dropped, t.Watermark = own.Processed, own.Dropped, own.Watermark
 		}
 		t.Unrestored, t.Waiting = s.unrestored(), s.history.Outage()
 		ready = ready && (s.standby || s.state == running)

@@ -57,7 +57,7 @@ type slot struct {
 	task     *task.Task // nil while opening
 	disk     statestore.DB
 	memory   statestore.DB
-	starts   map[TopicPartition]Offset // offsets at which its partitions resume
+	starts   map[TopicPartition]int64 // offsets from which its partitions are fetched
 	restores map[TopicPartition]*restore
 	restored int64 // records
 	history  task.FailureHistory
@@ -79,16 +79,11 @@ const upgrading = "upgrading"
 
 // launch starts a restored task.
 func (w *Worker) launch(s *slot) error {
-	if err := s.task.Load(); err != nil {
-		return err
-	}
 	if err := s.task.Start(); err != nil {
 		return err
 	}
-	to := map[TopicPartition]int64{}
 	s.paused, s.stalls = map[TopicPartition]bool{}, map[TopicPartition]*stall{}
-	for tp, from := range s.starts {
-		to[tp] = from.Offset
+	for tp := range s.starts {
 		s.paused[tp] = false
 		if len(s.tps) > 1 && time.Since(s.opened) > firstProbeDelay {
 			s.task.SetEnd(tp, -1, -1) // the end offset from before a long restore is stale
@@ -98,7 +93,7 @@ func (w *Worker) launch(s *slot) error {
 		w.kafka.Acked(c.TopicPartition) // discard acks from the task's previous run
 	}
 	w.kafka.Resume(s.tps)
-	w.kafka.Seek(to) // last, because it restarts an in-flight fetch that lacks these partitions
+	w.kafka.Seek(s.starts) // last, because it restarts an in-flight fetch that lacks these partitions
 	s.state = running
 	w.limiter.taskStarted(&w.o)
 	w.o.OffsetSums.Set(s.id, assign.Latest)

@@ -46,16 +46,16 @@ func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
 			continue
 		}
 		for _, tp := range s.tps {
-			next, end, waiting := s.task.AwaitsFetch(tp)
+			in := s.task.Input(tp)
 			// With a single source, a probe only advances the offset to commit, which is urgent only if a barrier waits for it.
-			if !waiting || len(s.tps) == 1 && backlog && len(w.barriers) == 0 {
+			if !in.AwaitsFetch || len(s.tps) == 1 && backlog && len(w.barriers) == 0 {
 				delete(s.stalls, tp)
 				continue
 			}
 			st := s.stalls[tp]
-			if st == nil || st.next != next {
-				st = &stall{next: next, since: now, probeAt: now.Add(firstProbeDelay), reportAt: now.Add(firstReportDelay)}
-				if end < 0 {
+			if st == nil || st.next != in.Next {
+				st = &stall{next: in.Next, since: now, probeAt: now.Add(firstProbeDelay), reportAt: now.Add(firstReportDelay)}
+				if in.End < 0 {
 					st.probeAt = now
 				}
 				s.stalls[tp] = st
@@ -64,8 +64,8 @@ func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
 			if len(s.tps) > 1 && !now.Before(st.reportAt) {
 				st.reportAt = now.Add(reportInterval)
 				w.log.Warn("task is waiting for records from a source to preserve timestamp order", slog.String("task", s.id.String()),
-					slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", next),
-					slog.Int64("end", end), slog.Duration("waited", now.Sub(st.since)), slog.String("reason", st.reason))
+					slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", in.Next),
+					slog.Int64("end", in.End), slog.Duration("waited", now.Sub(st.since)), slog.String("reason", st.reason))
 			}
 		}
 	}

@@ -301,11 +301,11 @@ func (w *Worker) throttle() {
 			continue
 		}
 		for tp, paused := range s.paused {
-			switch waiting, stopped := s.task.Buffered(tp), s.task.Stopped(tp); {
-			case !paused && (waiting >= w.o.Buffered || stopped):
+			switch in := s.task.Input(tp); {
+			case !paused && (in.Buffered >= w.o.Buffered || in.Stopped):
 				pause = append(pause, tp)
 				s.paused[tp] = true
-			case paused && waiting <= w.o.Buffered/2 && !stopped:
+			case paused && in.Buffered <= w.o.Buffered/2 && !in.Stopped:
 				resume = append(resume, tp)
 				s.paused[tp] = false
 			}
@@ -366,7 +366,6 @@ func (w *Worker) commit(ctx context.Context) error {
 		if err := s.task.Applied(w.acked(s)); err != nil {
 			return err
 		}
-		s.task.Expired(w.time.expired)
 	}
 	w.limiter.committed(bytes, flushed, time.Since(w.lastCommit))
 	w.failures = 0
@@ -406,12 +405,13 @@ func (w *Worker) flush(tasks []*slot) (offsets []Offset, err error) {
 		}
 	}
 	for _, s := range tasks {
-		if err := s.task.FlushUnless(abandon); errors.Is(err, errSlowFlush) {
+		own, err := s.task.PrepareCommit(abandon)
+		if errors.Is(err, errSlowFlush) {
 			return nil, errSlowFlush // unwrapped, since it concerns all tasks and not just this store
 		} else if err != nil {
 			return nil, err
 		}
-		offsets = append(offsets, s.task.Offsets()...)
+		offsets = append(offsets, own...)
 	}
 	return offsets, nil
 }
@@ -550,11 +550,11 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 			missing = &NotReadyError{Task: s.id, State: s.state.String(), Left: s.unrestored()}
 			continue
 		}
-		if s.task.Migrating(store) || s.task.Filling(store) {
+		if s.task.Upgrades(store) {
 			missing = &NotReadyError{Task: s.id, State: upgrading}
 			continue
 		}
-		if err := f(s.id, s.task); err != nil {
+		if err := f(s.id, s.task.Host()); err != nil {
 			return err
 		}
 	}

@@ -86,13 +86,13 @@ func (b *Barrier) Step(ctx context.Context, c Cluster, tasks []*task.Task, parti
 	}
 	now := time.Now()
 	ended = b.collect(tasks, now)
-	if recheck := b.watch(tasks, now); b.round == nil && (recheck || slices.ContainsFunc(tasks, (*task.Task).NeedsRelease)) {
+	if recheck := b.watch(tasks, now); b.round == nil && (recheck || slices.ContainsFunc(tasks, needsRelease)) {
 		if recheck {
 			b.last = progress{}
 		}
 		b.round = &round{since: now, progress: progress{reason: "the broker is not responding"}}
 		for _, t := range tasks {
-			t.Note()
+			t.Holds().Note()
 		}
 	}
 	if r := b.round; r != nil && r.result == nil && !now.Before(r.retryAt) {
@@ -102,6 +102,8 @@ func (b *Barrier) Step(ctx context.Context, c Cluster, tasks []*task.Task, parti
 	}
 	return ended
 }
+
+func needsRelease(t *task.Task) bool { return t.Holds().NeedsRelease() }
 
 // Due returns how soon Step should be called again, or limit if that is less.
 func (b *Barrier) Due(limit time.Duration) time.Duration {
@@ -123,7 +125,7 @@ func (b *Barrier) collect(tasks []*task.Task, now time.Time) bool {
 		return false
 	}
 	for _, t := range tasks {
-		t.Release(r.targets)
+		t.Holds().Release(r.targets)
 	}
 	b.round, b.last = nil, r.progress
 	return true
@@ -136,9 +138,9 @@ func (b *Barrier) watch(tasks []*task.Task, now time.Time) (recheck bool) {
 		oldest, reason = b.round.since, b.round.reason
 	}
 	for _, t := range tasks {
-		since, pending := t.Releasing()
+		since, pending := t.Holds().Releasing()
 		if pending && since.Before(oldest) {
-			oldest, reason = since, fmt.Sprintf("task %s has not processed the rows in its repartition topic", t.TaskID())
+			oldest, reason = since, fmt.Sprintf("task %s has not processed the rows in its repartition topic", t.Host().TaskID())
 		}
 		recheck = recheck || pending && min(now.Sub(since), now.Sub(b.last.listed)) >= recheckInterval
 	}

@@ -95,7 +95,7 @@ func run(t *testing.T, test func(w *world)) {
 		w.task, err = task.New(w, processor.TaskID{}, task.Options{ApplicationID: "app", Wait: true, Now: time.Now})
 		w.check(err)
 		w.check(w.task.Start())
-		for _, tp := range w.task.Partitions() {
+		for _, tp := range []task.TopicPartition{rows, orders, refunds} {
 			w.task.SetEnd(tp, 0, 0)
 		}
 		test(w)

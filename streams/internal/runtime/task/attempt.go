@@ -7,7 +7,7 @@ import "errors"
 //
 // The results of one key share their history, because a timer can get another time when the record that sets it is repeated.
 
-// attempts is the part of a history that concerns [Task.Attempt].
+// attempts is the part of a history that concerns [Host.Attempt].
 type attempts struct {
 	pending  bool  // a result has yet to be attempted again
 	failedAt int64 // its timestamp; after a rewind, the key's earlier results come first
@@ -26,22 +26,23 @@ func (t *Task) resultState() (*retryState, int64) {
 
 // CommitsBeforeResult reports whether the result that is being emitted has to wait for a commit, and requests that. It does so once,
 // since each tick can give the task something to commit.
-func (t *Task) CommitsBeforeResult() bool {
+func (h Host) CommitsBeforeResult() bool {
+	t := h.t
 	rs, at := t.resultState()
 	if rs == nil || !rs.commitFirst || rs.askedBy == t && rs.askedFor == at || !t.NeedsCommit() {
 		return false
 	}
-	rs.askedBy, rs.askedFor, t.commitRequested = t, at, true
+	rs.askedBy, rs.askedFor, t.commit.Requested = t, at, true
 	return true
 }
 
-// Attempt calls emit for the result that is being emitted. If that fails without effects, it calls putBack, which returns the result to its
-// store. again is then set if the result is to be retried.
-func (t *Task) Attempt(emit, putBack func() error) (again bool, err error) {
+// Attempt implements host.Task.
+func (h Host) Attempt(emit, putBack func() error) (again bool, err error) {
+	t := h.t
 	before := t.sideEffects()
 	if err = emit(); err == nil {
 		if rs, at := t.resultState(); rs != nil && at >= rs.failedAt {
-			t.commitRequested = t.commitRequested || rs.commitFirst // the next failure must not rewind past it
+			t.commit.Requested = t.commit.Requested || rs.commitFirst // the next failure must not rewind past it
 			rs.pending, rs.commitFirst = false, false
 		}
 		return false, nil
@@ -60,12 +61,12 @@ func (t *Task) Attempt(emit, putBack func() error) (again bool, err error) {
 
 func (t *Task) handleAttempt(err error, hasEffects bool) (again bool, _ error) {
 	if rs, _ := t.resultState(); rs != nil && !rs.pending { // that was another result
-		rs.failures, rs.first = 0, t.Now()
+		rs.failures, rs.first = 0, t.o.Now()
 	}
 	m, _, _ := t.result()
-	t.attemptAt = m.Timestamp
+	t.failures.attemptAt = m.Timestamp
 	again, err = t.handleError(nil, err, hasEffects)
-	t.attemptAt = 0
+	t.failures.attemptAt = 0
 	// An earlier result that is skipped again after a rewind must leave the history of the pending one alone.
 	if rs, at := t.resultState(); rs != nil && (again || err != nil || !rs.pending || at >= rs.failedAt) {
 		rs.commitFirst = rs.commitFirst && again || errors.Is(err, ErrRewind)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -72,18 +73,18 @@ func newChangelog(t *Task, s *storeState) *changelog {
 // Writing is called before a store applies a change. See the observer interface in package statestore.
 func (c *changelog) Writing(size int, timestamp int64) (origin uint64, check bool) {
 	if c.s.Desc.Cached {
-		origin = c.t.Origin()
+		origin = c.t.Host().Origin()
 	}
 	return origin, c.sync != nil && (c.hasFailedRows || !c.withinLimits(size, timestamp))
 }
 
 // Flushing records the origin of the row being flushed.
-func (c *changelog) Flushing(origin uint64) { c.t.flushing = origin }
+func (c *changelog) Flushing(origin uint64) { c.t.work.flushing = origin }
 
 // withinLimits reports whether a change is expected to be accepted.
 func (c *changelog) withinLimits(size int, timestamp int64) bool {
 	if timestamp > c.latest && !c.strict {
-		c.latest = max(c.latest, c.t.Now().Add(defaultTimeAhead).UnixMilli())
+		c.latest = max(c.latest, c.t.o.Now().Add(defaultTimeAhead).UnixMilli())
 	}
 	return size <= c.maxSize && (timestamp < 0 || c.earliest <= timestamp && timestamp <= c.latest)
 }
@@ -125,7 +126,7 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 	if c.s.Backfill != nil {
 		delete(c.s.Backfill.Deleted, string(key))
 	}
-	c.t.effects++
+	c.t.work.effects++
 	if c.windows != nil {
 		c.windows.add(key, value, timestamp)
 		return nil
@@ -137,10 +138,11 @@ func (c *changelog) logOrHold(key, value []byte, timestamp int64) error {
 	if c.holdBack(key, value, timestamp) {
 		return nil
 	}
-	return c.logNow(key, value, timestamp)
+	return c.LogNow(key, value, timestamp)
 }
 
-func (c *changelog) logNow(key, value []byte, timestamp int64) error {
+// LogNow implements job.Changelog.
+func (c *changelog) LogNow(key, value []byte, timestamp int64) error {
 	err := c.send(c.t.o.Collector.Send, key, value, timestamp)
 	switch {
 	case err == nil:
@@ -159,7 +161,7 @@ func (c *changelog) logNow(key, value []byte, timestamp int64) error {
 
 // send sends a change. A change without a timestamp gets stream time, or wall-clock time if stream time is unset or rejected.
 func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte, timestamp int64) error {
-	c.t.dirty = true
+	c.t.commit.Dirty = true
 	if key == nil { // an empty key, such as "", in a buffer that was never grown; a compacted topic rejects null keys
 		key = []byte{}
 	}
@@ -181,7 +183,7 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 			return err
 		}
 	}
-	o.Timestamp = c.t.Now().UnixMilli()
+	o.Timestamp = c.t.o.Now().UnixMilli()
 	return send(o)
 }
 
@@ -207,7 +209,7 @@ func (c *changelog) explain(key []byte, size int, timestamp int64, err error) er
 		advice = "check that timestamps are in milliseconds, or raise message.timestamp.after.max.ms or .before.max.ms of the topic"
 	}
 	return fmt.Errorf("store %s cannot log key %s (%d bytes, timestamp %d) to %s: %w; %s; Config.OnError can skip the record",
-		c.s.Desc.Name, formatKey(key), size, timestamp, c.s.Topic, err, advice)
+		c.s.Desc.Name, taskdb.FormatKey(key), size, timestamp, c.s.Topic, err, advice)
 }
 
 // changeError reports a change that a store did not apply because its changelog rejected it.

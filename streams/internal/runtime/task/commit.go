@@ -9,10 +9,24 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Flush is the first step of a commit. Each store sends its changes to its changelog and, if it is cached, forwards
-// them downstream. Stores are flushed upstream first, repeatedly, until none is dirty.
+// PrepareCommit flushes the task, and returns the offsets to commit. If stop is not nil, it is called before each record is sent, and
+// an error from it ends the flush.
+func (t *Task) PrepareCommit(stop func() error) ([]Offset, error) {
+	if stop != nil {
+		plain := t.o.Collector
+		t.o.Collector = stoppable{plain, stop}
+		defer func() { t.o.Collector = plain }()
+	}
+	if err := t.Flush(); err != nil {
+		return nil, err
+	}
+	return t.offsets(), nil
+}
+
+// Flush sends the changes of all stores to their changelogs, and forwards those that are cached. Operators rely on its order, which
+// docs/internals/streams.md states.
 func (t *Task) Flush() error {
-	t.commitRequested = false
+	t.commit.Requested = false
 	if err := t.settle(); err != nil {
 		return err
 	}
@@ -34,8 +48,8 @@ func (t *Task) Flush() error {
 			}
 		}
 	}
-	if t.fatalErr != nil {
-		return fmt.Errorf("task %s: %w", t.id, t.fatalErr)
+	if t.failures.fatal != nil {
+		return fmt.Errorf("task %s: %w", t.id, t.failures.fatal)
 	}
 	if err := t.rewindOnOutage(nil); err != nil {
 		return err
@@ -45,10 +59,8 @@ func (t *Task) Flush() error {
 
 // flushOnce flushes the combiners and then the stores, and reports whether any had changes.
 func (t *Task) flushOnce() (dirty bool, err error) {
-	if operators, ok := t.operators.(interface{ Flush() (bool, error) }); ok {
-		if dirty, err = operators.Flush(); err != nil {
-			return false, t.rewindOnOutage(fmt.Errorf("task %s: emit partial aggregates: %w", t.id, err))
-		}
+	if dirty, err = t.operators.Flush(); err != nil {
+		return false, t.rewindOnOutage(fmt.Errorf("task %s: emit partial aggregates: %w", t.id, err))
 	}
 	if dirty { // they have held back watermarks, and joins may wait for what they have changed
 		if _, err := t.tick(); err != nil {
@@ -81,23 +93,10 @@ func (t *Task) flushStore(s *storeState) error {
 
 // settle lets joins emit the results that have waited for a cache.
 func (t *Task) settle() error {
-	if operators, ok := t.operators.(interface{ Settle() error }); ok {
-		if err := operators.Settle(); err != nil {
-			return t.rewindOnOutage(fmt.Errorf("task %s: emit the results of a join: %w", t.id, err))
-		}
+	if err := t.operators.Settle(); err != nil {
+		return t.rewindOnOutage(fmt.Errorf("task %s: emit the results of a join: %w", t.id, err))
 	}
 	return nil
-}
-
-// FlushUnless is like Flush, but calls stop before sending each record and fails if stop returns an error. stop may
-// be nil.
-func (t *Task) FlushUnless(stop func() error) error {
-	if stop != nil {
-		plain := t.o.Collector
-		t.o.Collector = stoppable{plain, stop}
-		defer func() { t.o.Collector = plain }()
-	}
-	return t.Flush()
 }
 
 type stoppable struct {
@@ -114,7 +113,12 @@ func (s stoppable) Send(o *processor.Outgoing) error {
 }
 
 // NeedsCommit reports whether the task has made any progress since the last commit.
-func (t *Task) NeedsCommit() bool { return t.dirty || t.HasProgress() || t.HasUncommittedInput() }
+func (t *Task) NeedsCommit() bool {
+	return t.commit.Dirty || t.HasProgress() || t.HasUncommittedInput()
+}
+
+// CommitRequested reports whether an operator or a job has asked for a commit since the last one.
+func (t *Task) CommitRequested() bool { return t.commit.Requested }
 
 // HasUncommittedInput reports whether the position in any partition has advanced since the last commit.
 func (t *Task) HasUncommittedInput() bool {
@@ -126,27 +130,13 @@ func (t *Task) HasUncommittedInput() bool {
 	return false
 }
 
-// Backlog returns the number of offsets that the task has yet to process, as far as it knows. It returns 0 if the task is
-// not working on them: if it waits for a retry, or has done nothing since the last commit.
-func (t *Task) Backlog() (offsets int64) {
-	if _, waits := t.RetryAt(); waits || !t.dirty {
-		return 0
-	}
-	for _, q := range t.queues {
-		if p := q.position(); p >= 0 {
-			offsets += max(0, q.end-p)
-		}
-	}
-	return offsets
-}
-
-// Offsets returns the offsets to commit. For each partition that advanced since the last commit, it returns the offset
+// offsets returns the offsets to commit. For each partition that advanced since the last commit, it returns the offset
 // of the first unprocessed message, with the partition time and processor metadata in Kafka Streams' format.
 //
 // If no partition advanced, it returns all of them. A worker that has lost the task must not commit punctuation output,
 // and the group coordinator checks membership only when offsets are committed. It always returns those that have a
 // progress, since that describes the whole task.
-func (t *Task) Offsets() []Offset {
+func (t *Task) offsets() []Offset {
 	var advanced, unchanged []Offset
 	for _, q := range t.queues {
 		p := q.position()
@@ -155,7 +145,7 @@ func (t *Task) Offsets() []Offset {
 		}
 		q.reports.sending = t.metadata(q)
 		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: q.reports.sending.Encode()}
-		if p == q.committed && q.input == nil && !t.commitAll {
+		if p == q.committed && q.input == nil && !t.commit.AllPartitions {
 			unchanged = append(unchanged, o)
 		} else {
 			advanced = append(advanced, o)
@@ -184,8 +174,10 @@ func (t *Task) Applied(acked map[string]int64) error {
 			q.committed, q.reports.metadata, q.reports.published = p, q.reports.sending, q.reports.sending.Progress
 		}
 	}
-	t.dirty, t.commitStart, t.ticker.news, t.ticker.interimNews = false, false, false, false
-	t.deploymentCommitted()
+	t.commit.Dirty, t.commit.BeforeRecord, t.commit.AllPartitions = false, false, false
+	t.ticker.news, t.ticker.interimNews = false, false
+	t.jobs.Committed()
+	t.reportExpired()
 	t.warnOfExpiry()
 	t.recordCommit()
 	return nil

@@ -12,18 +12,19 @@ import (
 
 var errNoDeadLetters = errors.New("there is no dead-letter topic")
 
-// DeadLetter writes the record that the operators are processing to the dead-letter topic, without asking the error handler.
-func (t *Task) DeadLetter(cause *processor.Error) error {
+// DeadLetter implements host.Task.
+func (h Host) DeadLetter(cause *processor.Error) error {
+	t := h.t
 	cause.Call, cause.Pos = t.sub.Call(cause.Operator)
 	m, _, isResult := t.result()
 	if !isResult {
-		m = t.current
+		m = t.work.current
 	}
-	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause, Message: m, Result: isResult, Attempts: 1, FirstFailed: t.Now()}, state: &retryState{}}
+	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause, Message: m, Result: isResult, Attempts: 1, FirstFailed: t.o.Now()}, state: &retryState{}}
 	if m != nil {
 		f.Topic, f.Partition, f.Offset = m.Topic, m.Partition, m.Offset
 	}
-	t.effects++
+	t.work.effects++
 	return t.fail(t.deadLetter(f))
 }
 
@@ -56,7 +57,7 @@ func (t *Task) deadLetter(f *failure) error {
 			d.truncated(dlqheaders.Value)
 		}
 	}
-	t.dirty = true
+	t.commit.Dirty = true
 	for {
 		err := t.sendDeadLetter(&processor.Outgoing{
 			Topic: t.o.DeadLetters, Partition: processor.AnyPartition, Timestamp: d.meta.LastFailedAt,
@@ -78,12 +79,12 @@ func (t *Task) sendDeadLetter(o *processor.Outgoing) error {
 	for _, h := range o.Headers {
 		size += len(h.Key) + len(h.Value)
 	}
-	if t.sync == nil || size <= t.largestDeadLetter {
+	if t.sync == nil || size <= t.failures.largestDeadLetter {
 		return t.o.Collector.Send(o)
 	}
 	err := t.sync.SendSync(o)
 	if err == nil {
-		t.largestDeadLetter = size
+		t.failures.largestDeadLetter = size
 	}
 	return err
 }
@@ -166,7 +167,7 @@ func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 	l.Error.Code = int32(kafkaCode(e.Err.Err))
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
-	l.Seal(t.Now().UnixMilli(), random)
+	l.Seal(t.o.Now().UnixMilli(), random)
 	l.Error.Message = e.Err.Error()
 	return l
 }

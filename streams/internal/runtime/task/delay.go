@@ -40,11 +40,11 @@ func (t *Task) sendDelayed(m *processor.Message, rs *retryState) error {
 	text := func(name, value string) { headers = append(headers, processor.Header{Key: name, Value: []byte(value)}) }
 	text(delayformat.HeaderTopic, dlqheaders.RetryTopic(t.o.ApplicationID))
 	text(delayformat.HeaderPartition, strconv.Itoa(int(m.Partition)))
-	text(delayformat.HeaderUntil, strconv.FormatInt(t.Now().Add(t.o.Delay).UnixMilli(), 10))
+	text(delayformat.HeaderUntil, strconv.FormatInt(t.o.Now().Add(t.o.Delay).UnixMilli(), 10))
 	out := processor.Outgoing{
-		Topic: delayformat.TierFor(t.o.Delay), Partition: processor.AnyPartition, Key: m.Key, Value: m.Value, Timestamp: t.Now().UnixMilli(), Headers: headers,
+		Topic: delayformat.TierFor(t.o.Delay), Partition: processor.AnyPartition, Key: m.Key, Value: m.Value, Timestamp: t.o.Now().UnixMilli(), Headers: headers,
 	}
-	t.dirty = true
+	t.commit.Dirty = true
 	if err := t.o.Collector.Send(&out); err != nil {
 		return t.fail(fmt.Errorf("send to delay topic %s: %w", out.Topic, err))
 	}
@@ -83,7 +83,7 @@ func (t *Task) unwrapRetry(m *processor.Message) {
 		m.Timestamp = l.Origin.Timestamp
 	}
 	if t.o.History[messageKey(m)] == nil {
-		rs := &retryState{failures: int(max(l.Attempts, 0)), first: t.Now(), previous: &l}
+		rs := &retryState{failures: int(max(l.Attempts, 0)), first: t.o.Now(), previous: &l}
 		if l.FirstFailedAt > 0 {
 			rs.first = time.UnixMilli(l.FirstFailedAt)
 		}

@@ -104,7 +104,7 @@ func TestDelayRollsBackSideEffects(t *testing.T) {
 	if !more || len(out.sent) != 1 || redelivered(t, &out.sent[0]).Topic != "app.retry" {
 		t.Errorf("%v, sent %+v", more, out.sent)
 	}
-	if o := r.Offsets(); len(o) != 1 || o[0].Offset != 8 {
+	if o := r.offsets(); len(o) != 1 || o[0].Offset != 8 {
 		t.Errorf("offsets %v", o)
 	}
 }

@@ -27,7 +27,7 @@ type TopicPartition = graph.TopicPartition
 type Offset struct {
 	TopicPartition
 	Offset   int64  // of the next record; -1 if nothing is committed
-	Metadata string // partition time and processor metadata; see [Task.Offsets]
+	Metadata string // partition time and marks; see package commit
 }
 
 // Collector receives a task's output records.

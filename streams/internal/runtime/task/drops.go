@@ -2,9 +2,9 @@ package task
 
 import (
 	"log/slog"
-	"strconv"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -45,24 +45,31 @@ func (c *localCounter) Add(n int64) int64 {
 // MaxSeries limits the number of distinct counters, since a processor may use a different reason for every record.
 const MaxSeries = 10_000
 
+// counts holds a task's counters.
+type counts struct {
+	bySeries           map[Series]Counter
+	done, commits      Counter
+	processed, dropped int64
+}
+
 func (t *Task) counter(s Series) Counter {
-	c := t.counters[s]
+	c := t.counts.bySeries[s]
 	if c != nil {
 		return c
 	}
 	if c = new(localCounter); t.o.Counters != nil {
 		c = t.o.Counters(s)
 	}
-	if len(t.counters) < MaxSeries {
-		t.counters[s] = c
+	if len(t.counts.bySeries) < MaxSeries {
+		t.counts.bySeries[s] = c
 	}
 	return c
 }
 
 // initCounters looks up the counters that every record and every commit use.
 func (t *Task) initCounters() {
-	t.counters = map[Series]Counter{}
-	t.done, t.commits = t.counter(Series{Measure: Processed, Owner: t.id.String()}), t.counter(Series{Measure: Commits, Owner: t.id.String()})
+	t.counts.bySeries = map[Series]Counter{}
+	t.counts.done, t.counts.commits = t.counter(Series{Measure: Processed, Owner: t.id.String()}), t.counter(Series{Measure: Commits, Owner: t.id.String()})
 }
 
 // Drop reasons that result from an error handler's decision.
@@ -73,15 +80,16 @@ const (
 
 // countDrop counts a dropped record and reports whether it is the first of its kind in the app.
 func (t *Task) countDrop(operator, reason string) (first bool) {
-	t.dropped++
+	t.counts.dropped++
 	return t.counter(Series{Drops, operator, reason}).Add(1) == 1
 }
 
 // Drop implements processor.Host.
-func (t *Task) Drop(reason string) { t.DropAt("", reason, "") }
+func (h Host) Drop(reason string) { h.DropAt("", reason, "") }
 
 // DropAt counts a record that an operator drops, and logs the first of each kind.
-func (t *Task) DropAt(operator, reason, advice string) {
+func (h Host) DropAt(operator, reason, advice string) {
+	t := h.t
 	if t.countDrop(operator, reason) && reason != "duplicate" { // dropping those is the purpose of their operator
 		WarnOfDrop(t.log, Example(t.sub, operator, reason, advice, t.currentRecord()))
 	}
@@ -96,7 +104,8 @@ func WarnOfDrop(log *slog.Logger, example []any) {
 }
 
 // MissAt counts a record for which a join found no match, and logs the first of each kind.
-func (t *Task) MissAt(operator, reason, advice string, usual bool) {
+func (h Host) MissAt(operator, reason, advice string, usual bool) {
+	t := h.t
 	if t.counter(Series{Misses, operator, reason}).Add(1) != 1 {
 		return
 	}
@@ -113,7 +122,7 @@ func (t *Task) currentRecord() *processor.Message {
 	if m, _, ok := t.result(); ok {
 		return m
 	}
-	return t.current
+	return t.work.current
 }
 
 // Example returns the log attributes for the first drop or miss of a kind. m may be nil.
@@ -132,15 +141,6 @@ func example(m *processor.Message) []any {
 	}
 	return []any{
 		slog.String("topic", m.Topic), slog.Int("partition", int(m.Partition)), slog.Int64("offset", m.Offset),
-		slog.String("key", formatKey(m.Key)), slog.Int64("timestamp", m.Timestamp),
+		slog.String("key", taskdb.FormatKey(m.Key)), slog.Int64("timestamp", m.Timestamp),
 	}
-}
-
-// formatKey returns a prefix of the key as printable text.
-func formatKey(key []byte) string {
-	if key == nil {
-		return "null"
-	}
-	quoted := strconv.Quote(string(key[:min(len(key), shortPart)]))
-	return quoted[1 : len(quoted)-1]
 }

@@ -20,18 +20,18 @@ func (t *Task) limitExpiry(s *storeState) {
 		return
 	}
 	s.purgeAfter = purgeAfter(&s.Desc, t.o.ChangelogConfig)
-	if s.gate = t.o.Timeline.StoreGate(&s.Desc); s.Desc.Kind == graph.KeyValue {
+	if s.Gate = t.o.Timeline.StoreGate(&s.Desc); s.Desc.Kind == graph.KeyValue {
 		return
 	}
 	s.limited = true
 	s.Rows.LimitExpiry(func(newest int64) int64 {
 		switch {
-		case t.operators == nil:
+		case !t.operators.started:
 			return min(newest, s.restoredAt)
-		case newest > t.time && t.Replaying(): // the store is ahead of the records that are processed again
-			return s.gate.Allow(t.time)
+		case newest > t.time && t.Host().Replaying(): // the store is ahead of the records that are processed again
+			return s.Gate.Allow(t.time)
 		default:
-			return s.gate.Allow(s.gate.Counted(newest))
+			return s.Gate.Allow(s.Gate.Counted(newest))
 		}
 	})
 }
@@ -65,14 +65,14 @@ func expiryTimeOf(r *processor.Message) int64 {
 	return watermark.Max
 }
 
-// Expired sets, for each changelog, the timestamp before which a restore needs no records, as of the last commit.
-func (t *Task) Expired(before map[TopicPartition]int64) {
+// reportExpired updates [Options.Expired].
+func (t *Task) reportExpired() {
 	for _, s := range t.stores {
-		if !s.limited || s.purgeAfter == 0 {
+		if !s.limited || s.purgeAfter == 0 || t.o.Expired == nil {
 			continue
 		}
 		if at, _ := s.Rows.ExpiryTime(); at > s.purgeAfter {
-			before[TopicPartition{Topic: s.Topic, Partition: t.id.Partition}] = at - s.purgeAfter
+			t.o.Expired[TopicPartition{Topic: s.Topic, Partition: t.id.Partition}] = at - s.purgeAfter
 		}
 	}
 }
@@ -107,7 +107,7 @@ func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
 // writes. Brokers expire data by wall-clock time, stores by stream time.
 func (t *Task) warnOfExpiry() {
 	for _, s := range t.stores {
-		if s.retention == 0 || t.time < 0 || s.Rows.Writes() == 0 || t.Now().UnixMilli()-t.time <= s.retention {
+		if s.retention == 0 || t.time < 0 || s.Rows.Writes() == 0 || t.o.Now().UnixMilli()-t.time <= s.retention {
 			continue
 		}
 		t.log.Warn("records are older than the retention of a changelog, so a restore will lack their windows: "+

@@ -108,6 +108,20 @@ type FailureError struct {
 // Unwrap returns the error.
 func (f *FailureError) Unwrap() error { return f.error }
 
+// failures is a task's state in handling failures. What has to survive a rewind is in its [FailureHistory].
+type failures struct {
+	fatal   error     // first database or collector error; never passed to the user's handler
+	outage  error     // a serde's error that has not been handled yet; see [Host.Await]
+	retryAt time.Time // the task is paused until then; zero if it is not paused
+	count   int       // since the last commit
+
+	recordFailed bool     // the current message has gone to the error handler
+	lastDecision Decision // for the last input record that failed
+	attemptAt    int64    // the timestamp of the result whose failure Attempt is handling, or 0
+
+	largestDeadLetter int // bytes of the largest dead letter that was accepted
+}
+
 // failure is a record failure that is being handled.
 type failure struct {
 	ErrorEvent
@@ -145,11 +159,11 @@ func (t *Task) newFailure(m *processor.Message, err error) *failure {
 // if the message must stay queued for a retry, and an error if the task cannot continue. hasEffects indicates whether the
 // message had side effects before it failed.
 func (t *Task) handleError(m *processor.Message, err error, hasEffects bool) (retry bool, _ error) {
-	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.fatalErr, err), &decided) {
+	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.failures.fatal, err), &decided) {
 		return false, decided
 	}
-	if t.fatalErr != nil {
-		return false, fmt.Errorf("task %s: %w", t.id, t.locate(t.fatalErr))
+	if t.failures.fatal != nil {
+		return false, fmt.Errorf("task %s: %w", t.id, t.locate(t.failures.fatal))
 	}
 	if t.isOutage(err) {
 		return t.pauseForOutage(err, hasEffects)
@@ -172,7 +186,7 @@ func (t *Task) handleError(m *processor.Message, err error, hasEffects bool) (re
 func (t *Task) applyDecision(f *failure) (again bool, _ error) {
 	decision := t.decision(f)
 	if f.isInput() {
-		t.recordFailed, t.lastDecision = true, decision
+		t.failures.recordFailed, t.failures.lastDecision = true, decision
 	}
 	var err error
 	switch {
@@ -195,7 +209,7 @@ func (t *Task) applyDecision(f *failure) (again bool, _ error) {
 		attrs = append(attrs, slog.String("stack", string(f.Err.Stack)))
 	}
 	t.log.Error("record failed", attrs...)
-	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.location(), f.err), f.cause(), !f.hasEffects && t.fatalErr == nil}
+	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.location(), f.err), f.cause(), !f.hasEffects && t.failures.fatal == nil}
 }
 
 // decision returns the decision for a failure. It reuses one made before a rewind, and otherwise calls the handler.
@@ -214,7 +228,7 @@ func (t *Task) decision(f *failure) Decision {
 		f.err = errors.Join(f.err, panicked)
 	}
 	// A record that is read again has had its dead letter. A delayed retry would bring back an outdated row.
-	if t.router != nil && t.router.Rereading && f.isInput() && (decision == Delay || decision == DeadLetter && f.Err.Stage == processor.Deserialize) {
+	if r := t.jobs.Router(); r != nil && r.Rereading && f.isInput() && (decision == Delay || decision == DeadLetter && f.Err.Stage == processor.Deserialize) {
 		decision = Continue
 	}
 	t.counter(Series{Errors, f.Err.Operator, decision.label()}).Add(1)
@@ -230,20 +244,20 @@ func (t *Task) decision(f *failure) Decision {
 	default:
 		return decision
 	}
-	rs.decisions = append(rs.decisions, pastDecision{f.Err.Operator, f.Err.Stage, decision, t, t.attemptAt})
+	rs.decisions = append(rs.decisions, pastDecision{f.Err.Operator, f.Err.Stage, decision, t, t.failures.attemptAt})
 	return decision
 }
 
 // retryAfter pauses the task until the next attempt.
 func (t *Task) retryAfter(f *failure, wait time.Duration) (again bool, _ error) {
-	f.state.due, f.state.cause = t.Now().Add(wait), new(f.cause())
-	t.retryAt = f.state.due
+	f.state.due, f.state.cause = t.o.Now().Add(wait), new(f.cause())
+	t.failures.retryAt = f.state.due
 	t.log.Warn("retrying record", append(f.attrs(), slog.Duration("wait", wait))...)
 	if !f.hasEffects {
 		return true, nil
 	}
-	if t.current != nil {
-		t.retryStateFor(messageKey(t.current)).commitFirst = true
+	if t.work.current != nil {
+		t.retryStateFor(messageKey(t.work.current)).commitFirst = true
 	}
 	return false, t.rewind(f)
 }
@@ -294,9 +308,7 @@ func (t *Task) applySkip(q *queue) (bool, error) {
 		}
 		return false, &FailureError{err, f.cause(), false}
 	}
-	t.dirty = true
-	t.markDone(m)
-	q.pop()
+	t.finish(q)
 	return true, nil
 }
 
@@ -315,7 +327,8 @@ func (t *Task) callHandler(e ErrorEvent, err error) (d Decision, panicked error)
 
 // Handle implements processor.Host. It handles errors that belong to no input message: those of a punctuation, or of
 // emitting a buffered result. A retry repeats all work since the last commit.
-func (t *Task) Handle(err error) error {
+func (h Host) Handle(err error) error {
+	t := h.t
 	if t.isOutage(err) {
 		return t.rewindOnOutage(err)
 	}
@@ -333,7 +346,7 @@ func (t *Task) Handle(err error) error {
 // handleRefused passes a record that the broker rejected to the error handler. It returns nil if processing of the
 // current message continues.
 func (t *Task) handleRefused(o *processor.Outgoing, err error) error {
-	f := t.newFailure(t.current, &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err})
+	f := t.newFailure(t.work.current, &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err})
 	f.sent, f.hasEffects = o, true
 	if f.Result {
 		f.Message.Key, f.Message.Value, f.Message.Headers = o.Key, o.Value, o.Headers
@@ -355,9 +368,17 @@ func (t *Task) sink(topic string) string {
 
 // sideEffects returns the number of operations so far that a retry would repeat.
 func (t *Task) sideEffects() uint64 {
-	n := t.effects
+	n := t.work.effects
 	for _, s := range t.stores {
 		n += s.Rows.Writes()
 	}
 	return n
+}
+
+// fail records an error that does not come from user code, so that it bypasses the error handler.
+func (t *Task) fail(err error) error {
+	if err != nil && t.failures.fatal == nil {
+		t.failures.fatal = err
+	}
+	return err
 }

@@ -140,13 +140,13 @@ func TestDecisions(t *testing.T) {
 			if err != nil && got != rewinds && (!strings.Contains(err.Error(), "task 0_0: in-0 at offset 7: ")) {
 				t.Errorf("the error does not name the record: %v", err)
 			}
-			if o := r.Offsets(); got != continues && o[0].Offset != 7 {
+			if o := r.offsets(); got != continues && o[0].Offset != 7 {
 				t.Errorf("commits %v past the failed record", o)
 			}
 			if got == continues {
 				r.drain(t)
-				if o := r.Offsets(); o[0].Offset != 9 || r.Dropped() != min(1, r.Dropped()) {
-					t.Errorf("offsets %v, dropped %d", o, r.Dropped())
+				if o := r.offsets(); o[0].Offset != 9 || r.Status().Dropped != min(1, r.Status().Dropped) {
+					t.Errorf("offsets %v, dropped %d", o, r.Status().Dropped)
 				}
 			}
 		})
@@ -277,8 +277,8 @@ func TestRetriesBackOffAndGiveUp(t *testing.T) {
 			t.Errorf("event %d: %+v", i, e)
 		}
 	}
-	if r.Processed() != 0 {
-		t.Errorf("%d records went past it", r.Processed())
+	if r.Status().Processed != 0 {
+		t.Errorf("%d records went past it", r.Status().Processed)
 	}
 }
 
@@ -334,7 +334,7 @@ func TestFailuresOutsideOfARecord(t *testing.T) {
 	}{{Fail, "fails"}, {Continue, "continues"}, {DeadLetter, "continues"}, {Retry, "rewinds"}} {
 		var events []ErrorEvent
 		r, out := newFailureFixture(t, func(e ErrorEvent) Decision { events = append(events, e); return test.decision })
-		r.Schedule(time.Millisecond, processor.WallClock, func(int64) error {
+		r.Host().Schedule(time.Millisecond, processor.WallClock, func(int64) error {
 			return &processor.Error{Operator: "tick", Stage: processor.Process, Err: errors.New("boom")}
 		})
 		r.now = r.now.Add(time.Second)
@@ -357,7 +357,7 @@ func TestFailuresOutsideOfARecord(t *testing.T) {
 			}
 		}
 	}
-	if r, _ := newFailureFixture(t, nil); r.Handle(nil) != nil {
+	if r, _ := newFailureFixture(t, nil); r.Host().Handle(nil) != nil {
 		t.Error("Handle(nil) returned an error")
 	}
 }
@@ -384,7 +384,7 @@ func TestRefusedResultLacksOnlyItsInput(t *testing.T) {
 	out.refuse = func(o *processor.Outgoing) bool { return o.Topic == "out" }
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
-	r.TrackResults(func() (*processor.Message, string, uint64) { return &processor.Message{}, "result", 0 })
+	r.Host().TrackResults(func() (*processor.Message, string, uint64) { return &processor.Message{}, "result", 0 })
 	must(t, r.Flush())
 	letters := out.deadLetters()
 	if len(letters) != 1 || string(letters[0].Key) != "a" || string(letters[0].Value) != "1" {
@@ -408,9 +408,9 @@ func TestBacklogCountsOnlyWhileTheTaskWorksOnIt(t *testing.T) {
 	want(0, "before the first record")
 	r.drain(t)
 	want(4999, "after it")
-	r.retryAt = r.now.Add(time.Second)
+	r.failures.retryAt = r.now.Add(time.Second)
 	want(0, "during a backoff")
-	r.now = r.retryAt
+	r.now = r.failures.retryAt
 	want(4999, "after the backoff")
 	must(t, r.Flush())
 	must(t, r.Applied(nil))

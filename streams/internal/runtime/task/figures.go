@@ -17,13 +17,13 @@ type Flow struct {
 // integers suffice.
 type Flows map[Flow]*int64
 
-// FlowCounter returns the counter of a node's output or input, or nil if the task has no Flows.
-func (t *Task) FlowCounter(node string, out bool) *int64 {
+// FlowCounter implements host.Task.
+func (h Host) FlowCounter(node string, out bool) *int64 {
 	f := Flow{node, out}
-	if t.o.Flows != nil && t.o.Flows[f] == nil {
-		t.o.Flows[f] = new(int64)
+	if h.t.o.Flows != nil && h.t.o.Flows[f] == nil {
+		h.t.o.Flows[f] = new(int64)
 	}
-	return t.o.Flows[f]
+	return h.t.o.Flows[f]
 }
 
 // Cause locates a failure. It has nothing of the record's content.
@@ -68,33 +68,10 @@ type InputFigures struct {
 	Mover         Mover     // the one with the largest lead since the task opened; zero if the partition is in order
 }
 
-// Inputs returns the progress in each partition.
-func (t *Task) Inputs() []InputFigures {
-	inputs := make([]InputFigures, len(t.queues))
-	for i, q := range t.queues {
-		inputs[i] = InputFigures{TopicPartition: q.tp, Position: q.position(), End: max(q.end, q.next), Time: q.time, Mover: q.worst}
-		if q.targets != nil && q.len > 0 && q.first().Offset >= q.released {
-			inputs[i].HeldSince = q.since
-		}
-	}
-	return inputs
-}
-
 // Watermark is the lowest watermark of a task's operators.
 type Watermark struct {
 	Time   int64           // -1 before the first record
 	Holder watermark.Cause // zero if only the lack of newer records keeps it from advancing
-}
-
-// Watermark returns the task's watermark, or nil if it has no operator that depends on one, or has not started.
-func (t *Task) Watermark() *Watermark {
-	if t.ticker.operators == nil {
-		return nil
-	}
-	if at, by, ok := t.o.Timeline.Watermark(); ok {
-		return &Watermark{at, by}
-	}
-	return nil
 }
 
 // WindowFigures describes the next window of an operator to close. Times are those of the operator.
@@ -104,14 +81,43 @@ type WindowFigures struct {
 	Holds       bool // results are emitted only when it closes
 }
 
-// Windows returns the next window of each operator that has one.
-func (t *Task) Windows() (windows []WindowFigures) {
-	if operators, ok := t.operators.(interface {
-		NextWindows(f func(operator string, now, closes int64, holds bool))
-	}); ok {
-		operators.NextWindows(func(operator string, now, closes int64, holds bool) {
-			windows = append(windows, WindowFigures{operator, now, closes, holds})
-		})
+// Status is a summary of a task since it opened.
+type Status struct {
+	Processed int64      // messages that went through the operators
+	Dropped   int64      // records that operators or the error handler dropped
+	Watermark *Watermark // nil if no operator depends on one, or the task has not started
+}
+
+// Status returns a summary of the task.
+func (t *Task) Status() Status {
+	s := Status{Processed: t.counts.processed, Dropped: t.counts.dropped}
+	if t.operators.timed {
+		if at, by, ok := t.o.Timeline.Watermark(); ok {
+			s.Watermark = &Watermark{at, by}
+		}
 	}
-	return windows
+	return s
+}
+
+// Figures is the progress of a task in detail.
+type Figures struct {
+	StreamTime int64
+	Inputs     []InputFigures
+	Windows    []WindowFigures // the next one of each operator that has one
+}
+
+// Figures returns the progress of the task.
+func (t *Task) Figures() Figures {
+	f := Figures{StreamTime: t.time}
+	for _, q := range t.queues {
+		in := InputFigures{TopicPartition: q.tp, Position: q.position(), End: max(q.end, q.next), Time: q.time, Mover: q.worst}
+		if q.targets != nil && q.len > 0 && q.first().Offset >= q.released {
+			in.HeldSince = q.since
+		}
+		f.Inputs = append(f.Inputs, in)
+	}
+	t.operators.NextWindows(func(operator string, now, closes int64, holds bool) {
+		f.Windows = append(f.Windows, WindowFigures{operator, now, closes, holds})
+	})
+	return f
 }

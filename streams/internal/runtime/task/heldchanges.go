@@ -39,7 +39,7 @@ func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 		if held.tombstones == nil {
 			held.tombstones = map[string]int64{}
 		}
-		held.tombstones[string(key)], c.t.dirty = timestamp, true
+		held.tombstones[string(key)], c.t.commit.Dirty = timestamp, true
 		return true
 	}
 	delete(held.tombstones, string(key))
@@ -47,7 +47,7 @@ func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 		return false
 	}
 	held.rows.add(key, value, timestamp)
-	c.t.dirty = true
+	c.t.commit.Dirty = true
 	return true
 }
 
@@ -75,20 +75,20 @@ func (c *changelog) logHeld() error {
 	if d := &c.s.Desc; d.Kind == graph.KeyValue && d.Keys.Layout == graph.GroupKeys { // the row without a name describes the rest of its group
 		slices.SortStableFunc(held.rows.changes, func(a, b change) int { return bytes.Compare(b.key, a.key) })
 	}
-	if err := logAll(held.rows.changes, c.logNow); err != nil {
+	if err := logAll(held.rows.changes, c.LogNow); err != nil {
 		return err
 	}
 	var last []string
 	for key, timestamp := range held.tombstones {
 		if c.s.Desc.WaitsForOutput([]byte(key)) {
 			last = append(last, key)
-		} else if err := c.logNow([]byte(key), nil, timestamp); err != nil {
+		} else if err := c.LogNow([]byte(key), nil, timestamp); err != nil {
 			return err
 		}
 	}
 	slices.Sort(last)
 	for _, key := range last {
-		if err := c.logNow([]byte(key), nil, held.tombstones[key]); err != nil {
+		if err := c.LogNow([]byte(key), nil, held.tombstones[key]); err != nil {
 			return err
 		}
 	}

@@ -51,7 +51,7 @@ type pastDecision struct {
 	stage    processor.Stage
 	decision Decision
 	usedBy   *Task
-	at       int64 // see [Task.attemptAt]
+	at       int64 // see [failures.attemptAt]
 }
 
 // skip is a decision about a message whose effects had to be undone. It is carried out when the message is read again.
@@ -67,7 +67,7 @@ const maxFailures = 4096
 func (t *Task) retryStateFor(at failureKey) *retryState {
 	rs := t.o.History[at]
 	if rs == nil {
-		rs = &retryState{first: t.Now()}
+		rs = &retryState{first: t.o.Now()}
 		t.o.History[at] = rs
 	}
 	if at.Topic == "" {
@@ -75,12 +75,12 @@ func (t *Task) retryStateFor(at failureKey) *retryState {
 		for _, q := range t.queues {
 			rs.covered[q.tp] = q.position()
 		}
-		if m := t.current; m != nil {
+		if m := t.work.current; m != nil {
 			rs.covered[TopicPartition{Topic: m.Topic, Partition: m.Partition}] = m.Offset + 1
 		}
 	}
-	if t.failures++; t.failures >= maxFailures {
-		t.commitRequested = true
+	if t.failures.count++; t.failures.count >= maxFailures {
+		t.commit.Requested = true
 	}
 	return rs
 }
@@ -88,7 +88,7 @@ func (t *Task) retryStateFor(at failureKey) *retryState {
 // previousDecision returns the decision that was made for the same failure before the task rewound.
 func (rs *retryState) previousDecision(t *Task, cause *processor.Error) (Decision, bool) {
 	i := slices.IndexFunc(rs.decisions, func(a pastDecision) bool {
-		return a.usedBy != t && a.operator == cause.Operator && a.stage == cause.Stage && a.at == t.attemptAt
+		return a.usedBy != t && a.operator == cause.Operator && a.stage == cause.Stage && a.at == t.failures.attemptAt
 	})
 	if i < 0 {
 		return Fail, false
@@ -97,24 +97,24 @@ func (rs *retryState) previousDecision(t *Task, cause *processor.Error) (Decisio
 	return rs.decisions[i].decision, true
 }
 
-// markDone records that the task has finished with a message. If the message caused a rewind, it requests a commit, so
+// finish removes the head of a queue. If the message caused a rewind, it requests a commit, so
 // that the next failure does not rewind past it.
-func (t *Task) markDone(m *processor.Message) {
-	t.last.Topic, t.last.offset = m.Topic, m.Offset
-	t.done.Add(1)
-	if len(t.o.History) == 0 {
-		return
+func (t *Task) finish(q *queue) {
+	m := q.first()
+	t.commit.Dirty, t.work.last.Topic, t.work.last.offset = true, m.Topic, m.Offset
+	t.counts.done.Add(1)
+	if len(t.o.History) > 0 {
+		t.o.History.endOutage()
+		rs := t.o.History[messageKey(m)]
+		t.commit.Requested = t.commit.Requested || rs != nil && (rs.commitFirst || rs.skip != nil)
 	}
-	t.o.History.endOutage()
-	if rs := t.o.History[messageKey(m)]; rs != nil && (rs.commitFirst || rs.skip != nil) {
-		t.commitRequested = true
-	}
+	q.pop()
 }
 
 // recordCommit counts a commit and removes the failure history that it covers.
 func (t *Task) recordCommit() {
-	t.commits.Add(1)
-	t.failures = 0
+	t.counts.commits.Add(1)
+	t.failures.count = 0
 	behind := func(tp TopicPartition, offset int64) bool {
 		q := t.queue(tp)
 		return q != nil && q.committed < offset
@@ -125,7 +125,7 @@ func (t *Task) recordCommit() {
 				return false
 			}
 		}
-		return !behind(at.TopicPartition, at.offset+1) && !rs.due.After(t.Now()) && !rs.pending
+		return !behind(at.TopicPartition, at.offset+1) && !rs.due.After(t.o.Now()) && !rs.pending
 	})
 }
 
@@ -142,17 +142,23 @@ func (h FailureHistory) due() (at time.Time) {
 // RetryAt returns the time of the pending retry, or false if there is none. The task is paused until then, to preserve
 // record order.
 func (t *Task) RetryAt() (time.Time, bool) {
-	if !t.retryAt.IsZero() && !t.retryAt.After(t.Now()) {
-		t.retryAt = time.Time{} // avoids reading the clock for later records
+	paused := t.paused()
+	return t.failures.retryAt, paused
+}
+
+// paused reports whether the task waits for a retry.
+func (t *Task) paused() bool {
+	if !t.failures.retryAt.IsZero() && !t.failures.retryAt.After(t.o.Now()) {
+		t.failures.retryAt = time.Time{} // avoids reading the clock for later records
 	}
-	return t.retryAt, !t.retryAt.IsZero()
+	return !t.failures.retryAt.IsZero()
 }
 
 // needsCommitBefore reports whether the task must commit before it processes or retries m.
 func (t *Task) needsCommitBefore(m *processor.Message) bool {
-	if len(t.o.History) == 0 && !t.commitStart || !t.NeedsCommit() {
+	if len(t.o.History) == 0 && !t.commit.BeforeRecord || !t.NeedsCommit() {
 		return false
 	}
 	rs := t.o.History[messageKey(m)]
-	return t.commitStart || rs != nil && rs.commitFirst
+	return t.commit.BeforeRecord || rs != nil && rs.commitFirst
 }

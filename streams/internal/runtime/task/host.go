@@ -8,37 +8,49 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/host"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
+// Host is a task as its operators see it.
+type Host struct{ t *Task }
+
+var _ host.Task = Host{}
+
+// Host returns what the task's operators call. Queries read the stores through it.
+func (t *Task) Host() Host { return Host{t} }
+
 // ApplicationID implements processor.Host.
-func (t *Task) ApplicationID() string { return t.o.ApplicationID }
+func (h Host) ApplicationID() string { return h.t.o.ApplicationID }
 
 // TaskID implements processor.Host.
-func (t *Task) TaskID() processor.TaskID { return t.id }
+func (h Host) TaskID() processor.TaskID { return h.t.id }
 
 // Store implements processor.Host.
-func (t *Task) Store(name string) (statestore.Store, error) {
-	if s := t.storeState(name); s != nil {
+func (h Host) Store(name string) (statestore.Store, error) {
+	if s := h.t.storeState(name); s != nil {
 		return s.Rows, nil
 	}
-	return nil, fmt.Errorf("task %s has no store %s", t.id, name)
+	return nil, fmt.Errorf("task %s has no store %s", h.t.id, name)
 }
 
-// OwnState returns [Options.OwnState].
-func (t *Task) OwnState() bool { return t.o.OwnState }
+// OwnState implements host.Task.
+func (h Host) OwnState() bool { return h.t.o.OwnState }
 
 // Global implements processor.Host.
-func (t *Task) Global(store string) (processor.GlobalRows, error) { return t.o.Globals.Rows(store) }
+func (h Host) Global(store string) (processor.GlobalRows, error) { return h.t.o.Globals.Rows(store) }
 
 // Send implements processor.Host.
-func (t *Task) Send(o processor.Outgoing) error {
-	t.dirty = true
-	t.effects++
-	t.sending = o // the address of o would move it to the heap
-	t.numbering.number(&t.sending)
-	err := t.o.Collector.Send(&t.sending)
-	t.sending = processor.Outgoing{}
+func (h Host) Send(o processor.Outgoing) error {
+	t := h.t
+	t.commit.Dirty = true
+	t.work.effects++
+	t.work.sending = o // the address of o would move it to the heap
+	t.numbering.Number(&t.work.sending)
+	err := t.o.Collector.Send(&t.work.sending)
+	t.work.sending = processor.Outgoing{}
 	if errors.Is(err, ErrRefused) {
 		refused := o
 		return t.handleRefused(&refused, err)
@@ -47,60 +59,68 @@ func (t *Task) Send(o processor.Outgoing) error {
 }
 
 // StreamTime implements processor.Host.
-func (t *Task) StreamTime() int64 { return t.time }
+func (h Host) StreamTime() int64 { return h.t.time }
 
 // Now implements processor.Host.
-func (t *Task) Now() time.Time { return t.o.Now() }
+func (h Host) Now() time.Time { return h.t.o.Now() }
 
 // EmitInterval implements processor.Host.
-func (t *Task) EmitInterval() time.Duration { return t.o.EmitInterval }
+func (h Host) EmitInterval() time.Duration { return h.t.o.EmitInterval }
 
 // Remember implements processor.Host.
-func (t *Task) Remember(name string, n int64) {
-	t.effects++
-	t.marks[name] = n
+func (h Host) Remember(name string, n int64) {
+	h.t.work.effects++
+	h.t.commit.Marks[name] = n
 }
 
-// NoteEffect records that an operator has changed something in its memory, which a retry of the record would change again.
-func (t *Task) NoteEffect() { t.effects, t.dirty = t.effects+1, true }
+// NoteEffect implements host.Task.
+func (h Host) NoteEffect() { h.t.work.effects, h.t.commit.Dirty = h.t.work.effects+1, true }
 
-// RecordLimit returns the largest size of a key and a value that the client sends to a topic.
-func (t *Task) RecordLimit(topic string) int {
-	if t.sync == nil {
+// RecordLimit implements host.Task.
+func (h Host) RecordLimit(topic string) int {
+	if h.t.sync == nil {
 		return math.MaxInt
 	}
-	size, _ := t.sync.Limits(topic)
+	size, _ := h.t.sync.Limits(topic)
 	return size
 }
 
 // Remembered implements processor.Host.
-func (t *Task) Remembered(name string) (int64, bool) {
-	n, ok := t.marks[name]
+func (h Host) Remembered(name string) (int64, bool) {
+	n, ok := h.t.commit.Marks[name]
 	return n, ok
 }
 
 // Meta implements processor.Host.
-func (t *Task) Meta() (topic string, partition int32, offset int64, ok bool) {
-	if t.current == nil {
+func (h Host) Meta() (topic string, partition int32, offset int64, ok bool) {
+	if h.t.work.current == nil {
 		return "", 0, 0, false
 	}
-	return t.current.Topic, t.current.Partition, t.current.Offset, true
+	return h.t.work.current.Topic, h.t.work.current.Partition, h.t.work.current.Offset, true
 }
 
 // RequestCommit implements processor.Host.
-func (t *Task) RequestCommit() { t.commitRequested = true }
-
-// CommitRequested reports whether an operator asked for a commit since the last
-// one.
-func (t *Task) CommitRequested() bool { return t.commitRequested }
+func (h Host) RequestCommit() { h.t.commit.Requested = true }
 
 // Logger implements processor.Host.
-func (t *Task) Logger() *slog.Logger { return t.log }
+func (h Host) Logger() *slog.Logger { return h.t.log }
 
-// fail records an error that does not come from user code, so that it bypasses the error handler.
-func (t *Task) fail(err error) error {
-	if err != nil && t.fatalErr == nil {
-		t.fatalErr = err
-	}
-	return err
+// Timeline implements host.Task.
+func (h Host) Timeline() *watermark.Timeline { return h.t.o.Timeline }
+
+// Waker implements host.Task.
+func (h Host) Waker() func() { return h.t.o.Wake }
+
+// Router implements host.Task.
+func (h Host) Router() *fill.Router { return h.t.jobs.Router() }
+
+// Incomplete implements host.Task.
+func (h Host) Incomplete(store string) bool { return h.t.o.Plan != nil && h.t.o.Plan.Incomplete[store] }
+
+// TTLTime implements host.Task.
+func (h Host) TTLTime() int64 { return h.t.expiry.Time() }
+
+// OnExpire implements host.Task.
+func (h Host) OnExpire(store string, f func(key []byte, now int64) error) {
+	h.t.expiry.OnExpire(store, f)
 }

@@ -12,13 +12,14 @@ const offsetBits = 48
 
 // Origin returns the origin of the current work: the row being flushed, or else the record being processed, or else the
 // last processed record.
-func (t *Task) Origin() uint64 {
-	if t.flushing != 0 {
-		return t.flushing
+func (h Host) Origin() uint64 {
+	t := h.t
+	if t.work.flushing != 0 {
+		return t.work.flushing
 	}
-	topic, offset := t.last.Topic, t.last.offset
-	if t.current != nil {
-		topic, offset = t.current.Topic, t.current.Offset
+	topic, offset := t.work.last.Topic, t.work.last.offset
+	if t.work.current != nil {
+		topic, offset = t.work.current.Topic, t.work.current.Offset
 	}
 	i := slices.IndexFunc(t.queues, func(q *queue) bool { return q.tp.Topic == topic })
 	if i < 0 || offset>>offsetBits != 0 || i+1 >= 1<<(64-offsetBits) {
@@ -27,23 +28,22 @@ func (t *Task) Origin() uint64 {
 	return uint64(i+1)<<offsetBits | uint64(offset)
 }
 
-// TrackResults registers a function that describes the buffered result that an operator is emitting, if any. f returns the
-// encoded result, a name that is stable across attempts, and the origin if the operator knows it.
-func (t *Task) TrackResults(f func() (m *processor.Message, name string, origin uint64)) {
-	t.emitting = f
+// TrackResults implements host.Task.
+func (h Host) TrackResults(f func() (m *processor.Message, name string, origin uint64)) {
+	h.t.work.emitting = f
 }
 
 // result returns the result being emitted, with the topic, partition and offset of its origin.
 func (t *Task) result() (m *processor.Message, name string, ok bool) {
-	if t.emitting == nil {
+	if t.work.emitting == nil {
 		return nil, "", false
 	}
-	m, name, origin := t.emitting()
+	m, name, origin := t.work.emitting()
 	if m == nil {
 		return nil, "", false
 	}
 	if origin == 0 {
-		origin = t.Origin()
+		origin = t.Host().Origin()
 	}
 	m.Partition, m.Offset = -1, -1
 	if origin != 0 {

@@ -37,18 +37,19 @@ func (h FailureHistory) endOutage() {
 
 // Await is called when a serde reports an outage, and reports whether to call the serde again. If not, the task remembers the
 // error, so that the record is repeated even if a processor ignores it.
-func (t *Task) Await(err error) (again bool) {
-	if t.outage != nil || t.fatalErr != nil {
+func (h Host) Await(err error) (again bool) {
+	t := h.t
+	if t.failures.outage != nil || t.failures.fatal != nil {
 		return false
 	}
-	repeatable := t.current != nil && t.sideEffects() == t.effectsBefore
+	repeatable := t.work.current != nil && t.sideEffects() == t.work.effectsBefore
 	if !repeatable && t.o.Block != nil {
 		if _, wait := t.noteOutage(err); t.o.Block(wait) {
 			t.o.History.endOutage()
 			return true
 		}
 	}
-	t.outage = err
+	t.failures.outage = err
 	return false
 }
 
@@ -64,18 +65,18 @@ func (t *Task) noteOutage(err error) (*retryState, time.Duration) {
 
 // isOutage reports whether an operation that returned err has run into an outage.
 func (t *Task) isOutage(err error) bool {
-	return t.outage != nil || err != nil && errors.Is(err, unavailable.Err)
+	return t.failures.outage != nil || err != nil && errors.Is(err, unavailable.Err)
 }
 
 // pauseForOutage pauses the task. If there were side effects, it also fails the task with an error that makes it rewind.
 func (t *Task) pauseForOutage(err error, hasEffects bool) (retry bool, _ error) {
 	if !errors.Is(err, unavailable.Err) {
-		err = t.outage
+		err = t.failures.outage
 	}
-	t.outage = nil
+	t.failures.outage = nil
 	rs, wait := t.noteOutage(err)
-	rs.due = t.Now().Add(wait)
-	t.retryAt = rs.due
+	rs.due = t.o.Now().Add(wait)
+	t.failures.retryAt = rs.due
 	if !hasEffects {
 		return true, nil
 	}

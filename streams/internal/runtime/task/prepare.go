@@ -11,15 +11,6 @@ import (
 // For an operator that calls another system, a task prepares the messages of a queue ahead of time, and waits at the head until its calls
 // have ended. See package async.
 
-// prepared is what remains to be done for a message.
-type prepared = host.Prepared
-
-// asyncOperators is the part of the operators of the DSL that prepares messages.
-type asyncOperators interface {
-	Prepares(m *processor.Message) (prepares, hasRoom bool)
-	Prepare(m *processor.Message) prepared
-}
-
 // lookahead is what a queue knows of its first messages.
 type lookahead struct {
 	ahead     []aheadMessage
@@ -32,8 +23,8 @@ type aheadMessage struct {
 	timestamp int64
 	err       error
 
-	rest    prepared // nil if the message has to be prepared, or prepared again
-	used    prepared // rest, once it has been processed
+	rest    host.Prepared // nil if the message has to be prepared, or prepared again
+	used    host.Prepared // rest, once it has been processed
 	retried bool
 }
 
@@ -41,7 +32,7 @@ type aheadMessage struct {
 func (t *Task) prepareAhead() {
 	for _, q := range t.queues {
 		for n := len(q.ahead); n < q.len && (n == 0 || !q.ahead[n-1].inOutage()); n++ {
-			if _, hasRoom := t.async.Prepares(q.at(n)); !hasRoom {
+			if _, hasRoom := t.operators.Prepares(q.at(n)); !hasRoom {
 				break
 			}
 			q.ahead = append(q.ahead, t.prepare(q, n))
@@ -56,8 +47,8 @@ func (a *aheadMessage) inOutage() bool {
 // prepare prepares the message at an index of a queue.
 func (t *Task) prepare(q *queue, i int) (a aheadMessage) {
 	m := *q.at(i)
-	t.current = &m
-	defer func() { t.current = nil }()
+	t.work.current = &m
+	defer func() { t.work.current = nil }()
 	if i == 0 {
 		q.aheadTime = q.partitionTime()
 	}
@@ -67,10 +58,10 @@ func (t *Task) prepare(q *queue, i int) (a aheadMessage) {
 		}
 		m.Timestamp = a.timestamp
 	}
-	if m.Timestamp > q.aheadTime && (q.input == nil || t.o.AllowFuture || m.Timestamp <= t.Now().UnixMilli()) {
+	if m.Timestamp > q.aheadTime && (q.input == nil || t.o.AllowFuture || m.Timestamp <= t.o.Now().UnixMilli()) {
 		q.aheadTime = m.Timestamp
 	}
-	a.rest = t.async.Prepare(&m)
+	a.rest = t.operators.Prepare(&m)
 	return a
 }
 
@@ -89,14 +80,14 @@ func (t *Task) awaitsCalls(q *queue) bool {
 		q.ahead[0].rest = q.ahead[0].used
 	}
 	if len(q.ahead) == 0 || q.ahead[0].rest == nil {
-		if prepares, _ := t.async.Prepares(q.first()); !prepares {
+		if prepares, _ := t.operators.Prepares(q.first()); !prepares {
 			return false
 		}
 		if len(q.ahead) == 0 {
 			q.ahead = append(q.ahead, aheadMessage{})
 		}
-		t.current = q.first()
-		q.ahead[0].rest, t.current = t.async.Prepare(q.first()), nil
+		t.work.current = q.first()
+		q.ahead[0].rest, t.work.current = t.operators.Prepare(q.first()), nil
 	}
 	return !q.ahead[0].rest.Ready()
 }
@@ -120,11 +111,8 @@ func (t *Task) process(q *queue, m *processor.Message) error {
 
 // runRemainder gives a message whose call has failed, and that is now skipped, to the branches before that call.
 func (t *Task) runRemainder(q *queue, m *processor.Message) (again bool, _ error) {
-	if len(q.ahead) == 0 || t.lastDecision == Delay { // then they get it when it returns
+	if len(q.ahead) == 0 || t.failures.lastDecision == Delay { // then they get it when it returns
 		return false, nil
 	}
 	return t.handleError(m, q.ahead[0].used.Skip(), true)
 }
-
-// Waker returns [Options.Wake].
-func (t *Task) Waker() func() { return t.o.Wake }

@@ -21,11 +21,11 @@ type reports struct {
 func (t *Task) progress(q *queue) watermark.Progress {
 	p := q.input.Progress(q.reports.holds)
 	q.reports.holds = p.Holds
-	if t.deployment != nil { // rows are about to be sent that no operator holds time back for
+	if t.jobs.StopsTime() { // rows are about to be sent that no operator holds time back for
 		p = *q.reports.metadata.Progress
 		p.Ended, p.Ahead, p.Stop, p.Run = false, 0, watermark.None, 0
 	}
-	if t.deployment != nil || t.hasDueResults() {
+	if t.jobs.StopsTime() || t.hasDueResults() {
 		p.Waiting = watermark.None
 	} else {
 		p.Ended = t.o.Timeline.Ended()
@@ -38,9 +38,9 @@ func (t *Task) progress(q *queue) watermark.Progress {
 
 // metadata returns the metadata for a commit of a queue's position.
 func (t *Task) metadata(q *queue) commit.Metadata {
-	m := commit.Metadata{Time: q.time, Marks: t.marks}
-	if _, ok := t.marks[fill.Prefix]; ok && t.o.Plan != nil {
-		m.Marks = maps.Clone(t.marks)
+	m := commit.Metadata{Time: q.time, Marks: t.commit.Marks}
+	if _, ok := t.commit.Marks[fill.Prefix]; ok && t.o.Plan != nil {
+		m.Marks = maps.Clone(t.commit.Marks)
 		m.Marks[fill.Prefix] = fill.Stamp(q.tp.Topic, q.position())
 	}
 	if q.input != nil {
@@ -59,17 +59,17 @@ func (t *Task) compareProgress() {
 		}
 		p, published := t.progress(q), q.reports.published
 		t.ticker.news = t.ticker.news || !p.Equal(published) || !p.Equal(q.reports.metadata.Progress)
-		_, p = t.interim(q)
+		_, p = q.interim(p)
 		t.ticker.interimNews = t.ticker.interimNews || !p.Equal(published)
 	}
 }
 
-// interim returns a queue's last committed offset, and its progress since then.
-func (t *Task) interim(q *queue) (offset int64, p watermark.Progress) {
+// interim returns a queue's last committed offset, and its current progress p as seen from there.
+func (q *queue) interim(p watermark.Progress) (offset int64, _ watermark.Progress) {
 	if offset = q.committed; offset < 0 {
 		offset = q.reports.start
 	}
-	p, old := t.progress(q), q.reports.metadata.Progress
+	old := q.reports.metadata.Progress
 	p.Ahead, p.Committed, p.Waiting, p.Ended = q.position()-offset, old.Committed, old.Waiting, old.Ended
 	return offset, p
 }
@@ -86,7 +86,7 @@ func (t *Task) HasInterimProgress() bool { return t.ticker.interimNews }
 func (t *Task) InterimOffsets() (offsets []Offset) {
 	for _, q := range t.queues {
 		if q.input != nil && q.position() >= 0 {
-			offset, p := t.interim(q)
+			offset, p := q.interim(t.progress(q))
 			q.reports.sending = q.reports.metadata.With(&p)
 			offsets = append(offsets, Offset{TopicPartition: q.tp, Offset: offset, Metadata: q.reports.sending.Encode()})
 		}

@@ -15,6 +15,12 @@ type schedule struct {
 	cancelled  bool
 }
 
+// schedules holds the punctuations of a task.
+type schedules struct {
+	stream, wall scheduleHeap
+	seq          int
+}
+
 // scheduleHeap holds the schedules of one clock, earliest first.
 type scheduleHeap []*schedule
 
@@ -50,8 +56,8 @@ func (h *scheduleHeap) Pop() any {
 }
 
 // run calls each due schedule once, however many intervals it missed, and preserves its phase. It reports whether it
-// called any. next supplies sequence numbers, so a rescheduled entry runs after those already due at the same time.
-func (h *scheduleHeap) run(now int64, next func() int) (bool, error) {
+// called any. seq is the last sequence number, so a rescheduled entry runs after those already due at the same time.
+func (h *scheduleHeap) run(now int64, seq *int) (bool, error) {
 	called := false
 	for len(*h) > 0 && (*h)[0].due <= now {
 		s := (*h)[0]
@@ -60,7 +66,8 @@ func (h *scheduleHeap) run(now int64, next func() int) (bool, error) {
 			continue
 		}
 		s.due += ((now-s.due)/s.every + 1) * s.every
-		s.seq = next()
+		*seq++
+		s.seq = *seq
 		heap.Fix(h, 0)
 		called = true
 		if err := s.call(now); err != nil {
@@ -71,32 +78,28 @@ func (h *scheduleHeap) run(now int64, next func() int) (bool, error) {
 }
 
 // Schedule implements processor.Host. Intervals below one millisecond are rounded up.
-func (t *Task) Schedule(every time.Duration, kind processor.PunctuationType, f func(now int64) error) (cancel func()) {
-	t.effects++
-	s := &schedule{every: max(1, every.Milliseconds()), seq: t.nextSeq(), call: func(now int64) error { return t.Handle(f(now)) }}
+func (h Host) Schedule(every time.Duration, kind processor.PunctuationType, f func(now int64) error) (cancel func()) {
+	t := h.t
+	t.work.effects++
+	t.schedules.seq++
+	s := &schedule{every: max(1, every.Milliseconds()), seq: t.schedules.seq, call: func(now int64) error { return h.Handle(f(now)) }}
 	if kind == processor.WallClock {
-		s.due = t.Now().UnixMilli() + s.every
-		heap.Push(&t.wall, s)
+		s.due = t.o.Now().UnixMilli() + s.every
+		heap.Push(&t.schedules.wall, s)
 	} else {
-		heap.Push(&t.stream, s)
+		heap.Push(&t.schedules.stream, s)
 	}
 	return func() { s.cancelled = true }
 }
 
-// nextSeq returns the next schedule sequence number.
-func (t *Task) nextSeq() int {
-	t.scheduleSeq++
-	return t.scheduleSeq
-}
-
 // Punctuate calls the wall-clock punctuations that are due.
 func (t *Task) Punctuate() error {
-	if len(t.wall) == 0 || t.deployment != nil || t.outagePause().After(t.Now()) {
+	if len(t.schedules.wall) == 0 || t.jobs.StopsTime() || t.outagePause().After(t.o.Now()) {
 		return nil
 	}
-	called, err := t.wall.run(t.Now().UnixMilli(), t.nextSeq)
+	called, err := t.schedules.wall.run(t.o.Now().UnixMilli(), &t.schedules.seq)
 	if called { // its records may have closed windows
-		t.dirty = true
+		t.commit.Dirty = true
 		t.Wake()
 	}
 	return err
@@ -105,10 +108,10 @@ func (t *Task) Punctuate() error {
 // NextPunctuation returns the time of the next wall-clock punctuation, and
 // false if there is none.
 func (t *Task) NextPunctuation() (time.Time, bool) {
-	if len(t.wall) == 0 || t.deployment != nil {
+	if len(t.schedules.wall) == 0 || t.jobs.StopsTime() {
 		return time.Time{}, false
 	}
-	if due := time.UnixMilli(t.wall[0].due); due.After(t.outagePause()) {
+	if due := time.UnixMilli(t.schedules.wall[0].due); due.After(t.outagePause()) {
 		return due, true
 	}
 	return t.outagePause(), true

@@ -93,6 +93,9 @@ func (q *queue) nextUnprocessed() int64 {
 // offset is known, unless a bounded run stops there.
 func (q *queue) drained() bool { return q.len == 0 && (q.end >= 0 && q.next >= q.end || q.stopped()) }
 
+// awaitsFetch reports whether the queue is empty although the broker has, or may have, more records.
+func (q *queue) awaitsFetch() bool { return q.len == 0 && !q.drained() }
+
 // stopped reports whether a bounded run has fetched the partition up to its stop offset.
 func (q *queue) stopped() bool { return q.stop >= 0 && q.next >= q.stop }
 

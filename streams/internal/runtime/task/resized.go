@@ -12,18 +12,18 @@ import (
 
 // EmittedElsewhere returns a function that gives the close time up to which earlier tasks have emitted the windows of a key, or
 // nil if this task has passed all such times. It drops those that it has passed from the commit metadata.
-func (t *Task) EmittedElsewhere(store string) func(key []byte) int64 {
+func (h Host) EmittedElsewhere(store string) func(key []byte) int64 {
 	type emitted struct {
 		keys graph.KeyClass
 		upTo int64
 	}
 	var ahead []emitted
-	own, started := t.marks[store]
-	for name, upTo := range t.marks {
+	own, started := h.t.commit.Marks[store]
+	for name, upTo := range h.t.commit.Marks {
 		switch keys, ok := graph.ParseEmittedMark(store, name); {
 		case !ok:
 		case started && upTo <= own:
-			delete(t.marks, name)
+			delete(h.t.commit.Marks, name)
 		default:
 			ahead = append(ahead, emitted{keys, upTo})
 		}
@@ -31,7 +31,7 @@ func (t *Task) EmittedElsewhere(store string) func(key []byte) int64 {
 	if len(ahead) == 0 {
 		return nil
 	}
-	desc, _ := t.sub.Store(store)
+	desc, _ := h.t.sub.Store(store)
 	return func(key []byte) int64 {
 		hash, upTo := graph.Hash(key[:max(0, len(key)-desc.Keys.Key.Tail)]), int64(math.MinInt64)
 		for _, e := range ahead {

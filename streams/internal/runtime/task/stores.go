@@ -9,26 +9,24 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
+	"github.com/weirstream/weir/streams/internal/runtime/job"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
 // storeState is one store of a task.
 type storeState struct {
-	taskdb.Store
+	job.Store
 
-	log      *changelog // remembers what the topic accepts
-	held     heldChanges
-	relogged relog
+	log  *changelog // remembers what the topic accepts
+	held heldChanges
 
-	gate       *watermark.Gate // limits the expiry of rows; nil if they do not expire, or the task has no timeline
-	limited    bool            // gate limits the store's segments
-	restoredAt int64           // the limit for the record that is being restored
-	retention  int64           // changelog retention in milliseconds; 0 if no warning is needed
-	purgeAfter int64           // see the function
-	ttlTime    int64           // rows have expired by their TTL up to this time
+	limited    bool  // Gate limits the store's segments
+	restoredAt int64 // the limit for the record that is being restored
+	retention  int64 // changelog retention in milliseconds; 0 if no warning is needed
+	purgeAfter int64 // see the function
 }
 
 // Changelog is one changelog that a task restores a store from.
@@ -41,7 +39,7 @@ type Changelog struct {
 
 func (t *Task) openStores() error {
 	for _, desc := range append(flushOrder(t.sub), retiredStores(t.o.Plan)...) {
-		s := &storeState{restoredAt: watermark.None, ttlTime: watermark.None, retention: changelogRetention(&desc, t.o.ChangelogConfig)}
+		s := &storeState{restoredAt: watermark.None, retention: changelogRetention(&desc, t.o.ChangelogConfig)}
 		s.Desc, s.Topic = desc, graph.ChangelogTopic(t.o.ApplicationID, desc.Name)
 		db := t.o.Memory
 		if desc.Persistent {
@@ -51,10 +49,10 @@ func (t *Task) openStores() error {
 			return fmt.Errorf("no database for store %s", desc.Name)
 		}
 		s.log = newChangelog(t, s)
+		s.Log = s.log
 		if err := s.Open(watchedDB{db, t}, t.o.TopicIDs, s.log); err != nil {
 			return err
 		}
-		t.relogging = t.relogging || s.Backfill != nil
 		t.limitExpiry(s)
 		t.stores = append(t.stores, s)
 	}
@@ -172,4 +170,23 @@ func (w watchedDB) Range(from, to []byte, order statestore.Order) iter.Seq2[stat
 			}
 		}
 	}
+}
+
+func (t *Task) storeState(name string) *storeState {
+	for _, s := range t.stores {
+		if s.Desc.Name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+// retiredStores returns the buffers of removed operators, whose rows the task hands over.
+func retiredStores(p *fill.Plan) (stores []graph.Store) {
+	if p != nil {
+		for _, h := range p.Handovers {
+			stores = append(stores, graph.Store{Name: h.Store, Logged: true})
+		}
+	}
+	return stores
 }

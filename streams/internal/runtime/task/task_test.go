@@ -113,10 +113,10 @@ func TestTaskPicksTheSmallestTimestamp(t *testing.T) {
 	if diff := cmp.Diff([]string{"x", "a", "y", "z", "b", "c"}, order); diff != "" {
 		t.Error(diff)
 	}
-	if r.StreamTime() != 30 {
-		t.Errorf("stream time %d", r.StreamTime())
+	if r.Host().StreamTime() != 30 {
+		t.Errorf("stream time %d", r.Host().StreamTime())
 	}
-	if _, _, _, ok := r.Meta(); ok {
+	if _, _, _, ok := r.Host().Meta(); ok {
 		t.Error("meta outside of a message")
 	}
 }
@@ -149,8 +149,8 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 func TestTaskDropsDuplicates(t *testing.T) {
 	r := newFixture(t, nil)
 	r.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 5, Metadata: commit.Metadata{Time: 77}.Encode()}, true)
-	if r.StreamTime() != 77 {
-		t.Errorf("stream time %d", r.StreamTime())
+	if r.Host().StreamTime() != 77 {
+		t.Errorf("stream time %d", r.Host().StreamTime())
 	}
 	if r.NeedsCommit() {
 		t.Error("a committed offset is no progress")
@@ -158,7 +158,7 @@ func TestTaskDropsDuplicates(t *testing.T) {
 	r.put(t, "in", 4, "a", 1)
 	r.put(t, "in", 5, "a", 1)
 	r.put(t, "in", 5, "a", 1)
-	if n := r.Buffered(TopicPartition{Topic: "in", Partition: 0}); n != 1 {
+	if n := r.Input(TopicPartition{Topic: "in", Partition: 0}).Buffered; n != 1 {
 		t.Errorf("%d messages are queued", n)
 	}
 	if err := r.Enqueue(&processor.Message{Topic: "other"}); err == nil {
@@ -181,7 +181,7 @@ func TestDatabaseIsNeverAheadOfTheCommit(t *testing.T) {
 		t.Error(diff)
 	}
 	want := []Offset{{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 2, Metadata: commit.Metadata{Time: 11}.Encode()}}
-	if diff := cmp.Diff(want, r.Offsets()); diff != "" {
+	if diff := cmp.Diff(want, r.offsets()); diff != "" {
 		t.Error(diff)
 	}
 	positions, err := r.db.Position()
@@ -322,8 +322,8 @@ func TestErrorHandlerDecides(t *testing.T) {
 			}
 			if !test.fails {
 				r.drain(t)
-				if o := r.Offsets(); len(o) != 1 || o[0].Offset != 5 || r.Dropped() != 1 {
-					t.Errorf("offsets %v, dropped %d", o, r.Dropped())
+				if o := r.offsets(); len(o) != 1 || o[0].Offset != 5 || r.Status().Dropped != 1 {
+					t.Errorf("offsets %v, dropped %d", o, r.Status().Dropped)
 				}
 			}
 		})
@@ -338,7 +338,7 @@ func TestSetupErrors(t *testing.T) {
 		t.Error("opened a store without a database")
 	}
 	r := newFixture(t, nil)
-	if _, err := r.Store("none"); err == nil {
+	if _, err := r.Host().Store("none"); err == nil {
 		t.Error("found a store that does not exist")
 	}
 	boom := errors.New("boom")
@@ -417,7 +417,7 @@ func TestRequestCommit(t *testing.T) {
 	})
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
-	if !r.CommitRequested() || r.Dropped() != 1 || r.Processed() != 1 {
+	if !r.CommitRequested() || r.Status().Dropped != 1 || r.Status().Processed != 1 {
 		t.Error("the request or the drop was not recorded")
 	}
 	must(t, r.Flush())

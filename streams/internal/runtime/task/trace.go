@@ -20,6 +20,6 @@ func (t *Task) runOperators(q *queue, m *processor.Message) error {
 	traced := *m
 	traced.Headers = headers
 	err := t.process(q, &traced)
-	end(cmp.Or(err, t.fatalErr, t.outage))
+	end(cmp.Or(err, t.failures.fatal, t.failures.outage))
 	return err
 }

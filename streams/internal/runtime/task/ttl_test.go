@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/internal/runtime/job"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -80,8 +81,8 @@ func TestClockStartsAtStreamTime(t *testing.T) {
 		want      int64
 	}{
 		{commit.Metadata{Time: 500}, 500},
-		{commit.Metadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
-		{commit.Metadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
+		{commit.Metadata{Time: 500, Marks: map[string]int64{job.ExpiryMark: 100}}, 500},
+		{commit.Metadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{job.ExpiryMark: 100}}, 100},
 	} {
 		r := newFixture(t, withTTL)
 		task, err := New(r.prog, processor.TaskID{}, r.o)

@@ -13,19 +13,12 @@ import (
 // recordsPerTick is how many records a busy task processes between two ticks.
 const recordsPerTick = 256
 
-// timedOperators is the part of the operators of the DSL that is not in processor.Task.
-type timedOperators interface {
-	Tick() (watermark.Due, error)
-	AwaitsWatermark() bool
-}
-
 // ticker says when a task ticks.
 type ticker struct {
-	operators timedOperators // nil if the task has no timeline, or has not started
-	records   int            // since the last tick
-	woken     bool
-	ticked    bool
-	due       watermark.Due // the result of the last tick
+	records int // since the last tick
+	woken   bool
+	ticked  bool
+	due     watermark.Due // the result of the last tick
 	// The progress has changed since the last commit, and since the last interim commit.
 	news, interimNews bool
 	halted            bool // a record has stopped the task, so its timestamp must not be saved
@@ -67,47 +60,35 @@ func (t *Task) Ticked() (ticked bool) {
 
 // AwaitsWatermark reports whether the task has results that only a new mark can release.
 func (t *Task) AwaitsWatermark() bool {
-	return t.ticker.operators != nil && t.ticker.operators.AwaitsWatermark()
-}
-
-// StopAt makes the task ignore the records of a partition from an offset on.
-func (t *Task) StopAt(tp TopicPartition, offset int64) {
-	if q := t.queue(tp); q != nil {
-		q.stop = offset
-	}
-}
-
-// Stopped reports whether the task has all records of a partition that [Task.StopAt] allows.
-func (t *Task) Stopped(tp TopicPartition) bool {
-	q := t.queue(tp)
-	return q != nil && q.stopped()
+	return t.operators.timed && t.operators.AwaitsWatermark()
 }
 
 // mustTick reports whether the task has to tick before the next record.
-func (k *ticker) mustTick() bool {
-	return k.operators != nil && (k.woken || k.due == watermark.DueNow || k.records >= recordsPerTick)
+func (t *Task) mustTick() bool {
+	k := &t.ticker
+	return t.operators.timed && (k.woken || k.due == watermark.DueNow || k.records >= recordsPerTick)
 }
 
 // tick advances time without a record, and reports whether that has left work to do.
 func (t *Task) tick() (more bool, err error) {
 	k := &t.ticker
-	if _, waits := t.RetryAt(); waits || k.operators == nil || k.halted || t.deployment != nil {
+	if t.paused() || !t.operators.timed || k.halted || t.jobs.StopsTime() {
 		return false, nil
 	}
 	k.woken, k.ticked, k.records = false, true, 0
 	for _, q := range t.queues {
 		t.reach(q)
 	}
-	if k.due, err = k.operators.Tick(); err != nil {
+	if k.due, err = t.operators.Tick(); err != nil {
 		return false, err
 	}
 	for _, s := range t.stores {
 		if s.limited {
 			s.Rows.AdvanceExpiry()
 		}
-		t.dirty = t.dirty || s.Rows.Dirty()
+		t.commit.Dirty = t.commit.Dirty || s.Rows.Dirty()
 	}
-	more = t.advanceTTL() || k.due == watermark.DueNow
+	more = t.expiry.Advance() || k.due == watermark.DueNow
 	t.compareProgress()
 	return more, nil
 }
@@ -163,6 +144,6 @@ func (t *Task) endRecord(q *queue, m *processor.Message, failed bool) {
 
 // hasDueResults reports whether time has closed something that is not emitted yet.
 func (t *Task) hasDueResults() bool {
-	return t.ticker.due != watermark.NotDue || t.ticker.records > 0 || t.ttl != nil && t.ttl.more ||
+	return t.ticker.due != watermark.NotDue || t.ticker.records > 0 || t.expiry.Due() ||
 		slices.ContainsFunc(t.queues, func(q *queue) bool { return q.begun })
 }

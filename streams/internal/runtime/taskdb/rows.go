@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/weirstream/weir/statestore"
 )
@@ -149,4 +150,13 @@ func RelogRows(s Rows, from []byte, limit int) (next []byte, err error) {
 		return nil, fmt.Errorf("store %s has no changelog: %w", s.Name(), statestore.ErrKind)
 	}
 	return s.Relog(from, limit)
+}
+
+// FormatKey returns the first 128 bytes of a key as printable text, for messages.
+func FormatKey(key []byte) string {
+	if key == nil {
+		return "null"
+	}
+	quoted := strconv.Quote(string(key[:min(len(key), 128)]))
+	return quoted[1 : len(quoted)-1]
 }

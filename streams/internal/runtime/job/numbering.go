@@ -1,4 +1,4 @@
-package task
+package job
 
 import (
 	"encoding/binary"
@@ -20,8 +20,8 @@ const numberHeader = "__streams.fill"
 // maxReceivedMarks limits how many senders a task remembers across restarts, because the metadata of an offset is limited.
 const maxReceivedMarks = 48
 
-// numbering is the state of both ends.
-type numbering struct {
+// Numbering is the state of both ends in one task.
+type Numbering struct {
 	header   [1]processor.Header // its value is nil unless records are being numbered
 	sent     int64
 	received map[string]*received // by sender
@@ -29,7 +29,7 @@ type numbering struct {
 	// The sender and number of a message that is not processed yet. It may stay queued for a retry, or be lost in a rewind.
 	current       *received
 	currentNumber int64
-	currentQueue  *queue
+	currentTopic  string
 }
 
 // received is the number of the last record from a sender.
@@ -38,29 +38,29 @@ type received struct {
 	mark   string // empty if the number is not committed
 }
 
-func (t *Task) beginNumbering(j *fill.Job) {
-	if j.Feed.Kind != fill.Groups || t.o.Transactional {
+func (d *deployment) beginNumbering(j *fill.Job) {
+	if j.Feed.Kind != fill.Groups || d.Transactional {
 		return
 	}
-	n := &t.numbering
-	n.sent = t.marks[j.Mark+fill.SentSuffix] >> 1
-	sender := strings.TrimPrefix(j.Mark, fill.Prefix) + "." + strconv.Itoa(int(t.id.Partition))
+	n := d.Numbering
+	n.sent = d.Commit.Marks[j.Mark+fill.SentSuffix] >> 1
+	sender := strings.TrimPrefix(j.Mark, fill.Prefix) + "." + strconv.Itoa(int(d.ID.Partition))
 	n.header[0] = processor.Header{Key: numberHeader, Value: append(make([]byte, 8), sender...)}
 }
 
-func (t *Task) saveNumbering(j *fill.Job) {
-	if t.numbering.header[0].Value != nil {
-		t.setMark(j.Mark+fill.SentSuffix, t.numbering.sent<<1|1)
+func (d *deployment) saveNumbering(j *fill.Job) {
+	if d.Numbering.header[0].Value != nil {
+		d.Commit.SetMark(j.Mark+fill.SentSuffix, d.Numbering.sent<<1|1)
 	}
 }
 
-func (t *Task) endNumbering(j *fill.Job) {
-	t.numbering.header[0].Value = nil
-	delete(t.marks, j.Mark+fill.SentSuffix)
+func (d *deployment) endNumbering(j *fill.Job) {
+	d.Numbering.header[0].Value = nil
+	delete(d.Commit.Marks, j.Mark+fill.SentSuffix)
 }
 
-// number gives a record the next number, if records are being numbered. The rows of a fill have no other headers.
-func (n *numbering) number(o *processor.Outgoing) {
+// Number gives a record the next number, if records are being numbered. The rows of a fill have no other headers.
+func (n *Numbering) Number(o *processor.Outgoing) {
 	if n.header[0].Value != nil {
 		n.sent++
 		binary.BigEndian.PutUint64(n.header[0].Value, uint64(n.sent))
@@ -68,50 +68,51 @@ func (n *numbering) number(o *processor.Outgoing) {
 	}
 }
 
-// isRepeated reports whether the head of a queue has a number that the task has passed. Otherwise it removes the number.
-func (t *Task) isRepeated(q *queue) bool {
-	m := q.first()
+// IsRepeated reports whether a message has a number that the task has passed. Otherwise it removes the number.
+func (n *Numbering) IsRepeated(m *processor.Message, marks map[string]int64) bool {
 	i := slices.IndexFunc(m.Headers, func(h processor.Header) bool { return h.Key == numberHeader && len(h.Value) > 8 })
 	if i < 0 {
 		return false
 	}
 	number, sender := int64(binary.BigEndian.Uint64(m.Headers[i].Value)), m.Headers[i].Value[8:]
-	last := t.numbering.received[string(sender)]
+	last := n.received[string(sender)]
 	if last == nil {
-		last = t.addSender(string(sender))
+		last = n.addSender(string(sender), marks)
 	}
 	if number <= last.number {
 		return true
 	}
-	t.numbering.current, t.numbering.currentNumber, t.numbering.currentQueue = last, number, q
+	n.current, n.currentNumber, n.currentTopic = last, number, m.Topic
 	m.Headers = slices.Delete(m.Headers, i, i+1)
 	return false
 }
 
-// noteReceived records the number of the message that has just been processed, if it had one.
-func (t *Task) noteReceived() {
-	n := &t.numbering
-	if n.current.number = n.currentNumber; n.current.mark != "" {
-		t.marks[n.current.mark] = n.currentNumber << 1
+// Processed records the number of the message that has just been processed, if it had one.
+func (n *Numbering) Processed(m *processor.Message, marks map[string]int64) {
+	if n.current == nil || n.currentTopic != m.Topic {
+		return
 	}
-	n.current, n.currentQueue = nil, nil
+	if n.current.number = n.currentNumber; n.current.mark != "" {
+		marks[n.current.mark] = n.currentNumber << 1
+	}
+	n.current = nil
 }
 
-func (t *Task) addSender(sender string) *received {
+func (n *Numbering) addSender(sender string, marks map[string]int64) *received {
 	r := &received{mark: fill.ReceivedMark + sender}
-	committed, known := t.marks[r.mark]
-	marks := 0
-	for name := range t.marks {
+	committed, known := marks[r.mark]
+	senders := 0
+	for name := range marks {
 		if strings.HasPrefix(name, fill.ReceivedMark) {
-			marks++
+			senders++
 		}
 	}
-	if r.number = committed >> 1; !known && marks >= maxReceivedMarks {
+	if r.number = committed >> 1; !known && senders >= maxReceivedMarks {
 		r.mark = ""
 	}
-	if t.numbering.received == nil {
-		t.numbering.received = map[string]*received{}
+	if n.received == nil {
+		n.received = map[string]*received{}
 	}
-	t.numbering.received[sender] = r
+	n.received[sender] = r
 	return r
 }

@@ -1,4 +1,4 @@
-package task
+package job
 
 import (
 	"errors"
@@ -11,20 +11,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
-// Migrating reports whether a store has rows that its serde cannot read yet.
-func (t *Task) Migrating(store string) bool {
-	s := t.storeState(store)
-	return s != nil && s.Migrating()
-}
-
 // migrationPhases returns the migrations that run before the operators start, which may read their stores, and those that run
 // afterwards, because they may have deletions to forward.
-func (t *Task) migrationPhases() (before, after []phase, err error) {
-	for _, s := range t.stores {
-		if !t.Migrating(s.Desc.Name) {
+func (d *deployment) migrationPhases() (before, after []phase, err error) {
+	for _, s := range d.Stores {
+		if !s.Migrating() {
 			continue
 		}
-		empty, err := newCursor(s).step(0, nil)
+		empty, err := (&cursor{store: s.Rows}).step(0, nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -42,7 +36,7 @@ func (t *Task) migrationPhases() (before, after []phase, err error) {
 				"put it back, and keep it until every task has run it", s.Desc.Name, next-1, next)
 		}
 		for _, to := range s.Desc.Migrations[first:] {
-			if m := (&migration{t: t, s: s, to: to, table: t.tableOf(s), checked: map[bool]bool{}}); m.table != nil {
+			if m := (&migration{d: d, s: s, to: to, table: d.tableOf(s), checked: map[bool]bool{}}); m.table != nil {
 				after = append(after, m.phase())
 			} else {
 				before = append(before, m.phase())
@@ -53,18 +47,18 @@ func (t *Task) migrationPhases() (before, after []phase, err error) {
 }
 
 // tableOf returns the node that forwards the changes of a store, or nil if no operator gets them.
-func (t *Task) tableOf(s *storeState) *graph.Node {
-	i := slices.IndexFunc(t.sub.Nodes, func(n graph.Node) bool { return n.Rows == s.Desc.Name && len(n.Children) > 0 })
+func (d *deployment) tableOf(s *Store) *graph.Node {
+	i := slices.IndexFunc(d.subtopology().Nodes, func(n graph.Node) bool { return n.Rows == s.Desc.Name && len(n.Children) > 0 })
 	if i < 0 {
 		return nil
 	}
-	return &t.sub.Nodes[i]
+	return &d.subtopology().Nodes[i]
 }
 
 // migration converts the rows of a store to one version.
 type migration struct {
-	t      *Task
-	s      *storeState
+	d      *deployment
+	s      *Store
 	to     graph.Migration
 	table  *graph.Node
 	cursor *cursor
@@ -81,12 +75,12 @@ type convertedRow struct {
 }
 
 func (m *migration) phase() phase {
-	return phase{what: fmt.Sprintf("migrating store %s to version %d", m.s.Desc.Name, m.to.Version), begin: m.begin, step: m.step}
+	return phase{Job: m, what: fmt.Sprintf("migrating store %s to version %d", m.s.Desc.Name, m.to.Version), begin: m.begin}
 }
 
 func (m *migration) begin() (err error) {
-	if m.cursor = newCursor(m.s); m.table != nil {
-		m.t.routeToCurrent(nil)
+	if m.cursor = (&cursor{store: m.s.Rows}); m.table != nil {
+		m.d.routeToCurrent(nil)
 	}
 	switch v := &m.s.Version; {
 	case !v.Migrating:
@@ -100,36 +94,38 @@ func (m *migration) begin() (err error) {
 	return err
 }
 
-func (m *migration) step() (worked, done bool, err error) {
+// Step implements Job.
+func (m *migration) Step() (Status, error) {
 	m.rows, m.bytes = m.rows[:0], m.bytes[:0]
-	if done, err = m.cursor.step(rowsPerStep, m.convert); err != nil {
-		return false, false, err
+	done, err := m.cursor.step(rowsPerStep, m.convert)
+	if err != nil {
+		return Waiting, err
 	}
 	for i := range m.rows {
 		r := &m.rows[i]
 		if err := m.s.Rows.Restore(r.logKey, r.stored(), r.Timestamp); err != nil {
-			return false, false, err
+			return Waiting, err
 		}
 	}
 	if err := m.forwardDeletions(); err != nil {
-		return false, false, err
+		return Waiting, err
 	}
 	v := &m.s.Version
 	for i := range m.rows {
 		r := &m.rows[i]
 		v.Set(m.to.Version, !done || i < len(m.rows)-1)
 		if v.Last = append(v.Last[:0], r.logKey...); m.s.Desc.Logged {
-			if err := m.s.log.logNow(r.logKey, r.stored(), r.Timestamp); err != nil {
-				return false, false, err
+			if err := m.s.Log.LogNow(r.logKey, r.stored(), r.Timestamp); err != nil {
+				return Waiting, err
 			}
 		}
 	}
 	v.Set(m.to.Version, !done)
-	m.t.deployment.rows += int64(len(m.rows))
+	m.d.rows += int64(len(m.rows))
 	if m.s.Rows.PendingBytes() >= maxMigratedBytes {
-		m.t.commitRequested = true
+		m.d.Commit.Requested = true
 	}
-	return true, done, nil
+	return doneIf(done), nil
 }
 
 // maxMigratedBytes is the size of converted rows that causes a commit.
@@ -150,7 +146,7 @@ func (m *migration) convert(position []byte, r *fill.Row) (err error) {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 		if err != nil {
-			err = fmt.Errorf("key %s: %w", formatKey(r.Key), err)
+			err = fmt.Errorf("key %s: %w", taskdb.FormatKey(r.Key), err)
 		}
 	}()
 	start := len(m.bytes)
@@ -160,7 +156,7 @@ func (m *migration) convert(position []byte, r *fill.Row) (err error) {
 	c := convertedRow{Row: *r, logKey: m.bytes[start:]}
 	c.Key = c.logKey[:len(r.Key)]
 	for {
-		if c.Value, c.keep, err = m.to.Convert(m.s.Topic, r.Key, r.Value); !m.t.isOutage(err) || !m.t.Await(err) {
+		if c.Value, c.keep, err = m.to.Convert(m.s.Topic, r.Key, r.Value); !m.d.AwaitService(err) {
 			m.rows = append(m.rows, c)
 			return err
 		}
@@ -178,25 +174,22 @@ func (m *migration) forwardDeletions() error {
 		}
 		if !m.checked[r.Value == nil] {
 			if err := m.checkDeletion(r); err != nil {
-				return fmt.Errorf("key %s: %w", formatKey(r.Key), err)
+				return fmt.Errorf("key %s: %w", taskdb.FormatKey(r.Key), err)
 			}
 			m.checked[r.Value == nil] = true
 		}
 		deleted = true
-		if err := m.t.router.Tables[m.s.Desc.Name](&r.Row, true); err != nil {
+		if err := m.d.router.Tables[m.s.Desc.Name](&r.Row, true); err != nil {
 			return err
 		}
-		if err := m.t.settle(); err != nil {
+		if err := m.d.Settle(); err != nil {
 			return err
 		}
 	}
-	if !deleted || m.t.o.Transactional || m.t.sync == nil {
+	if !deleted {
 		return nil
 	}
-	if err := m.t.Flush(); err != nil {
-		return err
-	}
-	return m.t.sync.AwaitAcks()
+	return m.d.AwaitOutput()
 }
 
 // checkDeletion returns an error if the operators downstream would not get what they need to retract a row.
@@ -204,10 +197,10 @@ func (m *migration) checkDeletion(r *convertedRow) (err error) {
 	if m.to.Version != m.s.Desc.Version() {
 		return errors.New("it deletes rows that other operators depend on, and a later migration follows: deploy them one at a time")
 	}
-	x := m.t.program.Graph().Index()
+	x := m.d.Graph.Index()
 	x.Walk(m.table.Name, func(n *graph.Node) []string { return n.Children }, func(n *graph.Node) bool {
 		for _, store := range n.Stores {
-			if store != m.s.Desc.Name && m.t.Migrating(store) {
+			if s := m.d.store(store); s != nil && s != m.s && s.Migrating() {
 				err = fmt.Errorf("it deletes rows that reach store %s, which is not migrated yet: deploy the migrations one at a time", store)
 			}
 		}

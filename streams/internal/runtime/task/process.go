@@ -1,0 +1,158 @@
+package task
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/weirstream/weir/streams/internal/runtime/job"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// work describes what the task is doing, so that a failure can be attributed to a record and repeated safely.
+type work struct {
+	current       *processor.Message // nil outside of a record
+	last          failureKey         // position of the last completed message
+	flushing      uint64             // origin of the row that is flushed; 0 for none
+	emitting      func() (m *processor.Message, name string, origin uint64)
+	sending       processor.Outgoing // the argument of Collector.Send
+	effects       uint64             // number of sends, metadata updates and new schedules
+	effectsBefore uint64             // side effects before the current message
+}
+
+// ProcessNext processes the queued message with the smallest timestamp, then any stream-time punctuations that became
+// due. It returns false if there is nothing to process now. A failed message stays queued, to be retried by this task or
+// its replacement.
+func (t *Task) ProcessNext() (bool, error) {
+	if !t.jobs.Empty() {
+		if status, err := t.jobs.Step(); status != job.Idle {
+			return status == job.Worked, err
+		}
+	}
+	if t.mustTick() {
+		if more, err := t.tick(); more || err != nil {
+			return more, err
+		}
+	}
+	if more, err := t.processNext(); more || err != nil || t.ticker.records == 0 {
+		return more, err
+	}
+	return t.tick()
+}
+
+func (t *Task) processNext() (bool, error) {
+	q, err := t.next()
+	if q == nil || err != nil {
+		return false, err
+	}
+	m := q.first()
+	if t.needsCommitBefore(m) {
+		t.commit.Requested = true
+		return false, nil
+	}
+	if len(m.Headers) > 0 && t.numbering.IsRepeated(m, t.commit.Marks) {
+		t.commit.Dirty = true
+		q.pop()
+		return true, nil
+	}
+	if gone, err := t.applySkip(q); gone || err != nil {
+		return gone, err
+	}
+	if t.beginRecord(q, m); t.expiry != nil {
+		if more, err := t.expireBefore(m); more || err != nil {
+			return more, err
+		}
+	}
+	return t.processHead(q, m)
+}
+
+// processHead processes the head of a queue, and removes it unless it has to be retried.
+func (t *Task) processHead(q *queue, m *processor.Message) (_ bool, err error) {
+	t.time = max(t.time, m.Timestamp)
+	q.time = max(q.time, m.Timestamp)
+	if again, err := t.run(q, m); again || err != nil {
+		return false, err
+	}
+	t.numbering.Processed(m, t.commit.Marks)
+	t.finish(q)
+	t.counts.processed++
+	if len(t.schedules.stream) > 0 {
+		_, err = t.schedules.stream.run(t.time, &t.schedules.seq)
+	}
+	return true, err
+}
+
+// next returns the queue whose head can be processed now, or nil.
+func (t *Task) next() (*queue, error) {
+	if t.paused() {
+		return nil, nil
+	}
+	if t.operators.async {
+		t.prepareAhead()
+	}
+	q, err := t.choose()
+	if q != nil && t.operators.async && t.awaitsCalls(q) {
+		return nil, nil
+	}
+	return q, err
+}
+
+// run passes the head of a queue to the operators, and reports whether it must stay queued for a retry.
+func (t *Task) run(q *queue, m *processor.Message) (again bool, err error) {
+	t.work.current, t.failures.recordFailed, t.work.effectsBefore = m, false, t.sideEffects()
+	t.expiry.Enter(m.Timestamp)
+	if err = t.runOperators(q, m); err != nil || t.failures.fatal != nil || t.failures.outage != nil {
+		if again, err = t.handleError(m, err, t.sideEffects() != t.work.effectsBefore); !again && err == nil {
+			again, err = t.runRemainder(q, m)
+		}
+	}
+	t.expiry.Leave()
+	t.work.current, t.ticker.halted = nil, err != nil
+	t.endRecord(q, m, again || err != nil || t.failures.recordFailed)
+	return again, err
+}
+
+// choose returns the queue to process next, or nil if there is none.
+func (t *Task) choose() (*queue, error) {
+	var best *queue
+	for _, q := range t.queues {
+		if pending, err := t.extractTimestamp(q); pending || err != nil {
+			return nil, err
+		}
+		if q.len == 0 {
+			continue
+		}
+		if best == nil || q.first().Timestamp < best.first().Timestamp {
+			best = q
+		}
+	}
+	best = t.holds.unlessHeld(best)
+	if best != nil && t.o.Wait && len(t.queues) > 1 && slices.ContainsFunc(t.queues, (*queue).awaitsFetch) {
+		return nil, nil
+	}
+	return best, nil
+}
+
+// extractTimestamp applies the source's timestamp extractor to the head of a queue. If extraction fails, it drops the
+// head when the source or the error handler decides so, and reports whether the head waits for a retry.
+func (t *Task) extractTimestamp(q *queue) (pending bool, _ error) {
+	for q.len > 0 && !q.stamped {
+		m := q.first()
+		t.work.current = m
+		at, err := t.timestamp(q)
+		t.work.current = nil
+		if err == nil {
+			q.originalTime, m.Timestamp, q.stamped = m.Timestamp, at, true
+			if q.input != nil && len(t.queues) > 1 {
+				q.input.Queued(at)
+			}
+			return false, nil
+		}
+		if !errors.Is(err, processor.ErrSkip) {
+			if again, err := t.handleError(m, err, false); again || err != nil {
+				return again, err
+			}
+		}
+		t.finish(q)
+	}
+	return false, nil
+}
