@@ -412,7 +412,7 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	}
 	done, err := a.guard.Deployed(ctx)
 	if done {
-		done, err = drained(ctx, cappedOffsets{admin, a.time}, setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
+		done, err = drained(ctx, a.time.Capped(admin), setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
 			return a.plan.Settled(runtime.Commits(committed), a.config.StopAtEnd)
 		})
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
 // endCheckInterval is how often a bounded run checks whether it is complete.
@@ -38,17 +37,4 @@ func (a *App) awaitEnd(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// cappedOffsets hides the records that a bounded run does not read.
-type cappedOffsets struct {
-	runtime.Offsets
-	time *runtime.Timekeeper
-}
-
-// Ends implements runtime.Offsets.
-func (c cappedOffsets) Ends(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
-	ends, err := c.Offsets.Ends(ctx, tps)
-	c.time.Cap(ends)
-	return ends, err
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/internal/writebuffer"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -140,8 +140,7 @@ func (a *App) openStateDir() (*stateDir, error) {
 // other tasks, which could not recover buffered writes after a crash.
 func (a *App) writeBufferPools(pool *writebuffer.Pool) func(processor.TaskID) *writebuffer.Pool {
 	return func(id processor.TaskID) *writebuffer.Pool {
-		subs := a.topology.Graph().Subtopologies
-		if id.Subtopology >= len(subs) || slices.ContainsFunc(subs[id.Subtopology].Stores, func(s graph.Store) bool { return s.Persistent && !s.Logged }) {
+		if !a.restorable(id) {
 			return nil
 		}
 		return pool
@@ -196,13 +195,5 @@ func (a *App) clean(h *stateDir, holdings *runtime.OffsetSums) {
 // restorable reports whether all persistent stores of a task can be restored from changelogs.
 func (a *App) restorable(id processor.TaskID) bool {
 	subs := a.topology.Graph().Subtopologies
-	if id.Subtopology < 0 || id.Subtopology >= len(subs) {
-		return false
-	}
-	for i := range subs[id.Subtopology].Stores {
-		if s := &subs[id.Subtopology].Stores[i]; s.Persistent && !s.Logged {
-			return false
-		}
-	}
-	return true
+	return id.Subtopology >= 0 && id.Subtopology < len(subs) && taskdb.UnloggedStore(&subs[id.Subtopology]) == ""
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 	"github.com/weirstream/weir/streams/processor"
@@ -151,12 +152,7 @@ func (a *App) handleUnreadable(h *stateDir, name string, former bool, err error)
 
 // hasUnloggedStore reports whether the topology has a persistent store without a changelog.
 func (a *App) hasUnloggedStore() bool {
-	for i := range a.topology.Graph().Subtopologies {
-		if !a.restorable(processor.TaskID{Subtopology: i}) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.topology.Graph().Subtopologies, func(sub graph.Subtopology) bool { return taskdb.UnloggedStore(&sub) != "" })
 }
 
 func (d *stateDir) directories() ([]string, error) {

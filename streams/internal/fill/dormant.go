@@ -22,7 +22,7 @@ func (fs *Feeds) findInput(f *Feed) {
 	if f.Kind != Store && f.Kind != Output {
 		return
 	}
-	if f.Kind == Output && !fs.SharesTopic(f) {
+	if f.Kind == Output && !f.SharesTopic {
 		f.owns = f.Target
 	}
 	for n := f.Node; len(n.Parents) == 1 && f.input == ""; {

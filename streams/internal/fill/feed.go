@@ -41,6 +41,9 @@ type Feed struct {
 	Roots     []Root // those that read a topic come first
 	// Unproven is set if no topic shows whether the feed has had rows: an output may have other writers, and a store no changelog.
 	Unproven bool
+	// SharesTopic is set if the topic of an output also gets records that its table does not decide on. A tombstone for a row
+	// without a result could then delete one of those.
+	SharesTopic bool
 
 	name  string // identifies it in all versions of the program
 	input string // the only aggregation or topic whose changes reach it, or ""
@@ -126,6 +129,7 @@ func (fs *Feeds) feedAt(n *graph.Node) *Feed {
 	slices.SortStableFunc(f.Roots, func(a, b Root) int { return min(len(a.Store), 1) - min(len(b.Store), 1) })
 	f.Selection = fs.Selection(n)
 	fs.findRightSide(f)
+	f.SharesTopic = f.Kind == Output && fs.sharesTopic(f)
 	fs.findInput(f)
 	for i := range f.Roots {
 		// Nobody is asked whether an output is new, so it must not cost other operators their exact results.

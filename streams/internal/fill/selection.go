@@ -96,9 +96,8 @@ func (fs *Feeds) Retracts(f *Feed, r *Root) bool {
 	return retracts
 }
 
-// SharesTopic reports whether the topic of an output also gets records that its table does not decide on. A tombstone for a row
-// without a result could then delete one of those.
-func (fs *Feeds) SharesTopic(f *Feed) (shared bool) {
+// sharesTopic computes [Feed.SharesTopic].
+func (fs *Feeds) sharesTopic(f *Feed) (shared bool) {
 	for _, n := range fs.Nodes {
 		shared = shared || n != f.Node && n.Kind == graph.Sink && slices.Equal(n.Topics, f.Node.Topics)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // A chunk is the records of one transaction, and all that a copy keeps in memory.
@@ -23,23 +24,20 @@ const (
 	chunkBytes   = 16 << 20
 )
 
-// The headers of changelog records that a copy sets anew.
-const (
-	// expiryHeader has the time by which rows had expired. Without it, a restore expires them by the newest row so far. That would drop
-	// the rows of an old partition that follow those of a partition with newer ones. A copy says that none has expired, which leaves
-	// expiry to the watermark of the running task.
-	expiryHeader = "weir.time"
-	// versionHeader has the version of a store with a migration, and "m" after it during the migration. The last record of a partition
-	// says at which version its rows are. Any record can become the last of a new partition.
-	versionHeader = "__streams.version"
-)
-
 var (
 	errDiffers = errors.New("differs from the old changelog")
 	errLost    = errors.New("is lost: the resize cannot be completed; reset the application (weir streams reset)")
 )
 
-func isRewritten(h kgo.RecordHeader) bool { return h.Key == expiryHeader || h.Key == versionHeader }
+// isRewritten reports whether a copy sets a header anew.
+//
+// Without an expiry time, a restore expires rows by the newest one so far. That would drop the rows of an old partition that follow
+// those of a partition with newer ones. A copy says that none has expired, which leaves expiry to the watermark of the running task.
+//
+// The last record of a partition says at which version its rows are, and any record can become the last of a new partition.
+func isRewritten(h kgo.RecordHeader) bool {
+	return h.Key == taskdb.ExpiryHeader || h.Key == taskdb.VersionHeader
+}
 
 // read passes the committed records of a topic's n partitions to f, partition by partition. It reports no progress if step is empty.
 func (m *mover) read(ctx context.Context, step, topic string, n int32, f func(*kgo.Record) error) error {
@@ -168,7 +166,7 @@ func (m *mover) place(ctx context.Context, step string, s *storeMove, f func(*kg
 		if graph.IsProbe(r.Key, r.Value) {
 			return nil
 		}
-		versions[r.Partition] = headerValue(r, versionHeader)
+		versions[r.Partition] = headerValue(r, taskdb.VersionHeader)
 		if err := s.placer.place(r); err != nil {
 			return refuse("cannot place the keys of store %s: %w", s.Store, err)
 		}
@@ -185,7 +183,7 @@ func (m *mover) place(ctx context.Context, step string, s *storeMove, f func(*kg
 		if len(version) > len(s.Version) || len(version) == len(s.Version) && string(version) > s.Version {
 			s.Version = string(version)
 		}
-		if bytes.HasSuffix(version, []byte("m")) {
+		if bytes.HasSuffix(version, []byte(taskdb.MigratingSuffix)) {
 			return refuse("the migration of store %s is incomplete: run the application until it has finished", s.Store)
 		}
 	}
@@ -283,10 +281,10 @@ func (m *mover) fill(ctx context.Context, s *storeMove) error {
 	}
 	var headers []kgo.RecordHeader
 	if s.Expires {
-		headers = append(headers, kgo.RecordHeader{Key: expiryHeader, Value: bytes.Repeat([]byte{0xff}, 8)}) // -1
+		headers = append(headers, kgo.RecordHeader{Key: taskdb.ExpiryHeader, Value: bytes.Repeat([]byte{0xff}, 8)}) // -1
 	}
 	if s.Version != "" {
-		headers = append(headers, kgo.RecordHeader{Key: versionHeader, Value: []byte(s.Version)})
+		headers = append(headers, kgo.RecordHeader{Key: taskdb.VersionHeader, Value: []byte(s.Version)})
 	}
 	out := &chunker{m: m}
 	err := m.read(ctx, stepFill, s.Staging, s.To, func(r *kgo.Record) error {

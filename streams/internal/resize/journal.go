@@ -49,7 +49,7 @@ type storeMove struct {
 	Config   map[string]string `json:"config"`            // the keys that the old topic set
 	Copying  map[string]string `json:"copying"`           // overrides for as long as a copy is written and checked
 	Expires  bool              `json:"expires,omitempty"` // a restore drops the rows that look expired
-	Version  string            `json:"version,omitempty"` // of the rows; see [versionHeader]
+	Version  string            `json:"version,omitempty"` // of the rows; see [taskdb.VersionHeader]
 	Checksum string            `json:"checksum,omitempty"`
 	Filled   bool              `json:"filled,omitempty"` // the new changelog is complete and checked
 

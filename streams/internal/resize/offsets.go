@@ -95,24 +95,11 @@ func newLineage(p *plan, sub *graph.Subtopology, o *observation) *lineage {
 			m := commit.Decode(c.Metadata)
 			l.old[name] = append(l.old[name], m)
 			if m.Time >= 0 || len(m.Marks) > 0 {
-				l.marks[partition] = mergeMax(l.marks[partition], m.Marks)
+				l.marks[partition] = commit.MergeMarks(l.marks[partition], m.Marks)
 			}
 		}
 	}
 	return l
-}
-
-// mergeMax adds marks to dst, which may be nil. The higher of two values wins.
-func mergeMax(dst, marks map[string]int64) map[string]int64 {
-	if dst == nil {
-		dst = map[string]int64{}
-	}
-	for name, n := range marks {
-		if old, ok := dst[name]; !ok || n > old {
-			dst[name] = n
-		}
-	}
-	return dst
 }
 
 // parents returns the old partitions that may have had keys of a new one. A hash modulo either count is the same modulo their
@@ -184,7 +171,7 @@ func (l *lineage) newTime(topic string, partition int32) commit.Metadata {
 func (l *lineage) newMarks(partition int32) (map[string]int64, error) {
 	marks := map[string]int64{}
 	for _, parent := range l.parents(l.tasks, partition) {
-		mergeMax(marks, l.marks[parent])
+		commit.MergeMarks(marks, l.marks[parent])
 	}
 	l.feeds.Move(marks, l.feeds.Subtopology[l.sub.Nodes[0].Name])
 	for i := range l.sub.Stores {
@@ -274,7 +261,7 @@ func (l *lineage) setEmitted(marks map[string]int64, s *graph.Store, r *placer, 
 	setMark(marks, s.Name, lowest)
 	for _, parent := range parents {
 		if upTo, ok := l.marks[parent][s.Name]; ok {
-			mergeMax(marks, map[string]int64{graph.KeyClass{Partition: parent, Of: r.from}.EmittedMark(s.Name): upTo})
+			commit.MergeMarks(marks, map[string]int64{graph.KeyClass{Partition: parent, Of: r.from}.EmittedMark(s.Name): upTo})
 		}
 	}
 	maps.DeleteFunc(marks, func(name string, upTo int64) bool {

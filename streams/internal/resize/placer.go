@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // counts are the partition counts of a topic before and after a resize.
@@ -78,7 +79,7 @@ func newPlacer(s *graph.Store, r route) *placer {
 	p := &placer{route: r, layout: s.Keys.Layout, moved: map[counts]bool{}}
 	switch {
 	case s.Kind == graph.Window:
-		p.foot = timestamp + sequence
+		p.foot = taskdb.WindowKeyTail
 	case s.Kind == graph.Session:
 		p.foot = 2 * timestamp
 	case p.layout == graph.UnmatchedKeys, p.layout == graph.TimerKeys:

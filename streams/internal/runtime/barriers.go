@@ -28,6 +28,6 @@ func (w *Worker) awaitTables(ctx context.Context) {
 				tasks = append(tasks, s.task)
 			}
 		}
-		w.busy = b.Step(ctx, w.kafka, tasks, w.o.Setup.Partitions) || w.busy
+		w.busy = b.Step(ctx, w.o.Time.Capped(w.kafka), tasks, w.o.Setup.Partitions) || w.busy
 	}
 }

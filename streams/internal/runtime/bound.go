@@ -93,21 +93,6 @@ func (b *bound) setEnds(r *watermark.Round, sources []TopicPartition) {
 	}
 }
 
-// Cap lowers the end offsets of the user's topics to those at which a bounded run stops. In other runs it does nothing.
-func (k *Timekeeper) Cap(ends map[TopicPartition]int64) {
-	if k == nil || k.bound == nil {
-		return
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for tp, end := range ends {
-		if !k.setup.isRepartition(tp) {
-			stop, _ := k.bound.stop(tp, nil)
-			ends[tp] = min(end, stop)
-		}
-	}
-}
-
 // bounded reports whether the worker is part of a bounded run.
 func (w *Worker) bounded() bool { return w.o.Time != nil && w.o.Time.bound != nil }
 
@@ -130,15 +115,30 @@ func (w *Worker) stopOffset(tp TopicPartition, metadata string) int64 {
 	return stop
 }
 
-// cappedLog hides the records that a bounded run does not read, so that nothing waits for them.
-type cappedLog struct {
-	Log
+// Capped returns o with the readable offsets of the user's topics lowered to those at which a bounded run stops, so that nothing
+// waits for the records after them. In other runs it returns o. k may be nil.
+func (k *Timekeeper) Capped(o Offsets) Offsets {
+	if k == nil || k.bound == nil {
+		return o
+	}
+	return cappedOffsets{o, k}
+}
+
+type cappedOffsets struct {
+	Offsets
 	k *Timekeeper
 }
 
 // Readable implements Offsets.
-func (c cappedLog) Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
-	ends, err := c.Log.Readable(ctx, tps)
-	c.k.Cap(ends)
+func (c cappedOffsets) Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	ends, err := c.Offsets.Readable(ctx, tps)
+	c.k.mu.Lock()
+	defer c.k.mu.Unlock()
+	for tp, end := range ends {
+		if !c.k.setup.isRepartition(tp) {
+			stop, _ := c.k.bound.stop(tp, nil)
+			ends[tp] = min(end, stop)
+		}
+	}
 	return ends, err
 }

@@ -25,7 +25,7 @@ func (w *Worker) openTask(s *slot, b bounds) error {
 		if wiped || !errors.Is(err, statestore.ErrChanged) && !errors.Is(err, statestore.ErrCorrupt) {
 			return err
 		}
-		if store := unloggedStore(&w.o.Program.Graph().Subtopologies[s.id.Subtopology]); store != "" {
+		if store := taskdb.UnloggedStore(w.subtopology(s.id)); store != "" {
 			return fmt.Errorf("state was not wiped because store %s has no changelog to restore from; "+
 				"call App.CleanUp to start without its content: %w", store, err)
 		}
@@ -37,18 +37,8 @@ func (w *Worker) openTask(s *slot, b bounds) error {
 	}
 }
 
-// unloggedStore returns the name of a persistent store without a changelog, or "".
-func unloggedStore(sub *graph.Subtopology) string {
-	for i := range sub.Stores {
-		if s := &sub.Stores[i]; s.Persistent && !s.Logged {
-			return s.Name
-		}
-	}
-	return ""
-}
-
 func (w *Worker) tryOpen(s *slot, b bounds) error {
-	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
+	sub := w.subtopology(s.id)
 	var err error
 	for i := range sub.Stores {
 		switch {
@@ -122,7 +112,7 @@ func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds)
 		}
 		c.Sources[tp.Topic] = taskdb.Source{Start: b.starts[tp], Next: next}
 	}
-	stores := slices.DeleteFunc(slices.Clone(w.o.Program.Graph().Subtopologies[s.id.Subtopology].Stores), func(store graph.Store) bool {
+	stores := slices.DeleteFunc(slices.Clone(w.subtopology(s.id).Stores), func(store graph.Store) bool {
 		return store.Persistent != persistent
 	})
 	dropped, err := taskdb.Reconcile(db, stores, c)

@@ -59,7 +59,7 @@ func (w *Worker) Figures() Figures {
 }
 
 func (w *Worker) storeFigures(s *slot) (stores []StoreFigures) {
-	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
+	sub := w.subtopology(s.id)
 	for i := range sub.Stores {
 		f := StoreFigures{Name: sub.Stores[i].Name}
 		if store, err := s.task.Host().Store(f.Name); err == nil {

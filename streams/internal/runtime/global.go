@@ -182,15 +182,11 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TopicPartition]int
 			tps = append(tps, TopicPartition{Topic: name, Partition: p})
 		}
 	}
-	starts, err := r.kafka.Starts(ctx, tps)
+	starts, ends, err := startsAndEnds(ctx, r.kafka, tps)
 	if err != nil {
-		return nil, fmt.Errorf("list start offsets: %w", err)
+		return nil, err
 	}
-	ends, err := r.kafka.Ends(ctx, tps)
-	if err == nil {
-		behind, err = r.kafka.Readable(ctx, tps)
-	}
-	if err != nil {
+	if behind, err = r.kafka.Readable(ctx, tps); err != nil {
 		return nil, fmt.Errorf("list end offsets: %w", err)
 	}
 	next, dropped, err := r.tables.Reconcile(ids, starts, ends)

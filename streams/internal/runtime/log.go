@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/runtime/task"
@@ -19,6 +20,17 @@ type Offsets interface {
 	// Readable returns the offset up to which each partition can be read now: the last stable offset under exactly-once,
 	// and otherwise the same as Ends.
 	Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
+}
+
+// startsAndEnds lists the start offsets of partitions, and then their end offsets.
+func startsAndEnds(ctx context.Context, o Offsets, tps []TopicPartition) (starts, ends map[TopicPartition]int64, err error) {
+	if starts, err = o.Starts(ctx, tps); err != nil {
+		return nil, nil, fmt.Errorf("list start offsets: %w", err)
+	}
+	if ends, err = o.Ends(ctx, tps); err != nil {
+		return nil, nil, fmt.Errorf("list end offsets: %w", err)
+	}
+	return starts, ends, nil
 }
 
 // Topic is one topic of a cluster, or one to create.

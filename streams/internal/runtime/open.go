@@ -95,18 +95,12 @@ func (w *Worker) bounds(ctx context.Context, sources, changelogs []TopicPartitio
 		if b.committed, err = w.kafka.Committed(ctx, sources); err != nil {
 			return b, fmt.Errorf("fetch committed offsets: %w", err)
 		}
-		if b.readable, err = w.kafka.Readable(ctx, sources); err != nil {
+		if b.readable, err = w.o.Time.Capped(w.kafka).Readable(ctx, sources); err != nil {
 			return b, fmt.Errorf("list end offsets: %w", err)
 		}
 	}
-	all := append(slices.Clone(sources), changelogs...)
-	if b.starts, err = w.kafka.Starts(ctx, all); err != nil {
-		return b, fmt.Errorf("list start offsets: %w", err)
-	}
-	if b.ends, err = w.kafka.Ends(ctx, all); err != nil {
-		return b, fmt.Errorf("list end offsets: %w", err)
-	}
-	return b, nil
+	b.starts, b.ends, err = startsAndEnds(ctx, w.kafka, slices.Concat(sources, changelogs))
+	return b, err
 }
 
 // maxOpenAttempts is how many times opening a database is retried while it is in use elsewhere.
@@ -163,6 +157,6 @@ func (w *Worker) startsAtEnd(tp TopicPartition, id TaskID) bool {
 	if w.o.Setup.isRepartition(tp) {
 		return false
 	}
-	n, _ := w.o.Program.Graph().Subtopologies[id.Subtopology].Source(tp.Topic)
+	n, _ := w.subtopology(id).Source(tp.Topic)
 	return n.StartsAtEnd(w.o.ResetToEnd)
 }

@@ -2,7 +2,6 @@ package runtime
 
 import (
 	"context"
-	"fmt"
 	"maps"
 
 	"github.com/weirstream/weir/streams/internal/fill"
@@ -43,15 +42,8 @@ func (w *Worker) plan(ctx context.Context, due []*slot, b *bounds) error {
 			retired = append(retired, TopicPartition{Topic: graph.ChangelogTopic(w.o.ApplicationID, h.Store), Partition: tasks[i].ID.Partition})
 		}
 	}
-	starts, err := w.kafka.Starts(ctx, retired)
-	if err != nil {
-		return fmt.Errorf("list start offsets: %w", err)
-	}
-	ends, err := w.kafka.Ends(ctx, retired)
-	if err != nil {
-		return fmt.Errorf("list end offsets: %w", err)
-	}
+	starts, ends, err := startsAndEnds(ctx, w.kafka, retired)
 	maps.Copy(b.starts, starts)
 	maps.Copy(b.ends, ends)
-	return nil
+	return err
 }

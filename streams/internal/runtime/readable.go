@@ -12,7 +12,7 @@ func (w *Worker) Readable(store string, f func(id TaskID, standby bool, s proces
 		return nil
 	}
 	for _, s := range w.order {
-		if _, ok := w.o.Program.Graph().Subtopologies[s.id.Subtopology].Store(store); ok && (s.state == running || s.follows(store)) {
+		if _, ok := w.subtopology(s.id).Store(store); ok && (s.state == running || s.follows(store)) {
 			if err := f(s.id, s.standby, s.task.Host()); err != nil {
 				return err
 			}

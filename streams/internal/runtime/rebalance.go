@@ -65,9 +65,7 @@ func (w *Worker) Revoked(ctx context.Context, tps []TopicPartition) {
 			continue
 		}
 		w.log.Info("task revoked", slog.String("task", s.id.String()))
-		if err := w.remove(s); err != nil {
-			w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
-		}
+		w.warnOfClose(s, w.remove(s))
 	}
 	w.assignment.markPending() // revoked tasks may become standbys
 	w.o.OnChange()
@@ -88,9 +86,7 @@ func (w *Worker) Lost(ctx context.Context, tps []TopicPartition) {
 	}
 	for _, s := range lost {
 		w.log.Warn("task lost", slog.String("task", s.id.String()))
-		if err := w.remove(s); err != nil {
-			w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
-		}
+		w.warnOfClose(s, w.remove(s))
 	}
 	w.assignment.markPending()
 	w.o.OnChange()

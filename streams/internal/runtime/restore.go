@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -36,18 +37,7 @@ const (
 
 // String returns the name of the step.
 func (s RestoreStep) String() string {
-	switch s {
-	case RestoreStart:
-		return "start"
-	case RestoreBatch:
-		return "batch"
-	case RestoreEnd:
-		return "end"
-	case RestoreSuspended:
-		return "suspended"
-	default:
-		return "unknown"
-	}
+	return cmp.Or(map[RestoreStep]string{RestoreStart: "start", RestoreBatch: "batch", RestoreEnd: "end", RestoreSuspended: "suspended"}[s], "unknown")
 }
 
 // RestoreEvent reports the progress of restoring one store from its changelog.

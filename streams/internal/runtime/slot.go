@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/assign"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
@@ -24,18 +25,7 @@ const (
 
 // String returns the name of the state.
 func (s state) String() string {
-	switch s {
-	case opening:
-		return "opening"
-	case restoring:
-		return "restoring"
-	case running:
-		return "running"
-	case following:
-		return "following"
-	default:
-		return "unknown"
-	}
+	return [...]string{opening: "opening", restoring: "restoring", running: "running", following: "following"}[s]
 }
 
 // slot is a worker's state for one active or standby task.
@@ -64,6 +54,10 @@ type slot struct {
 	paused   map[TopicPartition]bool
 	stalls   map[TopicPartition]*stall
 	need     need // as of the task's last tick
+}
+
+func (w *Worker) subtopology(id TaskID) *graph.Subtopology {
+	return &w.o.Program.Graph().Subtopologies[id.Subtopology]
 }
 
 // status returns the state that users see.
@@ -103,8 +97,11 @@ func (w *Worker) launch(s *slot) error {
 }
 
 // closeDirty closes a task without a commit.
-func (w *Worker) closeDirty(s *slot) {
-	if err := w.closeSlot(s); err != nil {
+func (w *Worker) closeDirty(s *slot) { w.warnOfClose(s, w.closeSlot(s)) }
+
+// warnOfClose logs the error of closing a task, if there is one.
+func (w *Worker) warnOfClose(s *slot, err error) {
+	if err != nil {
 		w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
 	}
 }

@@ -153,9 +153,6 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.bounded() {
-		kafka = cappedLog{kafka, w.o.Time}
-	}
 	w.kafka, w.lastCommit = kafka, time.Now()
 	if len(w.o.Setup.Topics) == 0 { // no assignment will arrive
 		w.joined = true
@@ -536,7 +533,7 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 	defer w.mu.Unlock()
 	var missing, standby error
 	for _, s := range w.order {
-		if _, ok := w.o.Program.Graph().Subtopologies[s.id.Subtopology].Store(store); !ok {
+		if _, ok := w.subtopology(s.id).Store(store); !ok {
 			continue
 		}
 		if s.standby && !stale {

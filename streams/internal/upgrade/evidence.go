@@ -244,5 +244,5 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 // shared topic do not prove that it has ever run, and a task with room for its mark would have one.
 func (g *Guard) returnsUnmarked(f *fill.Feed, old *topology.Snapshot, s *groupState) bool {
 	return len(s.marks[f.Mark("")]) == 0 && old.WasRemoved(describeOutput(g.feeds, f)) &&
-		(!g.feeds.SharesTopic(f) || g.feeds.Crowded(g.feeds.Subtopology[f.Node.Name]))
+		(!f.SharesTopic || g.feeds.Crowded(g.feeds.Subtopology[f.Node.Name]))
 }

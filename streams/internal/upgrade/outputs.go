@@ -43,7 +43,7 @@ func (d *deploy) keepsKeys(f *fill.Feed, change, why, which string, former []str
 
 // formerOutput returns how the saved topology has computed the rows of an output, if that was in another way.
 func (d *deploy) formerOutput(f *fill.Feed) (former *topology.Output) {
-	now, shared := describeOutput(d.feeds, f), d.feeds.SharesTopic(f)
+	now, shared := describeOutput(d.feeds, f), f.SharesTopic
 	if len(d.old.Outputs) == 0 && d.missed(f) { // a version without stores has saved no topology, so only the marks tell
 		return &topology.Output{Tables: now.Tables[:1]}
 	}

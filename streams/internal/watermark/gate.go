@@ -34,9 +34,6 @@ func (t *Timeline) Gate(nodes ...string) *Gate {
 
 // StoreGate returns the gate for the expiry of a store, whose rows must stay while any node that uses it may need them.
 func (t *Timeline) StoreGate(s *graph.Store) *Gate {
-	if t.plan == nil {
-		return &Gate{timeline: t}
-	}
 	g := &Gate{timeline: t, store: s, nodes: t.plan.users(t.sub, s.Name)}
 	t.gates = append(t.gates, g)
 	g.link()

@@ -91,3 +91,16 @@ func Decode(text string) Metadata {
 	}
 	return m
 }
+
+// MergeMarks adds marks to dst, which may be nil. The higher of two values wins. It returns the result.
+func MergeMarks(dst, marks map[string]int64) map[string]int64 {
+	if dst == nil {
+		dst = map[string]int64{}
+	}
+	for name, n := range marks {
+		if old, ok := dst[name]; !ok || n > old {
+			dst[name] = n
+		}
+	}
+	return dst
+}

@@ -36,11 +36,7 @@ func (t *Task) limitExpiry(s *storeState) {
 	})
 }
 
-// expiryHeaderKey is the header of a changelog record that has the time by which the store's rows had expired, as a big-endian
-// int64. Without it that is the time of the row, and a restore would drop rows that records on their way still need.
-const expiryHeaderKey = "weir.time"
-
-// expiryHeader is memory for that header.
+// expiryHeader is memory for a [taskdb.ExpiryHeader].
 type expiryHeader struct {
 	list  [1]processor.Header
 	value [8]byte
@@ -52,13 +48,13 @@ func (h *expiryHeader) headers(s taskdb.Rows) []processor.Header {
 	if !lags {
 		return nil
 	}
-	h.list[0] = processor.Header{Key: expiryHeaderKey, Value: binary.BigEndian.AppendUint64(h.value[:0], uint64(at))}
+	h.list[0] = processor.Header{Key: taskdb.ExpiryHeader, Value: binary.BigEndian.AppendUint64(h.value[:0], uint64(at))}
 	return h.list[:]
 }
 
 func expiryTimeOf(r *processor.Message) int64 {
 	for _, h := range r.Headers {
-		if h.Key == expiryHeaderKey && len(h.Value) == 8 {
+		if h.Key == taskdb.ExpiryHeader && len(h.Value) == 8 {
 			return int64(binary.BigEndian.Uint64(h.Value))
 		}
 	}

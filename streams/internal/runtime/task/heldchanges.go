@@ -24,18 +24,13 @@ type heldChanges struct {
 	tombstones map[string]int64 // their timestamps, by key
 }
 
-// holdsChanges reports whether any changes can be held back.
-func (c *changelog) holdsChanges() bool { return !c.t.o.Transactional && c.t.sync != nil }
-
-// holdsTombstones reports whether the store's tombstones are held back.
-func (c *changelog) holdsTombstones() bool {
-	return c.holdsChanges() && (c.s.Desc.Kind == graph.KeyValue || c.s.Desc.Kind == graph.Session)
-}
-
 // holdBack keeps a change for [Task.logHeldChanges] if it has to wait, and reports whether it did.
 func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
+	if c.t.o.Transactional || c.t.sync == nil {
+		return false
+	}
 	held := &c.s.held
-	if value == nil && c.holdsTombstones() { // the tombstones of windows and versions keep their place among the rows
+	if kind := c.s.Desc.Kind; value == nil && (kind == graph.KeyValue || kind == graph.Session) { // the tombstones of windows and versions keep their place among the rows
 		if held.tombstones == nil {
 			held.tombstones = map[string]int64{}
 		}
@@ -43,7 +38,7 @@ func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 		return true
 	}
 	delete(held.tombstones, string(key))
-	if !c.holdsChanges() || !c.s.Desc.WaitsForOutput(key) {
+	if !c.s.Desc.WaitsForOutput(key) {
 		return false
 	}
 	held.rows.add(key, value, timestamp)

@@ -97,11 +97,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 			q.reports.metadata.Progress = new(q.input.Progress(nil))
 		}
 	}
-	for name, n := range m.Marks {
-		if old, ok := t.commit.Marks[name]; !ok || n > old {
-			t.commit.Marks[name] = n
-		}
-	}
+	commit.MergeMarks(t.commit.Marks, m.Marks)
 }
 
 func (t *Task) queue(tp TopicPartition) *queue {

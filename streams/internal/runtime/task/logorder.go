@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+
+	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
 // Without transactions, a failure can leave the changelog with only the first records of a flush. A new sliding window is computed
@@ -43,10 +45,9 @@ func logAll(changes []change, log func(key, value []byte, timestamp int64) error
 	return nil
 }
 
-// windowStart returns the start of a change's window. Its key ends with that and a sequence number.
+// windowStart returns the start of a change's window.
 func (w *change) windowStart() int64 {
-	const tail = 12
-	return int64(binary.BigEndian.Uint64(w.key[len(w.key)-tail:]))
+	return int64(binary.BigEndian.Uint64(w.key[len(w.key)-taskdb.WindowKeyTail:]))
 }
 
 // flush flushes the store, and sends its changes in an order that a failure may interrupt.

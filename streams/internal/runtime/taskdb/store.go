@@ -149,3 +149,13 @@ func (s *Store) Save(b *statestore.Batch, p Positions) (unlogged bool) {
 	}
 	return s.Backfill != nil || s.Desc.Persistent && !s.Desc.Logged
 }
+
+// UnloggedStore returns the name of a persistent store without a changelog, or "".
+func UnloggedStore(sub *graph.Subtopology) string {
+	for i := range sub.Stores {
+		if s := &sub.Stores[i]; s.Persistent && !s.Logged {
+			return s.Name
+		}
+	}
+	return ""
+}

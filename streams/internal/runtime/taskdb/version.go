@@ -17,16 +17,7 @@ import (
 // That holds after any crash, with or without transactions, and whatever happens to the offsets. A position in the offsets'
 // metadata would not do, because without transactions the changelog can be ahead of it.
 
-// versionHeader has the version of a changelog record in decimal. It is followed by migratingSuffix if the rows with later keys
-// are at the previous version, and before that by orderSeparator and the [RowOrder], unless that is 0. Records of version 0 do not
-// have it.
-const (
-	versionHeader   = "__streams.version"
-	orderSeparator  = "/"
-	migratingSuffix = "m"
-)
-
-// A task's database has the same information.
+// A task's database has the same information as the last [VersionHeader].
 const (
 	versionKey   = "version/" // a position; + store: twice the version, plus one while it is being reached
 	cursorPrefix = "\xffm"    // a row; + store: the order as a varint, and the changelog key of the last converted row
@@ -38,7 +29,7 @@ type Version struct {
 	Migrating bool   // only the rows up to Last have that version
 	Last      []byte // a changelog key
 	Order     int64  // the [RowOrder] that "up to" refers to
-	header    []byte // the value of versionHeader; nil for version 0
+	header    []byte // the value of VersionHeader; nil for version 0
 }
 
 // RowOrder identifies the order of a store's rows. Windows and sessions are sorted by segment first, whose length follows from the
@@ -53,7 +44,7 @@ func (v *Version) Set(number int, migrating bool) {
 			v.header = strconv.AppendInt(append(v.header, orderSeparator...), v.Order, 10)
 		}
 		if migrating {
-			v.header = append(v.header, migratingSuffix...)
+			v.header = append(v.header, MigratingSuffix...)
 		}
 	}
 }
@@ -88,12 +79,12 @@ func (v *Version) save(store string, b *statestore.Batch, positions Positions) {
 func (v *Version) restore(r *processor.Message) error {
 	var header []byte
 	for _, h := range r.Headers {
-		if h.Key == versionHeader {
+		if h.Key == VersionHeader {
 			header = h.Value
 		}
 	}
 	if !bytes.Equal(header, v.header) {
-		text, migrating := bytes.CutSuffix(header, []byte(migratingSuffix))
+		text, migrating := bytes.CutSuffix(header, []byte(MigratingSuffix))
 		text, order, _ := bytes.Cut(text, []byte(orderSeparator))
 		number, _ := strconv.Atoi(string(text))
 		switch {
@@ -114,5 +105,5 @@ func (v *Version) restore(r *processor.Message) error {
 
 // AppendHeader appends the header that the store's changelog records have at this version, which must not be 0.
 func (v *Version) AppendHeader(dst []processor.Header) []processor.Header {
-	return append(dst, processor.Header{Key: versionHeader, Value: v.header})
+	return append(dst, processor.Header{Key: VersionHeader, Value: v.header})
 }
