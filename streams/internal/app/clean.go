@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// deletedPrefix marks a directory that is being deleted. Renaming it first means that a crash never leaves a partially
+// deletedPrefix starts the name of a directory that is being deleted. Renaming it first means that a crash never leaves a partially
 // deleted task directory.
 const deletedPrefix = "deleted-"
 

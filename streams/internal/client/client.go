@@ -55,7 +55,7 @@ type Worker struct {
 	polled      pollBuffer
 	recycles    bool // see mayRecycle
 	ids         topicIDs
-	probes      probeSlots
+	peeks       peekSlots
 	tracked     map[string]bool
 	sender      *sender // uses cl, or with transactions a separate client; then nil before Begin
 	inTxn       bool    // a transaction has begun
@@ -80,7 +80,7 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 	w := &Worker{
 		o: o, kill: kill, log: o.Logger, member: membership{worker: r, owned: map[runtime.TopicPartition]bool{}},
 		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TopicPartition][16]byte{}},
-		probes: make(probeSlots, maxProbes),
+		peeks: make(peekSlots, maxPeeks),
 	}
 	for _, topic := range o.Changelogs {
 		w.tracked[topic] = true

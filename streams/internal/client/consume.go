@@ -31,8 +31,8 @@ func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]run
 	return w.polled.convert(fetches), nil
 }
 
-// Probe implements runtime.Log.
-func (w *Worker) Probe(ctx context.Context, tp runtime.TopicPartition, from int64) (next, end int64, err error) {
+// Peek implements runtime.Log.
+func (w *Worker) Peek(ctx context.Context, tp runtime.TopicPartition, from int64) (next, end int64, err error) {
 	if end, err = w.listOffset(ctx, tp, latestOffset); err != nil || from >= end {
 		return from, end, err
 	}
@@ -41,7 +41,7 @@ func (w *Worker) Probe(ctx context.Context, tp runtime.TopicPartition, from int6
 		return from, end, err
 	}
 	for next = max(from, start); next < end; {
-		past, err := w.probes.run(ctx, next, func() (int64, error) {
+		past, err := w.peeks.run(ctx, next, func() (int64, error) {
 			past, _, err := kafka.Tail(ctx, w.cl, tp.Topic, tp.Partition, next, w.transactional())
 			return past, err
 		})
@@ -79,23 +79,23 @@ func (w *Worker) listOffset(ctx context.Context, tp runtime.TopicPartition, time
 	return partition.Offset, classifyLookup(kerr.ErrorForCode(partition.ErrorCode))
 }
 
-// A probe fetches up to 1 MB if the partition has records. Under a backlog, hundreds of partitions wait for their turn
-// in the client's fetches, and probing them all would read the backlog twice.
+// A peek fetches up to 1 MB if the partition has records. Under a backlog, hundreds of partitions wait for their turn
+// in the client's fetches, and peeking at them all would read the backlog twice.
 const (
-	maxProbes     = 8               // concurrent probes
-	probeCooldown = time.Second     // how long a probe that found records keeps its slot
-	probeSlotWait = 2 * time.Second // how long a probe waits for a slot
+	maxPeeks     = 8               // concurrent peeks
+	peekCooldown = time.Second     // how long a peek that found records keeps its slot
+	peekSlotWait = 2 * time.Second // how long a peek waits for a slot
 )
 
-// probeSlots limits the fetches of probes. Its capacity is maxProbes.
-type probeSlots chan struct{}
+// peekSlots limits the fetches of peeks. Its capacity is maxPeeks.
+type peekSlots chan struct{}
 
 // run calls fetch and returns the offset that it reached. If no slot is free it returns next, so that the task keeps
-// waiting and probes again.
-func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, error)) (int64, error) {
+// waiting and peeks again.
+func (s peekSlots) run(ctx context.Context, next int64, fetch func() (int64, error)) (int64, error) {
 	select {
 	case s <- struct{}{}:
-	case <-time.After(probeSlotWait):
+	case <-time.After(peekSlotWait):
 		return next, nil
 	case <-ctx.Done():
 		return next, ctx.Err()
@@ -104,7 +104,7 @@ func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, er
 	if past > next {
 		<-s
 	} else {
-		time.AfterFunc(probeCooldown, func() { <-s })
+		time.AfterFunc(peekCooldown, func() { <-s })
 	}
 	return past, err
 }

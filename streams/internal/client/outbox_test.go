@@ -138,7 +138,7 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 	for end := int64(0); end == 0; { // until the broker aborts
 		_, err := w.Poll(ctx, 50*time.Millisecond, 1)
 		check(t, err)
-		_, end, err = w.Probe(ctx, out, 0)
+		_, end, err = w.Peek(ctx, out, 0)
 		check(t, err)
 	}
 	err := w.Commit(ctx, nil)
@@ -158,13 +158,13 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 	}
 }
 
-func TestProbeOnBroker(t *testing.T) {
+func TestPeekOnBroker(t *testing.T) {
 	t.Parallel()
 	ctx, out := t.Context(), runtime.TopicPartition{Topic: "out"}
 	w, adm := transactionalWorker(t, time.Minute)
 	want := func(what string, from, next, end int64) {
 		t.Helper()
-		if n, e, err := w.Probe(ctx, out, from); err != nil || n != next || e != end {
+		if n, e, err := w.Peek(ctx, out, from); err != nil || n != next || e != end {
 			t.Errorf("%s: next %d, end %d, %v; want %d and %d", what, n, e, err, next, end)
 		}
 	}

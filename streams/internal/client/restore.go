@@ -36,7 +36,7 @@ func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, err
 	}
 	r, committed := &restorer{cl: cl}, o.TransactionalID != ""
 	r.polled.readCommitted, r.tails.byTP = committed, map[runtime.TopicPartition]*tail{}
-	r.tails.probe = func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error) {
+	r.tails.peek = func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error) {
 		return kafka.Tail(ctx, cl, tp.Topic, tp.Partition, next, committed)
 	}
 	return r, nil
@@ -61,12 +61,12 @@ func (r *restorer) poll(ctx context.Context, wait time.Duration, limit int) ([]r
 			return nil, classify(fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err))
 		}
 	}
-	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a probe outlives the poll
+	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a peek outlives the poll
 }
 
 func (r *restorer) close() {
 	r.cl.Close()
-	r.tails.probing.Wait()
+	r.tails.peeking.Wait()
 }
 
 // Restore implements runtime.Log.

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// The initial and maximum time that a partition may be idle before it is probed.
+// The initial and maximum time that a partition may be idle before it is peeked at.
 const (
 	minTailWait = 250 * time.Millisecond
 	maxTailWait = 5 * time.Second
@@ -18,22 +18,22 @@ const (
 
 // tails advances partitions past trailing offsets whose records or markers were removed by compaction. The client skips
 // those silently, so a restore would never reach the end offset. Only a broker response advances a position; elapsed
-// time only decides when to probe.
+// time only decides when to peek.
 type tails struct {
-	probe   func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error)
+	peek    func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error)
 	byTP    map[runtime.TopicPartition]*tail
-	results chan []tailProbe // capacity 1; nil while no probe is running
-	probing sync.WaitGroup
+	results chan []tailPeek // capacity 1; nil while no peek is running
+	peeking sync.WaitGroup
 }
 
 // tail is the read state of one partition.
 type tail struct {
 	next, end int64
 	due       time.Time
-	probes    int // since the last record
+	peeks     int // since the last record
 }
 
-type tailProbe struct {
+type tailPeek struct {
 	tp              runtime.TopicPartition
 	tail            *tail
 	next, past, end int64
@@ -45,10 +45,10 @@ func (t *tails) begin(tp runtime.TopicPartition, at int64) {
 }
 
 func (t *tail) move(next int64) {
-	t.next, t.probes, t.due = next, 0, time.Now().Add(minTailWait)
+	t.next, t.peeks, t.due = next, 0, time.Now().Add(minTailWait)
 }
 
-// follow records a poll's progress and appends the progress that probes have found. It never blocks: probes run in the
+// follow records a poll's progress and appends the progress that peeks have found. It never blocks: peeks run in the
 // background until ctx is done.
 func (t *tails) follow(ctx context.Context, fetched []runtime.Fetched) []runtime.Fetched {
 	for i := range fetched {
@@ -75,38 +75,38 @@ func (t *tails) follow(ctx context.Context, fetched []runtime.Fetched) []runtime
 	default:
 	}
 	if t.results == nil {
-		t.probeDue(ctx)
+		t.peekDue(ctx)
 	}
 	return fetched
 }
 
-func (t *tails) probeDue(ctx context.Context) {
-	var due []tailProbe
+func (t *tails) peekDue(ctx context.Context) {
+	var due []tailPeek
 	now := time.Now()
 	for tp, of := range t.byTP {
-		// A partition that seems caught up is probed too, rarely, since a new leader may have reported a low end offset.
+		// A partition that seems caught up is peeked at too, rarely, since a new leader may have reported a low end offset.
 		if !now.Before(of.due) && (of.next < of.end || now.Sub(of.due) >= idleTailWait) {
-			of.probes++
-			of.due = now.Add(env.Backoff{Min: 2 * minTailWait, Max: maxTailWait}.Delay(of.probes))
-			due = append(due, tailProbe{tp: tp, tail: of, next: of.next})
+			of.peeks++
+			of.due = now.Add(env.Backoff{Min: 2 * minTailWait, Max: maxTailWait}.Delay(of.peeks))
+			due = append(due, tailPeek{tp: tp, tail: of, next: of.next})
 		}
 	}
 	if len(due) == 0 {
 		return
 	}
-	results := make(chan []tailProbe, 1)
+	results := make(chan []tailPeek, 1)
 	t.results = results
-	t.probing.Go(func() {
+	t.peeking.Go(func() {
 		for i := range due {
 			a := &due[i]
 			var err error
-			if a.past, a.end, err = t.probe(ctx, a.tp, a.next); err != nil {
-				a.past, a.end = a.next, -1 // it is probed again; polls report any broker error
+			if a.past, a.end, err = t.peek(ctx, a.tp, a.next); err != nil {
+				a.past, a.end = a.next, -1 // it is peeked at again; polls report any broker error
 			}
 		}
 		results <- due
 	})
 }
 
-// idleTailWait is the interval between probes of a partition that is caught up.
+// idleTailWait is the interval between peeks of a partition that is caught up.
 const idleTailWait = 30 * time.Second

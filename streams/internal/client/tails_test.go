@@ -10,13 +10,13 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-func TestOnlyAProbeAdvancesPastAnEmptyTail(t *testing.T) {
+func TestOnlyAPeekAdvancesPastAnEmptyTail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tp, probes := runtime.TopicPartition{Topic: "log"}, 0
+		tp, peeks := runtime.TopicPartition{Topic: "log"}, 0
 		past, err := int64(0), errors.New("unavailable")
-		tails := &tails{byTP: map[runtime.TopicPartition]*tail{}, probe: func(_ context.Context, _ runtime.TopicPartition, next int64) (int64, int64, error) {
-			probes++
+		tails := &tails{byTP: map[runtime.TopicPartition]*tail{}, peek: func(_ context.Context, _ runtime.TopicPartition, next int64) (int64, int64, error) {
+			peeks++
 			return max(next, past), 9, err
 		}}
 		reached := func(after time.Duration) (next int64) {
@@ -41,9 +41,9 @@ func TestOnlyAProbeAdvancesPastAnEmptyTail(t *testing.T) {
 		if next := reached(2 * maxTailWait); next != 9 {
 			t.Errorf("went to %d, want the end", next)
 		}
-		probes = 0
-		if reached(time.Minute); probes > 2 {
-			t.Errorf("sent %d probes for a partition at its end", probes)
+		peeks = 0
+		if reached(time.Minute); peeks > 2 {
+			t.Errorf("sent %d peeks for a partition at its end", peeks)
 		}
 	})
 }

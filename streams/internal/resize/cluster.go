@@ -123,8 +123,8 @@ func (m *mover) requireStopped(ctx context.Context) error {
 	return nil
 }
 
-// mark sets the marker. The broker rejects that if an instance has joined.
-func (m *mover) mark(ctx context.Context) error {
+// setFlag sets the flag that keeps instances from starting. The broker rejects that if an instance has joined.
+func (m *mover) setFlag(ctx context.Context) error {
 	err := retry(ctx, func() error { return m.saved.MarkResizing(ctx, true) })
 	if errors.Is(err, kerr.UnknownMemberID) {
 		return refuse("an instance has started: stop it first")
@@ -132,14 +132,14 @@ func (m *mover) mark(ctx context.Context) error {
 	return err
 }
 
-// unmark clears the marker. Deleting the journal topic would too, but not at once.
-func (m *mover) unmark(ctx context.Context) error {
+// clearFlag clears the flag. Deleting the journal topic would too, but not at once.
+func (m *mover) clearFlag(ctx context.Context) error {
 	offsets, err := m.saved.Offsets(ctx)
 	if err != nil || !m.saved.MarkedResizing(offsets) {
 		return err
 	}
 	if err := m.requireStopped(ctx); err != nil {
-		return fmt.Errorf("%v", err) //nolint:errorlint // the marker remains, so this is not an ErrRefused
+		return fmt.Errorf("%v", err) //nolint:errorlint // the flag remains, so this is not an ErrRefused
 	}
 	return retry(ctx, func() error { return m.saved.MarkResizing(ctx, false) })
 }

@@ -2,12 +2,12 @@
 //
 // A changelog must keep its name, and Kafka cannot rename a topic. Its records are therefore copied twice:
 //
-//  1. A marker in the group's offsets keeps instances from starting.
+//  1. A flag in the group's offsets keeps instances from starting.
 //  2. Each changelog is copied to a staging topic with the new partitions, and the copy is read back and checked. The old state is
-//     untouched so far: a failure removes the copies and the marker, and a repeated call plans anew.
+//     untouched so far: a failure removes the copies and the flag, and a repeated call plans anew.
 //  3. The plan, the checksums and the new offsets are written to the journal. From here on, a repeated call only goes forward.
 //  4. The sources and repartition topics grow. Each changelog is recreated, filled from its staging topic, and checked.
-//  5. The offsets are committed, and the staging topics, the marker and the journal are removed.
+//  5. The offsets are committed, and the staging topics, the flag and the journal are removed.
 //
 // All records are written in transactions with one ID, so a later call fences an earlier one. To delete a topic, a call looks up
 // the topic's ID, writes to the journal, and then deletes by ID. A fenced call thus deletes nothing that its successor has created.
@@ -235,7 +235,7 @@ func (m *mover) begin(ctx context.Context) (*journal, error) {
 
 // prepare does all that leaves the old state intact.
 func (m *mover) prepare(ctx context.Context, p *plan) (*journal, error) {
-	if err := m.mark(ctx); err != nil {
+	if err := m.setFlag(ctx); err != nil {
 		return nil, err
 	}
 	before, err := m.observe(ctx, p)
@@ -252,10 +252,10 @@ func (m *mover) prepare(ctx context.Context, p *plan) (*journal, error) {
 	if j.Offsets, err = p.newOffsets(before); err != nil {
 		return nil, err
 	}
-	if err := m.writeJournal(ctx, &journal{}); err != nil { // a fenced call must not set the marker again
+	if err := m.writeJournal(ctx, &journal{}); err != nil { // a fenced call must not set the flag again
 		return nil, err
 	}
-	if err := m.mark(ctx); err != nil {
+	if err := m.setFlag(ctx); err != nil {
 		return nil, err
 	}
 	after, err := m.observe(ctx, p)
@@ -278,7 +278,7 @@ func (m *mover) abandon(ctx context.Context, cause error) error {
 	case fenced(err): // the cause may be a change that the other call has made
 		return err
 	case err != nil:
-		return fmt.Errorf("%v; then: %w", cause, err) //nolint:errorlint // the marker may remain, so this is not an ErrRefused
+		return fmt.Errorf("%v; then: %w", cause, err) //nolint:errorlint // the flag may remain, so this is not an ErrRefused
 	case errors.Is(cause, ErrRefused):
 		return cause
 	}
@@ -312,7 +312,7 @@ func (m *mover) finish(ctx context.Context, j *journal) error {
 	return m.cleanUp(ctx, j)
 }
 
-// cleanUp removes the staging topics, the marker and the journal.
+// cleanUp removes the staging topics, the flag and the journal.
 func (m *mover) cleanUp(ctx context.Context, j *journal) error {
 	topics, err := m.topics(ctx)
 	if err == nil {
@@ -330,7 +330,7 @@ func (m *mover) cleanUp(ctx context.Context, j *journal) error {
 			return err
 		}
 	}
-	if err := m.unmark(ctx); err != nil {
+	if err := m.clearFlag(ctx); err != nil {
 		return err
 	}
 	return m.saved.Delete(ctx, m.saved.ResizeTopic(), topics[m.saved.ResizeTopic()].id)

@@ -198,7 +198,7 @@ func (l *fakeLog) read(from map[TopicPartition]int64, paused map[TopicPartition]
 	return got
 }
 
-func (c *cluster) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
+func (c *cluster) Peek(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
 	ends, err := c.Ends(ctx, []TopicPartition{tp})
 	return from, ends[tp], err
 }

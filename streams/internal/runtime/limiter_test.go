@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-func (l *txnLog) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
+func (l *txnLog) Peek(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
 	ends, err := l.Readable(ctx, []TopicPartition{tp})
 	return from, ends[tp], err
 }
@@ -265,12 +265,12 @@ func TestLimitsGrowBack(t *testing.T) {
 	}
 }
 
-// unavailableLog simulates a broker that may be unavailable for fetches of "in2" and for probes. "in2" may end in offsets
+// unavailableLog simulates a broker that may be unavailable for fetches of "in2" and for peeks. "in2" may end in offsets
 // without records.
 type unavailableLog struct {
 	*fakeLog
 	unavailable atomic.Bool
-	hang        bool // while unavailable, probes hang instead of failing
+	hang        bool // while unavailable, peeks hang instead of failing
 	tail        int64
 }
 
@@ -285,7 +285,7 @@ func (l *unavailableLog) Poll(ctx context.Context, wait time.Duration, limit int
 	return got, err
 }
 
-func (l *unavailableLog) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
+func (l *unavailableLog) Peek(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
 	switch {
 	case l.unavailable.Load() && l.hang:
 		<-ctx.Done()
@@ -293,7 +293,7 @@ func (l *unavailableLog) Probe(ctx context.Context, tp TopicPartition, from int6
 	case l.unavailable.Load():
 		return 0, 0, fmt.Errorf("%w: connection refused", ErrRetry)
 	}
-	if next, end, err = l.fakeLog.Probe(ctx, tp, from); next >= end {
+	if next, end, err = l.fakeLog.Peek(ctx, tp, from); next >= end {
 		next += l.tail
 	}
 	return next, end + l.tail, err
@@ -333,7 +333,7 @@ func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 			b.startTasks(2)
 			time.Sleep(3 * time.Minute)
 			l.unavailable.Store(false)
-			time.Sleep(probeTimeout + 2*maxProbeWait)
+			time.Sleep(peekTimeout + 2*maxPeekWait)
 			b.end()
 			if got := strings.Join(order, ", "); got != "other task, row, event" {
 				t.Errorf("processed %s", got)

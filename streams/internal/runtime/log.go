@@ -71,7 +71,7 @@ type Fetched struct {
 	End      int64     // end offset reported by the broker; below earlier records if the log was truncated
 }
 
-// Log is one worker's Kafka client: a member of the application's group, and a producer. Only Subscribe, Probe, Kill
+// Log is one worker's Kafka client: a member of the application's group, and a producer. Only Subscribe, Peek, Kill
 // and the methods of Offsets may be called concurrently with other methods.
 //
 // The work between two commits is a commit cycle. Under at-least-once, Begin does nothing, Commit waits until all sent
@@ -91,9 +91,9 @@ type Log interface {
 	Resume(tps []TopicPartition)
 	// Seek sets the fetch position of assigned partitions.
 	Seek(to map[TopicPartition]int64)
-	// Probe queries the broker about a partition that has been read up to from. It returns the first offset at or after
+	// Peek queries the broker about a partition that has been read up to from, without consuming it. It returns the first offset at or after
 	// from that may hold a record, and the readable end offset. Records remain only if next is below end.
-	Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error)
+	Peek(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error)
 	// BufferedBytes returns the size of the sent records that are held in memory until the commit.
 	BufferedBytes() int
 	// Begin starts the commit cycle that the next Commit or Abort ends. Once it returns, no earlier cycle of this worker can

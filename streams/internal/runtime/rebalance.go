@@ -67,7 +67,7 @@ func (w *Worker) Revoked(ctx context.Context, tps []TopicPartition) {
 		w.log.Info("task revoked", slog.String("task", s.id.String()))
 		w.warnOfClose(s, w.remove(s))
 	}
-	w.assignment.markPending() // revoked tasks may become standbys
+	w.assignment.setPending() // revoked tasks may become standbys
 	w.o.OnChange()
 }
 
@@ -88,7 +88,7 @@ func (w *Worker) Lost(ctx context.Context, tps []TopicPartition) {
 		w.log.Warn("task lost", slog.String("task", s.id.String()))
 		w.warnOfClose(s, w.remove(s))
 	}
-	w.assignment.markPending()
+	w.assignment.setPending()
 	w.o.OnChange()
 }
 

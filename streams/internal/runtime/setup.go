@@ -69,7 +69,7 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 		s, err := prepare(ctx, admin, app, g, o)
 		switch missing, isMissing := errors.AsType[*missingError](err); {
 		case err == nil:
-			s.markNew(before)
+			s.addNewTopics(before)
 			return s, s.findAdded(ctx, admin, g, o)
 		case isMissing && o.OnMissing != nil:
 			if !waiting {
@@ -145,9 +145,9 @@ func existingSources(ctx context.Context, admin Admin, g *graph.Topology, o Setu
 	return describeSources(ctx, admin, g)
 }
 
-// markNew adds the topics that are not in before to [Setup.Added]. All their records were written after the application
+// addNewTopics adds the topics that are not in before to [Setup.Added]. All their records were written after the application
 // started, so none may be skipped.
-func (s *Setup) markNew(before map[string]Topic) {
+func (s *Setup) addNewTopics(before map[string]Topic) {
 	for topic, n := range s.Partitions {
 		if _, existed := before[topic]; before == nil || existed || slices.Contains(s.Repartitions, topic) {
 			continue

@@ -33,7 +33,7 @@ type slot struct {
 	id              TaskID
 	standby         bool
 	warmup          bool      // a standby that is meant to take over
-	lastProbe       time.Time // when the warm-up last triggered a probing rebalance
+	lastRejoin      time.Time // when the warm-up last triggered a probing rebalance
 	needsCheckpoint bool      // the standby has restored data that is not checkpointed yet
 
 	tps          []TopicPartition // assigned partitions
@@ -79,7 +79,7 @@ func (w *Worker) launch(s *slot) error {
 	s.paused, s.stalls = map[TopicPartition]bool{}, map[TopicPartition]*stall{}
 	for tp := range s.starts {
 		s.paused[tp] = false
-		if len(s.tps) > 1 && time.Since(s.opened) > firstProbeDelay {
+		if len(s.tps) > 1 && time.Since(s.opened) > firstPeekDelay {
 			s.task.SetEnd(tp, -1, -1) // the end offset from before a long restore is stale
 		}
 	}

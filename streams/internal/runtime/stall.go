@@ -9,11 +9,11 @@ import (
 // A task with several sources processes records in timestamp order, so it waits while one of its partitions has
 // unfetched records. No timeout can prove that there are none, because the broker may be unavailable. But after
 // compaction or deletion there may be no record just below the end offset, and a fetch does not report that. So the
-// worker probes stalled partitions in the background.
+// worker peeks at stalled partitions in the background.
 const (
-	firstProbeDelay  = 500 * time.Millisecond // delay before a stalled partition is first probed
-	maxProbeWait     = 5 * time.Second        // maximum interval between probes
-	probeTimeout     = 15 * time.Second       // after this, a probe is retried
+	firstPeekDelay   = 500 * time.Millisecond // delay before a stalled partition is first peeked at
+	maxPeekWait      = 5 * time.Second        // maximum interval between peeks
+	peekTimeout      = 15 * time.Second       // after this, a peek is retried
 	firstReportDelay = 10 * time.Second       // delay before a stall is first logged
 	reportInterval   = time.Minute
 )
@@ -22,13 +22,13 @@ const (
 type stall struct {
 	next     int64
 	since    time.Time
-	probeAt  time.Time
+	peekAt   time.Time
 	reportAt time.Time
-	result   chan probeResult // nil unless a probe is in flight
+	result   chan peekResult // nil unless a peek is in flight
 	reason   string
 }
 
-type probeResult struct {
+type peekResult struct {
 	next, end int64
 	err       error
 }
@@ -39,7 +39,7 @@ func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
 	for i := range fetched {
 		polled += len(fetched[i].Messages)
 	}
-	// Under a backlog, partitions only wait for their turn in the polls, and a probe would fetch their records a second time.
+	// Under a backlog, partitions only wait for their turn in the polls, and a peek would fetch their records a second time.
 	backlog := w.busy || polled > w.o.PollRecords/2
 	for _, s := range w.order {
 		if s.state != running {
@@ -47,20 +47,20 @@ func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
 		}
 		for _, tp := range s.tps {
 			in := s.task.Input(tp)
-			// With a single source, a probe only advances the offset to commit, which is urgent only if a barrier waits for it.
+			// With a single source, a peek only advances the offset to commit, which is urgent only if a barrier waits for it.
 			if !in.AwaitsFetch || len(s.tps) == 1 && backlog && len(w.barriers) == 0 {
 				delete(s.stalls, tp)
 				continue
 			}
 			st := s.stalls[tp]
 			if st == nil || st.next != in.Next {
-				st = &stall{next: in.Next, since: now, probeAt: now.Add(firstProbeDelay), reportAt: now.Add(firstReportDelay)}
+				st = &stall{next: in.Next, since: now, peekAt: now.Add(firstPeekDelay), reportAt: now.Add(firstReportDelay)}
 				if in.End < 0 {
-					st.probeAt = now
+					st.peekAt = now
 				}
 				s.stalls[tp] = st
 			}
-			w.probe(ctx, s, tp, st, now)
+			w.peek(ctx, s, tp, st, now)
 			if len(s.tps) > 1 && !now.Before(st.reportAt) {
 				st.reportAt = now.Add(reportInterval)
 				w.log.Warn("task is waiting for records from a source to preserve timestamp order", slog.String("task", s.id.String()),
@@ -71,11 +71,11 @@ func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
 	}
 }
 
-// probe handles the result of a stalled partition's probe, or starts a probe if one is due.
-func (w *Worker) probe(ctx context.Context, s *slot, tp TopicPartition, st *stall, now time.Time) {
+// peek handles the result of a stalled partition's peek, or starts a peek if one is due.
+func (w *Worker) peek(ctx context.Context, s *slot, tp TopicPartition, st *stall, now time.Time) {
 	select {
 	case a := <-st.result:
-		st.result, st.probeAt = nil, now.Add(min(max(firstProbeDelay, now.Sub(st.since)), maxProbeWait))
+		st.result, st.peekAt = nil, now.Add(min(max(firstPeekDelay, now.Sub(st.since)), maxPeekWait))
 		switch {
 		case a.err != nil:
 			st.reason = "cannot query the broker: " + a.err.Error()
@@ -86,19 +86,19 @@ func (w *Worker) probe(ctx context.Context, s *slot, tp TopicPartition, st *stal
 			delete(s.stalls, tp)
 		}
 	default:
-		if st.result != nil || now.Before(st.probeAt) {
+		if st.result != nil || now.Before(st.peekAt) {
 			return
 		}
-		result, kafka, from := make(chan probeResult, 1), w.kafka, st.next
+		result, kafka, from := make(chan peekResult, 1), w.kafka, st.next
 		st.result = result
 		if st.reason == "" {
 			st.reason = "the broker is not responding"
 		}
 		go func() {
-			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 			defer cancel()
-			next, end, err := kafka.Probe(ctx, tp, from)
-			result <- probeResult{next, end, err}
+			next, end, err := kafka.Peek(ctx, tp, from)
+			result <- peekResult{next, end, err}
 		}()
 	}
 }

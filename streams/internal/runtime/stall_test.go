@@ -2,7 +2,7 @@ package runtime
 
 import "testing"
 
-func TestASingleSourceIsNotProbedUnderABacklog(t *testing.T) {
+func TestASingleSourceIsNotPeekedAtUnderABacklog(t *testing.T) {
 	for _, tc := range []struct {
 		sources, polled int
 		watched         bool

@@ -35,8 +35,8 @@ func (a *taskAssignment) set(active, standby, warmup []TaskID) {
 	}
 }
 
-// markPending makes the next step apply the assignment again.
-func (a *taskAssignment) markPending() {
+// setPending makes the next step apply the assignment again.
+func (a *taskAssignment) setPending() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pending = true
@@ -133,7 +133,7 @@ func (w *Worker) applyAssignment() {
 		switch {
 		case !s.standby:
 		case wanted:
-			s.warmup, s.lastProbe = warmup, time.Time{}
+			s.warmup, s.lastRejoin = warmup, time.Time{}
 		case !active[s.id]:
 			w.log.Info("closing standby task", slog.String("task", s.id.String()))
 			if err := w.remove(s); err != nil {
@@ -231,8 +231,8 @@ func (w *Worker) updateStandby(s *slot, f *Fetched) error {
 func (w *Worker) checkWarmups() {
 	for _, s := range w.order {
 		if s.state == following && s.warmup && s.unrestored() <= w.o.AcceptableLag &&
-			(s.lastProbe.IsZero() || time.Since(s.lastProbe) >= w.o.ProbingInterval) {
-			s.lastProbe = time.Now()
+			(s.lastRejoin.IsZero() || time.Since(s.lastRejoin) >= w.o.ProbingInterval) {
+			s.lastRejoin = time.Now()
 			w.log.Info("warm-up has caught up", slog.String("task", s.id.String()), slog.Int64("behind", s.unrestored()))
 			w.kafka.Rejoin()
 		}

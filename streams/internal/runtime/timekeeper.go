@@ -36,13 +36,13 @@ type TimeOptions struct {
 	Logger   *slog.Logger
 }
 
-// need is how soon the tasks of a worker need new marks.
+// need is how soon the tasks of a worker need new frontiers.
 type need int
 
 const (
-	noMarks   need = iota
-	lazyMarks      // a watermark lags, which only delays the expiry of state
-	soonMarks      // results wait for a watermark
+	noNeed     need = iota
+	lazyNeed        // a watermark lags, which only delays the expiry of state
+	urgentNeed      // results wait for a watermark
 )
 
 const (
@@ -113,14 +113,14 @@ func (k *Timekeeper) closesIdleInput() bool { return k.o.IdleTime > 0 || k.bound
 func (k *Timekeeper) need() need {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	most := noMarks
+	most := noNeed
 	switch {
 	case len(k.sources) == 0:
-		return noMarks
+		return noNeed
 	case k.bound != nil:
-		most = soonMarks
+		most = urgentNeed
 	case k.o.IdleTime > 0, k.tracker.Legacy(): // no task waits beside an old instance, so none would notice that it has left
-		most = lazyMarks
+		most = lazyNeed
 	}
 	for _, n := range k.needs {
 		most = max(most, n)
@@ -129,7 +129,7 @@ func (k *Timekeeper) need() need {
 }
 
 func (k *Timekeeper) awaitNeed(ctx context.Context) bool {
-	for k.need() == noMarks {
+	for k.need() == noNeed {
 		select {
 		case <-ctx.Done():
 			return false
@@ -142,7 +142,7 @@ func (k *Timekeeper) awaitNeed(ctx context.Context) bool {
 // rest waits for the next round, for at least wait. A worker that has read newer records, and has results waiting, cuts that short.
 func (k *Timekeeper) rest(ctx context.Context, wait time.Duration) {
 	shortest := lazyInterval
-	if k.need() == soonMarks {
+	if k.need() == urgentNeed {
 		shortest = soonInterval
 	}
 	wait = min(max(wait, shortest), maxRoundWait)
@@ -232,14 +232,14 @@ func (k *Timekeeper) taskOpened() {
 	k.tracker.EndLegacy()
 }
 
-// report takes in how far tasks have read, and how soon their worker needs marks.
+// report takes in how far tasks have read, and how soon their worker needs frontiers.
 func (k *Timekeeper) report(worker int, n need, timelines []*watermark.Timeline) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, t := range timelines {
 		t.Report(k.tracker)
 	}
-	if n > k.needs[worker] || n == soonMarks && k.tracker.HasNews() {
+	if n > k.needs[worker] || n == urgentNeed && k.tracker.HasNews() {
 		k.pace.Store(int64(soonInterval))
 		env.Notify(k.wake)
 	}

@@ -53,17 +53,17 @@ func TestRoundsContinueUntilTheOldInstanceHasLeft(t *testing.T) {
 	k := o.timekeeper(t, false)
 	round := func(step string, want need) {
 		t.Helper()
-		if _, err := k.round(t.Context()); err != nil || k.need() != want || k.tracker.Legacy() != (want != noMarks) {
+		if _, err := k.round(t.Context()); err != nil || k.need() != want || k.tracker.Legacy() != (want != noNeed) {
 			t.Fatalf("%s: need %v, error %v", step, k.need(), err)
 		}
 	}
-	round("beside it", lazyMarks)
+	round("beside it", lazyNeed)
 	if k.taskOpened(); k.tracker.Legacy() {
 		t.Fatal("a task that may come from the last old instance has no limit")
 	}
-	round("still beside it", lazyMarks)
+	round("still beside it", lazyNeed)
 	o.runs = []uint32{9}
-	round("without it", noMarks)
+	round("without it", noNeed)
 }
 
 func TestInstancesOfABoundedRunAgreeOnTheStop(t *testing.T) {

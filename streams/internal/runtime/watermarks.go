@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// wakeInterval is how often tasks tick without new marks, for results that were throttled and timestamps that the wall clock reaches.
+	// wakeInterval is how often tasks tick without new frontiers, for results that were throttled and timestamps that the wall clock reaches.
 	wakeInterval = 50 * time.Millisecond
 	// interimInterval is how often a worker without transactions commits its progress, and backlogInterimInterval how often if it is
 	// behind. Each such commit waits for the producer. lazyInterimInterval applies if only processors may be waiting.
@@ -43,7 +43,7 @@ func (w *Worker) timeline(sub *graph.Subtopology) *watermark.Timeline {
 // timed reports whether a task is running and has a timeline.
 func (s *slot) timed() bool { return s.state == running && s.task.Timeline() != nil }
 
-// wakeTasks lets the tasks tick if there are new marks, or enough time has passed.
+// wakeTasks lets the tasks tick if there are new frontiers, or enough time has passed.
 func (w *Worker) wakeTasks() {
 	if w.o.Time == nil {
 		return
@@ -65,7 +65,7 @@ func (w *Worker) reportTime() {
 	if w.o.Time == nil {
 		return
 	}
-	most, changed := noMarks, w.time.changed[:0]
+	most, changed := noNeed, w.time.changed[:0]
 	for _, s := range w.order {
 		if !s.timed() {
 			continue
@@ -85,17 +85,17 @@ func (w *Worker) reportTime() {
 func (s *slot) currentNeed() need {
 	switch waiting := s.task.Timeline().Waiting(); {
 	case waiting && s.task.AwaitsWatermark():
-		return soonMarks
+		return urgentNeed
 	case waiting, s.task.Timeline().Undecided():
-		return lazyMarks
+		return lazyNeed
 	default:
-		return noMarks
+		return noNeed
 	}
 }
 
 // timeWait returns how long the next poll may block before the watermarks need the worker, or limit if that is less.
 func (w *Worker) timeWait(limit time.Duration) time.Duration {
-	if k := w.o.Time; k != nil && (w.time.need == soonMarks || k.bound != nil) {
+	if k := w.o.Time; k != nil && (w.time.need == urgentNeed || k.bound != nil) {
 		limit = min(limit, time.Duration(k.pace.Load())/2+time.Millisecond)
 	}
 	if wait, ok := w.untilInterimCommit(); ok {

@@ -448,7 +448,7 @@ func TestFullQueuesPause(t *testing.T) {
 		// The other partition has a record that is never fetched, so this one waits.
 		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TopicPartition{Topic: "in2", Partition: 0}, -1, 5) })
 		b.feed(50)
-		time.Sleep(firstProbeDelay - pollWait)
+		time.Sleep(firstPeekDelay - pollWait)
 		synctest.Wait()
 		if !b.paused() {
 			t.Error("a full queue still fetches")

@@ -86,7 +86,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 		if e := p.snapshot.Find(&f.Old); e != nil && f.Delete {
 			d.empty[e] = d.empty[e] || !e.Repartition // a drained topic is not deleted
 			for i := range f.Also {
-				d.markEmpty(&f.Also[i])
+				d.setEmpty(&f.Also[i])
 			}
 		} else if e != nil && f.Exclusive {
 			d.checkMigration(&f.Old, e)
@@ -112,7 +112,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	return d
 }
 
-func (d *deploy) markEmpty(old *topology.Entry) {
+func (d *deploy) setEmpty(old *topology.Entry) {
 	if e := d.snapshot.Find(old); e != nil {
 		d.empty[e] = true
 	}

@@ -142,8 +142,8 @@ func (g *Gate) explain() (at int64, by Cause) {
 	for _, in := range g.inputs {
 		if limit := in.limit(g.scope, all); !g.alone && limit < at {
 			at, by = limit, in.source.cause(in.tp, Unread)
-			if in.IsRepartition() && in.mark.bounds != nil && in.mark.bounds[g.scope].by.Reason != "" {
-				by = in.mark.bounds[g.scope].by
+			if in.IsRepartition() && in.frontier.bounds != nil && in.frontier.bounds[g.scope].by.Reason != "" {
+				by = in.frontier.bounds[g.scope].by
 			}
 		}
 	}

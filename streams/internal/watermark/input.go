@@ -9,12 +9,12 @@ type Input struct {
 	source   *source
 	scope    int // the smallest with the source's roots
 
-	time    inputTime // of the records that were processed
-	highest int64     // also of those that failed
-	head    int64     // the timestamp of the next record, or None
-	mark    Mark      // the last one that the task has reached
-	ended   bool
-	checks  []check // by scope; nil in the test driver
+	time     inputTime // of the records that were processed
+	highest  int64     // also of those that failed
+	head     int64     // the timestamp of the next record, or None
+	frontier Frontier  // the last one that the task has reached
+	ended    bool
+	checks   []check // by scope; nil in the test driver
 }
 
 // check is the state of [Input.confirm].
@@ -84,22 +84,22 @@ func (in *Input) Mature() {
 	}
 }
 
-// Reach records that the partition has been processed up to a mark.
-func (in *Input) Reach(m Mark) {
-	in.mark, in.ended = m, in.ended || m.final
+// Reach records that the partition has been processed up to a frontier.
+func (in *Input) Reach(m Frontier) {
+	in.frontier, in.ended = m, in.ended || m.final
 }
 
 // confirm advances the timestamp up to which the task's records are known to have overtaken none of this partition: a round has
-// begun after the task counted them, and the partition has been read up to that round's mark. rounds is the last that has begun.
+// begun after the task counted them, and the partition has been read up to that round's frontier. rounds is the last that has begun.
 //
-// A mark that is ahead of all the task's records needs this. It may stem from a wrong timestamp that failed here, or went to
+// A frontier that is ahead of all the task's records needs this. It may stem from a wrong timestamp that failed here, or went to
 // another task. It then says nothing about the order of the older records that were produced after it.
 func (in *Input) confirm(rounds int64) {
 	if in.checks == nil {
 		in.checks = slices.Repeat([]check{{confirmed: None}}, len(in.timeline.plan.scopes))
 	}
 	for i := range in.checks {
-		if c := &in.checks[i]; c.round != 0 && in.mark.round >= c.round {
+		if c := &in.checks[i]; c.round != 0 && in.frontier.round >= c.round {
 			c.confirmed, c.round = c.candidate, 0
 		}
 	}
@@ -119,11 +119,11 @@ func (in *Input) End() { in.ended = true }
 // Assume is for the test driver, which knows its queues and needs no [Tracker]. It states that no record before limit will
 // follow, and that time may advance to idle even without records.
 func (in *Input) Assume(limit, idle int64) {
-	if in.mark.bounds == nil {
-		in.mark.bounds = make([]bound, len(in.timeline.plan.scopes))
+	if in.frontier.bounds == nil {
+		in.frontier.bounds = make([]bound, len(in.timeline.plan.scopes))
 	}
-	for i := range in.mark.bounds {
-		in.mark.bounds[i] = bound{time: limit, idle: idle}
+	for i := range in.frontier.bounds {
+		in.frontier.bounds[i] = bound{time: limit, idle: idle}
 	}
 }
 
@@ -137,10 +137,10 @@ func (in *Input) limit(scope int, all EventTime) int64 {
 	switch {
 	case in.ended:
 		return Max
-	case in.mark.bounds != nil:
-		at = in.mark.bounds[scope].time
+	case in.frontier.bounds != nil:
+		at = in.frontier.bounds[scope].time
 	}
-	if top := all.value(); at > top && at != Max && !in.mark.bounds[scope].read && in.checks != nil && in.checks[scope].confirmed < top {
+	if top := all.value(); at > top && at != Max && !in.frontier.bounds[scope].read && in.checks != nil && in.checks[scope].confirmed < top {
 		at = in.checks[scope].confirmed
 	}
 	if in.IsRepartition() { // it has several writers, so its own timestamps promise nothing
@@ -154,12 +154,12 @@ func (in *Input) floor(scope int) int64 {
 	switch {
 	case in.ended:
 		return Max
-	case in.mark.bounds == nil:
+	case in.frontier.bounds == nil:
 		return None
-	case in.mark.quiet:
-		return max(in.mark.bounds[scope].idle, in.mark.bounds[scope].top)
+	case in.frontier.quiet:
+		return max(in.frontier.bounds[scope].idle, in.frontier.bounds[scope].top)
 	default:
-		return in.mark.bounds[scope].idle
+		return in.frontier.bounds[scope].idle
 	}
 }
 

@@ -6,7 +6,7 @@
 //   - A [Timeline] belongs to one task. It follows the timestamps of each input, and knows what operators hold back. From
 //     these, a [Gate] computes the watermark of one operator.
 //   - A [Tracker] looks across tasks. Each task commits its [Progress] with its offsets. From those and the end offsets of the
-//     partitions, the tracker derives a [Mark]: "once you have read this partition up to offset E, no record before time T
+//     partitions, the tracker derives a [Frontier]: "once you have read this partition up to offset E, no record before time T
 //     will follow".
 //
 // Times are milliseconds since the epoch.

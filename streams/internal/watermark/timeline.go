@@ -184,7 +184,7 @@ func (t *Timeline) Watermark() (at int64, by Cause, ok bool) {
 	return at, by, ok
 }
 
-// Waiting reports whether a watermark is behind the records that the task has read, so that only a new [Mark] can advance it.
+// Waiting reports whether a watermark is behind the records that the task has read, so that only a new [Frontier] can advance it.
 func (t *Timeline) Waiting() bool {
 	return slices.ContainsFunc(t.inputs, func(in *Input) bool { return in.waitingAt() != Max })
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Tracker derives marks from what the brokers know. Its driver repeats a round of three steps:
+// Tracker derives frontiers from what the brokers know. Its driver repeats a round of three steps:
 //
 //  1. [Tracker.Begin] fixes the highest timestamp that the application has read, in each scope.
 //  2. The driver lists the end offsets of all partitions, and after that fetches the group's commits.
-//  3. [Tracker.Finish] turns each end offset into a mark.
+//  3. [Tracker.Finish] turns each end offset into a frontier.
 //
 // A partition of the user's gets the timestamp of step 1. Whoever has processed it up to that end offset has seen every record
 // that existed when the application read that timestamp. So a quiet partition holds nothing back, and no clocks are compared.
@@ -25,7 +25,7 @@ type Tracker struct {
 	bySource   map[*source][]*partition
 	tops       []EventTime         // by scope
 	written    map[*source][]bound // by scope: the time that the writers of a repartition topic have passed
-	delivered  map[*source]int64   // the [Mark.round] that they have passed
+	delivered  map[*source]int64   // the [Frontier.round] that they have passed
 	rounds     int64
 	news       bool // tops has changed since Begin
 	legacy     bool // see [Round.Legacy]
@@ -34,10 +34,10 @@ type Tracker struct {
 // partition is what the tracker knows of one partition.
 type partition struct {
 	TopicPartition
-	end      int64
-	commit   Commit
-	activeAt time.Time // when it last had unprocessed records
-	marks    marks
+	end       int64
+	commit    Commit
+	activeAt  time.Time // when it last had unprocessed records
+	frontiers frontiers
 }
 
 // Commit is the group's last commit for a partition.
@@ -124,7 +124,7 @@ func (t *Tracker) Finish(r *Round) (changed bool) {
 	t.legacy = r.Legacy && !t.bounded
 	bounds := t.sourceBounds(r)
 	for _, s := range t.plan.sources {
-		t.addMarks(s, r, bounds)
+		t.addFrontiers(s, r, bounds)
 	}
 	for scope, roots := range t.plan.scopes {
 		for _, s := range roots {
@@ -145,16 +145,16 @@ func (t *Tracker) Finish(r *Round) (changed bool) {
 	return changed || t.news
 }
 
-// Legacy reports whether the marks set no limit, because the last round found an instance of a release without watermarks.
+// Legacy reports whether the frontiers set no limit, because the last round found an instance of a release without watermarks.
 func (t *Tracker) Legacy() bool { return t.legacy }
 
-// EndLegacy withdraws the marks that set no limit, until a round finds such an instance again.
+// EndLegacy withdraws the frontiers that set no limit, until a round finds such an instance again.
 func (t *Tracker) EndLegacy() {
 	if !t.legacy {
 		return
 	}
 	for _, p := range t.partitions {
-		p.marks = marks{{bounds: noBounds(len(t.plan.scopes))}}
+		p.frontiers = frontiers{{bounds: noBounds(len(t.plan.scopes))}}
 	}
 	clear(t.written)
 	t.legacy = false
@@ -199,8 +199,8 @@ func (t *Tracker) allQuiet(sources set, now time.Time) bool {
 	}) && t.idle > 0
 }
 
-// addMarks adds a mark to each partition of a source. bounds are those for the user's topics.
-func (t *Tracker) addMarks(s *source, r *Round, bounds []bound) {
+// addFrontiers adds a frontier to each partition of a source. bounds are those for the user's topics.
+func (t *Tracker) addFrontiers(s *source, r *Round, bounds []bound) {
 	legacy, final, round := t.legacy, t.bounded, t.rounds
 	if s.topic != "" && !legacy {
 		written := t.written[s]
@@ -215,11 +215,11 @@ func (t *Tracker) addMarks(s *source, r *Round, bounds []bound) {
 	}
 	for _, p := range t.bySource[s] {
 		if legacy {
-			p.marks = marks{{bounds: bounds}}
+			p.frontiers = frontiers{{bounds: bounds}}
 			continue
 		}
-		p.marks.add(Mark{end: p.end, bounds: bounds, round: round, quiet: t.isQuiet(p, r.began), final: final})
-		p.marks.trim(p.commit.Offset)
+		p.frontiers.add(Frontier{end: p.end, bounds: bounds, round: round, quiet: t.isQuiet(p, r.began), final: final})
+		p.frontiers.trim(p.commit.Offset)
 	}
 }
 
@@ -247,12 +247,12 @@ func (t *Tracker) passed(s *source) []bound {
 	return bounds
 }
 
-// passedRound returns the last round whose marks all writers of a repartition topic have reached.
+// passedRound returns the last round whose frontiers all writers of a repartition topic have reached.
 func (t *Tracker) passedRound(s *source) int64 {
 	round := t.rounds
 	for _, feed := range s.feeds {
 		for _, p := range t.bySource[feed] {
-			m, _ := p.marks.reached(p.position())
+			m, _ := p.frontiers.reached(p.position())
 			round = min(round, m.round)
 		}
 	}
@@ -267,7 +267,7 @@ func (t *Tracker) passedBy(p *partition, feed, s *source, scope int) bound {
 		return bound{time: None, by: feed.cause(p.TopicPartition, Unreported)}
 	}
 	b := bound{time: None}
-	if m, ok := p.marks.reached(p.position()); ok {
+	if m, ok := p.frontiers.reached(p.position()); ok {
 		b.time, b.by, b.read = m.bounds[scope].time, m.bounds[scope].by, m.bounds[scope].read
 	}
 	if progress == nil {
@@ -287,19 +287,19 @@ func (t *Tracker) passedBy(p *partition, feed, s *source, scope int) bound {
 
 // Advance tells an input what follows after a position in its partition.
 func (t *Tracker) Advance(in *Input, position int64) {
-	if m, ok := t.Mark(in.tp, position); ok {
+	if m, ok := t.Frontier(in.tp, position); ok {
 		in.Reach(m)
 	}
 	in.confirm(t.rounds)
 	in.time.Present = in.time.Present || t.tops[in.scope].Present
 }
 
-// Mark returns the last mark that a position in a partition has reached.
-func (t *Tracker) Mark(tp TopicPartition, position int64) (Mark, bool) {
+// Frontier returns the last frontier that a position in a partition has reached.
+func (t *Tracker) Frontier(tp TopicPartition, position int64) (Frontier, bool) {
 	if p := t.partitions[tp]; p != nil {
-		return p.marks.reached(position)
+		return p.frontiers.reached(position)
 	}
-	return Mark{}, false
+	return Frontier{}, false
 }
 
 // Settled reports whether time has advanced as far as it can without new records, and all that it closed is committed. The

@@ -54,7 +54,7 @@ func (s *shuffled) settle() bound {
 		r.Ends, r.Commits, r.Legacy = s.ends, s.commits, s.legacy
 		s.Finish(r)
 	}
-	m, _ := s.Mark(shuffle, 9)
+	m, _ := s.Frontier(shuffle, 9)
 	return m.bounds[0]
 }
 
@@ -79,8 +79,8 @@ func TestWhatHoldsTimeBack(t *testing.T) {
 			if got := s.settle(); got.time != tc.time || tc.reason == Unread && !got.read || got.by.Reason != tc.reason || tc.reason != "" && got.by.TopicPartition != in1 {
 				t.Errorf("got %+v, want %d, held back by %q", got, tc.time, tc.reason)
 			}
-			if _, ok := s.Mark(shuffle, 8); ok {
-				t.Error("a reader with unread records has reached a mark")
+			if _, ok := s.Frontier(shuffle, 8); ok {
+				t.Error("a reader with unread records has reached a frontier")
 			}
 		})
 	}
@@ -116,15 +116,15 @@ func TestTimeIsIdleOnlyWhenAllInputIsRead(t *testing.T) {
 	}
 }
 
-func TestMarksOfASlowReaderStayEvenlySpaced(t *testing.T) {
-	var ms marks
-	const n = 100 * maxMarks
+func TestFrontiersOfASlowReaderStayEvenlySpaced(t *testing.T) {
+	var ms frontiers
+	const n = 100 * maxFrontiers
 	for end := range int64(n) {
-		ms.add(Mark{end: end})
+		ms.add(Frontier{end: end})
 	}
 	for position := range int64(n) {
-		if m, ok := ms.reached(position); !ok || m.end > position || position-m.end > 4*n/maxMarks || len(ms) > maxMarks {
-			t.Fatalf("%d marks; position %d has reached %d", len(ms), position, m.end)
+		if m, ok := ms.reached(position); !ok || m.end > position || position-m.end > 4*n/maxFrontiers || len(ms) > maxFrontiers {
+			t.Fatalf("%d frontiers; position %d has reached %d", len(ms), position, m.end)
 		}
 	}
 }

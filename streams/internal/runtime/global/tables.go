@@ -37,7 +37,7 @@ type Tables struct {
 	OnDrop func(m *processor.Message, reason, advice string)
 }
 
-// retrySuffix marks the position from which the next run reads, because its serde may be able to decode the keys.
+// retrySuffix ends the key of the position from which the next run reads, because its serde may be able to decode the keys.
 const retrySuffix = "/retry"
 
 // Reloader is a global table database that blocks lookups while a table is being reloaded.

@@ -31,7 +31,7 @@ func (h *Holds) NeedsRelease() bool {
 	return slices.ContainsFunc(h.t.queues, func(q *queue) bool { return q.held && q.targets == nil && q.len > 0 && q.next > q.released })
 }
 
-// Note marks the records that are known to exist for the next [Holds.Release]. They include those that are not fetched yet, or else
+// Note selects the records that are known to exist for the next [Holds.Release]. They include those that are not fetched yet, or else
 // a release could cover no more than a full queue. It skips queues whose release is pending.
 func (h *Holds) Note() {
 	for _, q := range h.t.queues {

@@ -65,7 +65,7 @@ func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 	if q.stop >= 0 {
 		next, end = min(next, max(q.stop, q.next)), min(end, max(q.stop, q.next))
 	}
-	if q.end != end || next > q.next { // the partition may have reached a mark, or its end
+	if q.end != end || next > q.next { // the partition may have reached a frontier, or its end
 		t.Wake()
 	}
 	q.end = end

@@ -8,7 +8,7 @@ import (
 )
 
 // A watermark can advance without a record, because other tasks have made progress. So from time to time the task ticks: it
-// takes in the marks that it has reached, and lets operators and stores catch up.
+// takes in the frontiers that it has reached, and lets operators and stores catch up.
 
 // recordsPerTick is how many records a busy task processes between two ticks.
 const recordsPerTick = 256
@@ -44,10 +44,10 @@ type Mover struct {
 // Timeline returns [Options.Timeline].
 func (t *Task) Timeline() *watermark.Timeline { return t.o.Timeline }
 
-// Wake makes the next [Task.ProcessNext] tick. The driver calls it when there may be new marks, or the wall clock has advanced.
+// Wake makes the next [Task.ProcessNext] tick. The driver calls it when there may be new frontiers, or the wall clock has advanced.
 func (t *Task) Wake() { t.ticker.woken = true }
 
-// AwaitsClock reports whether a later tick may do something, even without new records or marks.
+// AwaitsClock reports whether a later tick may do something, even without new records or frontiers.
 func (t *Task) AwaitsClock() bool {
 	return t.ticker.due != watermark.NotDue || t.o.Timeline.AwaitsClock()
 }
@@ -58,7 +58,7 @@ func (t *Task) Ticked() (ticked bool) {
 	return ticked
 }
 
-// AwaitsWatermark reports whether the task has results that only a new mark can release.
+// AwaitsWatermark reports whether the task has results that only a new frontier can release.
 func (t *Task) AwaitsWatermark() bool {
 	return t.operators.timed && t.operators.AwaitsWatermark()
 }

@@ -85,7 +85,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 	}
 }
 
-// apply deletes stores, and marks those whose changelog will not have all of their rows.
+// apply deletes stores, and flags those whose changelog will not have all of their rows.
 func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Positions, present []string, dropped map[string]string) error {
 	// Logged stores are deleted last, so that after a crash in between their positions still show the reset.
 	logs := func(name string) int { return len(p.changelogKeys(graph.ChangelogTopic(c.ApplicationID, name))) }
@@ -186,7 +186,7 @@ func (c *Cluster) current(p Positions) bool {
 // wasReset reports whether the application was reset after the rows were written, in which case unlogged stores would
 // count their input twice. That requires both recreated changelogs and rewound offsets in the same input topics. Weaker
 // evidence only yields a warning, because offsets expire, topics are recreated and clusters are replaced. A standby does
-// not know the offsets, so it leaves a marker for the active task.
+// not know the offsets, so it leaves a flag for the active task.
 func (c *Cluster) wasReset(stores []graph.Store, p, updates Positions) (reset bool, warning string) {
 	recreated, same := c.compareChangelogs(stores, p)
 	recreated = recreated && !same || p.has(recreatedKey)

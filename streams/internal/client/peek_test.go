@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-func TestProbesDoNotReadABacklogTwice(t *testing.T) {
+func TestPeeksDoNotReadABacklogTwice(t *testing.T) {
 	t.Parallel()
 	const partitions = 200
 	for name, tc := range map[string]struct{ past, maxFetches, minFetches int64 }{
-		"records":     {past: 0, minFetches: maxProbes, maxFetches: 3 * maxProbes},
+		"records":     {past: 0, minFetches: maxPeeks, maxFetches: 3 * maxPeeks},
 		"empty tails": {past: 1, minFetches: partitions, maxFetches: partitions},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			slots := make(probeSlots, maxProbes)
+			slots := make(peekSlots, maxPeeks)
 			var fetches atomic.Int64
 			var all sync.WaitGroup
 			for range partitions {
@@ -32,7 +32,7 @@ func TestProbesDoNotReadABacklogTwice(t *testing.T) {
 				})
 			}
 			all.Wait()
-			time.Sleep(2 * probeCooldown)
+			time.Sleep(2 * peekCooldown)
 			if n := fetches.Load(); n < tc.minFetches || n > tc.maxFetches || len(slots) > 0 {
 				t.Errorf("%s: %d fetches, %d slots still taken", name, n, len(slots))
 			}
