@@ -17,12 +17,12 @@ const hashBits = 31
 
 func hashName(name string) int64 { return int64(crc32.ChecksumIEEE([]byte(name)) >> 1) }
 
-// findInput sets the input of a feed, unless it has several.
+// findInput sets the input of a feed, unless it has several, and whether it owns or shares its topic.
 func (fs *Feeds) findInput(f *Feed) {
 	if f.Kind != Store && f.Kind != Output {
 		return
 	}
-	if f.Kind == Output && !f.SharesTopic {
+	if f.SharesTopic = f.Kind == Output && fs.sharesTopic(f); f.Kind == Output && !f.SharesTopic {
 		f.owns = f.Target
 	}
 	for n := f.Node; len(n.Parents) == 1 && f.input == ""; {

@@ -129,7 +129,6 @@ func (fs *Feeds) feedAt(n *graph.Node) *Feed {
 	slices.SortStableFunc(f.Roots, func(a, b Root) int { return min(len(a.Store), 1) - min(len(b.Store), 1) })
 	f.Selection = fs.Selection(n)
 	fs.findRightSide(f)
-	f.SharesTopic = f.Kind == Output && fs.sharesTopic(f)
 	fs.findInput(f)
 	for i := range f.Roots {
 		// Nobody is asked whether an output is new, so it must not cost other operators their exact results.
