@@ -4,17 +4,8 @@
 // A [Worker] is the equivalent of a Kafka Streams thread. It drives the tasks ([task.Task]) that its group assigns to it,
 // and has its own Kafka client behind the [Log] interface.
 //
-// The central invariant is the order of a commit:
-//
-//  1. Stores flush: cached changes are forwarded downstream, and all changes are sent to the changelogs.
-//  2. The Log commits: it waits until all records are acknowledged, then commits the offsets.
-//  3. The changes and the changelog positions are written to the task's database.
-//
-// A crash between two steps leaves the database behind its changelog, and the next start replays the difference. Under
-// at-least-once it may also leave the committed offsets behind the output, which is then produced again. Under
-// exactly-once, step 2 is one transaction over output, changelogs and offsets. The alternative, writing to the database
-// during processing, would force a wipe and a full restore after every crash. Here a database never holds uncommitted
-// data, so no crash makes it unusable.
+// The central invariant is that a task's database never holds uncommitted data: a commit flushes the stores, commits the offsets, and
+// only then writes the database. docs/internals/streams.md follows one record and one commit.
 //
 // A worker cannot commit while it processes a record or flushes, and either may be slow. So tasks run in short time
 // slices (process.go), a slow flush or a timeout shrinks the next commits (limiter.go), and the Log opens a transaction as

@@ -91,8 +91,8 @@ type Log interface {
 	Resume(tps []TopicPartition)
 	// Seek sets the fetch position of assigned partitions.
 	Seek(to map[TopicPartition]int64)
-	// Peek queries the broker about a partition that has been read up to from, without consuming it. It returns the first offset at or after
-	// from that may hold a record, and the readable end offset. Records remain only if next is below end.
+	// Peek queries the broker about a partition that has been read up to from, without consuming it. It returns the first
+	// offset at or after from that may hold a record, and the readable end offset. Records remain only if next is below end.
 	Peek(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error)
 	// BufferedBytes returns the size of the sent records that are held in memory until the commit.
 	BufferedBytes() int

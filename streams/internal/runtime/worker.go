@@ -333,7 +333,7 @@ func (w *Worker) commitIfDue(ctx context.Context) error {
 	return w.commit(ctx)
 }
 
-// commit commits all tasks that made progress, together. See the package comment for the order. After an error, none of
+// commit commits all tasks that made progress, together. docs/internals/streams.md has the order. After an error, none of
 // the work counts as committed.
 func (w *Worker) commit(ctx context.Context) error {
 	w.lastCommit = time.Now()

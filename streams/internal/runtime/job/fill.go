@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// fillPhases returns the phases of a plan's jobs. Outdated rows are deleted first. Then the sources are read again, for all jobs
-// at once. Then each job reads its stores, which are complete by then, because the jobs are sorted.
+// fillPhases returns the phases of a plan's fills. Outdated rows are deleted first. Then the sources are read again, for all fills
+// at once. Then each fill reads its stores, which are complete by then, because the fills are sorted.
 func (d *deployment) fillPhases(p *fill.Plan) (phases []phase) {
 	var rereading []*fill.Job
 	for i := range p.Jobs {
@@ -33,7 +33,7 @@ func (d *deployment) fillPhases(p *fill.Plan) (phases []phase) {
 
 func (d *deployment) fillState(j *fill.Job) fill.State { return fill.State(d.Commit.Marks[j.Mark]) }
 
-// mustClear reports whether a job deletes the rows that its store has from earlier times.
+// mustClear reports whether a fill deletes the rows that its store has from earlier times.
 func (d *deployment) mustClear(j *fill.Job) bool {
 	if !j.Clear || d.fillState(j).Cleared() || d.store(j.Feed.Target).Desc.Kind != graph.KeyValue {
 		return false
@@ -52,7 +52,7 @@ func (d *deployment) clearPhase(j *fill.Job) phase {
 	}
 }
 
-// scan sends the rows of a job's stores.
+// scan sends the rows of a fill's stores.
 type scan struct {
 	d      *deployment
 	job    *fill.Job

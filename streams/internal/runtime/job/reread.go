@@ -36,7 +36,7 @@ func rereads(p *fill.Plan, j *fill.Job, sub *graph.Subtopology, topic string) bo
 		slices.ContainsFunc(sources, func(r fill.Root) bool { return r.Node.Name == source.Name })
 }
 
-// sourceRoots returns how many of a job's roots are sources.
+// sourceRoots returns how many of a fill's roots are sources.
 func sourceRoots(j *fill.Job) (n int) {
 	for n < len(j.Roots) && j.Roots[n].Store == "" {
 		n++

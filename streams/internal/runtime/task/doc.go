@@ -2,7 +2,8 @@
 // commits the results.
 //
 // A [Task] has no goroutine, clock or Kafka client of its own. Its driver, either a runtime worker or a test driver,
-// enqueues messages and calls it to process, flush and apply.
+// enqueues messages and calls it to process, flush and apply. Operators call it through its [Host]. The work that it does
+// without a record is in package job. docs/internals/streams.md follows one record and one commit.
 package task
 
 import (

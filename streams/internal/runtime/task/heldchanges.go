@@ -63,8 +63,7 @@ func (t *Task) logHeldChanges() error {
 	return nil
 }
 
-// logHeld sends the rows, then the tombstones of other keys, and then those of the keys whose rows wait, by key. Timers and the versions of a
-// foreign-key join rely on that order.
+// logHeld sends the changes that the store has held back. Operators rely on their order, which docs/internals/streams.md states.
 func (c *changelog) logHeld() error {
 	held := &c.s.held
 	if d := &c.s.Desc; d.Kind == graph.KeyValue && d.Keys.Layout == graph.GroupKeys { // the row without a name describes the rest of its group

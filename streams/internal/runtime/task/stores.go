@@ -92,7 +92,7 @@ func (t *Task) Changelogs() []Changelog {
 }
 
 // Restore writes changelog records to their store. next is the offset after them, including transaction markers. Call
-// [Task.Load] at the end to checkpoint the restored data, and periodically so that a crash does not lose all progress.
+// [Task.Load] periodically, so that a crash does not lose all progress.
 func (t *Task) Restore(topic string, records []processor.Message, next int64) error {
 	i := slices.IndexFunc(t.stores, func(s *storeState) bool { return s.Topic == topic && s.Desc.Logged })
 	if i < 0 {
