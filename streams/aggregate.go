@@ -3,6 +3,7 @@ package streams
 import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -31,6 +32,6 @@ func aggregator(initial op.Func0, add op.Func3, value *untyped.Serde) aggregateS
 	return aggregateSpec{
 		prefix: "KSTREAM-AGGREGATE", nilFunc: initial == nil || add == nil,
 		value: value,
-		fold:  op.Aggregator(initial, add),
+		fold:  aggregate.Aggregator(initial, add),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -15,7 +16,7 @@ type aggregateSpec struct {
 	prefix  string         // prefix of the generated operator name and, with STATE-STORE, of the store name
 	nilFunc bool           // the caller passed a nil function
 	value   *untyped.Serde // unless the option ValueSerde is set; nil for that of the records
-	fold    op.Fold
+	fold    aggregate.Fold
 	merge   op.Func3 // for Combine; nil if only the user knows how
 
 	ignoresValues bool // fold does not read the values of records
@@ -36,13 +37,13 @@ type storeKind struct {
 
 // aggregates is the store of an aggregation in one task. Its functions return an operator that updates the store.
 type aggregates struct {
-	fold func(operator string, f op.Fold) op.Next
-	step func(operator string, s op.Step) op.Next // nil for sessions and sliding windows
+	fold func(operator string, f aggregate.Fold) op.Next
+	step func(operator string, s aggregate.Step) op.Next // nil for sessions and sliding windows
 }
 
 // stepped returns the aggregates of a store that takes steps.
-func stepped(e *op.Env, step func(string, op.Step) op.Next) aggregates {
-	return aggregates{step: step, fold: func(operator string, f op.Fold) op.Next { return step(operator, f.Step(e)) }}
+func stepped(e *op.Env, step func(string, aggregate.Step) op.Next) aggregates {
+	return aggregates{step: step, fold: func(operator string, f aggregate.Fold) op.Next { return step(operator, f.Step(e)) }}
 }
 
 // aggregation is an aggregation of a stream or table that is being added.
@@ -89,7 +90,7 @@ func (g *grouped) aggregate(f aggregateSpec, k storeKind, opts []Option) *table 
 	x.Check(err)
 	if merge := build.Merger(x.Step, g.s.key.Type, value.Type, f.merge, needEachRecord); merge != nil {
 		x.dropsNulls = f.reduces // a null value has no partial aggregate
-		return aggregateCombined(x, g, k, value, op.Merging(f.fold, merge))
+		return aggregateCombined(x, g, k, value, aggregate.Merging(f.fold, merge))
 	}
 	fold := f.fold.Deleting(build.Gone(x.Step, x.store, value.Type))
 	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, func(_ *op.Env, _ op.State, rows aggregates) (op.Next, error) {
@@ -111,11 +112,7 @@ func connect(
 	state := &op.State{Operator: x.Name, Store: x.store.Name, Key: in.key, Value: value}
 	late := newLateRecords(x.Step, in, x.Name)
 	x.CheckLate()
-	read(x, in, late == nil, func(a *assembly) (op.Next, error) {
-		next, err := out.Build(a)
-		if err != nil {
-			return nil, err
-		}
+	read(x, in, late == nil, out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := k.open(a.Env, *state, next)
 		if err != nil {
 			return nil, err
@@ -125,7 +122,7 @@ func connect(
 			return nil, op.Fail(x.Name, processor.Process, err)
 		}
 		return late.around(a, x.store.Name, process)
-	})
+	}))
 	return k.table(x.Builder, x.Options, out, state)
 }
 
@@ -149,7 +146,7 @@ func (k storeKind) table(b *build.Builder, o *build.Options, out *flow, state *o
 	if k.closes.End != nil {
 		b.WindowCloses[out.Name] = k.closes
 		if k.closes.After != op.NoEnd {
-			b.Graph.MarkTimed(out.Name)
+			b.Graph.SetTimed(out.Name)
 		}
 	}
 	b.Graph.SetRows(out.Name, state.Store)
@@ -182,7 +179,9 @@ func plainKind() storeKind {
 		key:     func(key *untyped.Serde) *untyped.Serde { return key },
 		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
 			rows, err := op.OpenTable(e, s, next)
-			return stepped(e, func(operator string, step op.Step) op.Next { return op.Aggregate(e, operator, rows, step) }), err
+			return stepped(e, func(operator string, step aggregate.Step) op.Next {
+				return aggregate.Aggregate(e, operator, rows, step)
+			}), err
 		},
 		view: op.OpenRows,
 	}

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/adapt"
-	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/async"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
@@ -48,7 +48,7 @@ func (s *stream) mapAsync(f op.Caller, value *untyped.Serde, opts []Option) *str
 	if st.AddProcessor(in.out.Name); st.Failed {
 		return failedStream()
 	}
-	if b.Graph.MarkAsync(st.Name); in != s {
+	if b.Graph.SetAsync(st.Name); in != s {
 		b.Graph.AcceptNullKeys(st.Name)
 	}
 	out := &flow{Name: st.Name}

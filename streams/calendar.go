@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/grid"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -49,7 +49,7 @@ func WindowedSerde[K any](key serde.Serde[K], w Windows) serde.Serde[Windowed[K]
 	if w.check() != nil {
 		return serde.TimeWindowed(key, w.size)
 	}
-	return adapt.GridSerde(key, w.grid(), w.size)
+	return op.GridSerde(key, w.grid(), w.size)
 }
 
 // checkAlignment validates the offset and the calendar.

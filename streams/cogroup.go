@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
-	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -141,7 +141,7 @@ func (t *cogroupedSessions) aggregate(initial op.Func0, merge op.Func3, value *u
 	if merge == nil {
 		initial = nil
 	}
-	return t.c.aggregate(initial, value, t.sessions.kind(op.AggregateMerger(initial, merge)), opts)
+	return t.c.aggregate(initial, value, t.sessions.kind(aggregate.MergeFromInitial(initial, merge)), opts)
 }
 
 // aggregate adds an aggregation of several streams. Names are generated in Kafka Streams' order: store, repartition
@@ -156,15 +156,6 @@ func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKin
 	state := &op.State{Store: store}
 	names := make([]string, len(c.members)) // operator names, generated after all repartition topics
 	var gone func(op.Value) bool
-	open := func(a *assembly) (aggregates, error) {
-		return wiring.Once(a, store, func() (rows aggregates, err error) {
-			next, err := out.Build(a)
-			if err != nil {
-				return rows, err
-			}
-			return k.open(a.Env, *state, next)
-		})
-	}
 	st := &build.Step{Builder: b, Options: o, Name: "the cogroup"}
 	st.Require(initial != nil, "the function is nil")
 	st.RequireStoreName(given)
@@ -182,13 +173,13 @@ func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKin
 			state.Key = in.key
 		}
 		late := newLateRecords(st, in, store+"-"+strconv.Itoa(i))
-		in.out.Then(func(a *assembly) (op.Next, error) {
-			rows, err := open(a)
+		in.out.Then(out.Into(func(a *assembly, next op.Next) (op.Next, error) {
+			rows, err := op.Once(a.Env, state, func() (aggregates, error) { return k.open(a.Env, *state, next) })
 			if err != nil {
 				return nil, err
 			}
-			return late.around(a, store, rows.fold(names[i], op.Aggregator(initial, m.add).Deleting(gone)))
-		})
+			return late.around(a, store, rows.fold(names[i], aggregate.Aggregator(initial, m.add).Deleting(gone)))
+		}))
 	}
 	for i := range c.members {
 		names[i] = b.CogroupNode("COGROUPKSTREAM-AGGREGATE", o, "-cogroup-agg-"+strconv.Itoa(i), st, parents[i])

@@ -7,6 +7,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
@@ -54,7 +55,7 @@ func (k storeKind) beginSteps(b *build.Builder, prefix, content string, opts []O
 
 // aggregateSteps adds an aggregation downstream of g, combined if the options or the aggregation ask for that.
 func aggregateSteps(
-	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f op.Aggregation,
+	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f aggregate.Aggregation,
 ) *table {
 	if x.Combines(needEachRecord) || f.Add == nil {
 		return aggregateCombined(x, g, k, value, f)
@@ -63,7 +64,7 @@ func aggregateSteps(
 }
 
 // stepper returns a function that creates the processor of a step.
-func stepper(open func(*op.Env, op.State) (op.Step, error)) func(*op.Env, op.State, aggregates) (op.Next, error) {
+func stepper(open func(*op.Env, op.State) (aggregate.Step, error)) func(*op.Env, op.State, aggregates) (op.Next, error) {
 	return func(e *op.Env, s op.State, rows aggregates) (op.Next, error) {
 		step, err := open(e, s)
 		return rows.step(s.Operator, step), err
@@ -72,30 +73,29 @@ func stepper(open func(*op.Env, op.State) (op.Step, error)) func(*op.Env, op.Sta
 
 // aggregateCombined adds a combiner downstream of g, a repartition topic if the keys need one, and the aggregation of its results.
 func aggregateCombined(
-	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f op.Aggregation,
+	x *aggregation, g *grouped, k storeKind, value *untyped.Serde, f aggregate.Aggregation,
 ) *table {
 	x.Require(!x.store.Sliding, "%w: Combine excludes sliding windows, whose bounds depend on each record", ErrOption)
 	out := &flow{Name: x.Name + "-combine"}
 	if x.AddNode(out.Name, g.s.out.Name); x.Failed {
 		return &table{}
 	}
-	var windows *op.Windows
+	var windows *aggregate.Windows
 	var bounds *grid.Grid
 	if k.windows != nil {
 		windows = new(k.windows.millis())
 		bounds = &windows.Grid
 	}
 	whole := op.State{Operator: out.Name, Store: x.store.Name, Key: g.s.key, Value: value}
-	read(x, g.s, true, func(a *assembly) (op.Next, error) {
-		next, err := out.Build(a)
+	read(x, g.s, true, out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		local, nodes := !g.s.rekeyed, x.Builder.Graph
-		how := op.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.IsLookedUp(x.Name)}
+		how := aggregate.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.IsLookedUp(x.Name)}
 		process := f.Combiner(a.Env, whole, how, next)
 		if windows == nil {
 			process = op.DropNullValues(a.Env, x.Name, process)
 		}
-		return process, err
-	})
+		return process, nil
+	}))
 	partials := &stream{b: x.Builder, out: out, key: g.s.key, value: f.Partial(value)}
 	if x.store.Combined = g.s.rekeyed; g.s.rekeyed {
 		partials = repartition(x.Step, partials, x.store.Name+build.CombinedSuffix)

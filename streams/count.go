@@ -2,6 +2,7 @@ package streams
 
 import (
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -29,7 +30,7 @@ func (t *TimeWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
 //go:noinline
 func counter() aggregateSpec {
 	return aggregateSpec{
-		prefix: "KSTREAM-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), fold: op.Count, ignoresValues: true,
-		merge: op.Func2(op.Sum).IgnoringKey(),
+		prefix: "KSTREAM-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), fold: aggregate.Count, ignoresValues: true,
+		merge: op.Func2(aggregate.Sum).IgnoringKey(),
 	}
 }

@@ -43,7 +43,7 @@ func (t *table) derive(d derivedSpec) *table {
 	}
 	out := &flow{Name: st.Name}
 	each := func(a *assembly) op.RowFunc {
-		f, _ := wiring.Once(a, state, func() (op.RowFunc, error) { return d.each(st, a), nil })
+		f, _ := op.Once(a.Env, state, func() (op.RowFunc, error) { return d.each(st, a), nil })
 		return f
 	}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {

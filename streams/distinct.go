@@ -5,7 +5,7 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
-	"github.com/weirstream/weir/streams/internal/distinct"
+	"github.com/weirstream/weir/streams/internal/op/distinct"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
@@ -47,25 +48,21 @@ func (g *groupedTable) failed() bool { return g == nil || g.out == nil }
 //	table         --a:x------b:x------a:y------------->
 //	GroupTableBy  --x:+(a)---x:+(b)---x:-(a)--y:+(a)-->   (value, key)
 func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, V2), key serde.Serde[K2], value serde.Serde[V2], opts ...Option) *GroupedTable[K2, V2] {
-	return (*GroupedTable[K2, V2])((*table)(t).groupBy(adapt.Grouper(f), untyped.SerdeOf(key), untyped.SerdeOf(value), opts))
+	return (*GroupedTable[K2, V2])((*table)(t).groupBy(adapt.Grouper(f), untyped.SerdeOf(key), untyped.SerdeOf(value), nil, nil, opts))
 }
 
-func (t *table) groupBy(f op.Grouper, key, value *untyped.Serde, opts []Option) *groupedTable {
+// groupBy adds the node that sends the changes of t to their groups. w and windowed are nil without windows.
+func (t *table) groupBy(f op.Grouper, key, value *untyped.Serde, w *Windows, windowed *op.WindowedKeys, opts []Option) *groupedTable {
 	if t.failed() {
 		return &groupedTable{}
 	}
 	st := t.b.Next("KTABLE-SELECT", collect(opts), build.Named)
 	st.Require(f != nil, "the function is nil")
 	st.Require(key != nil && value != nil, "a serde is nil")
-	return regroup(st, t, key, value, func(e *op.Env, next op.Next) op.Next {
-		return op.Regroup(e, st.Name, f, key, t.view.versioned, next)
-	})
-}
-
-// regroup adds the node that sends the changes of t to their groups. open creates its processor.
-func regroup(
-	st *build.Step, t *table, key, value *untyped.Serde, open func(*op.Env, op.Next) op.Next,
-) *groupedTable {
+	if w != nil {
+		st.Check(w.check())
+		st.Require(w.shape == aligned, "%w: a table has no sliding or unlimited windows", ErrWindow)
+	}
 	st.AddProcessor(t.out.Name)
 	st.SetRole(graph.Regrouping)
 	if !st.Failed {
@@ -74,20 +71,25 @@ func regroup(
 	if st.Failed {
 		return &groupedTable{}
 	}
+	groups := aggregate.Grouping{Operator: st.Name, Of: f, Key: key, Latest: t.view.versioned, Windowed: windowed}
+	if w != nil {
+		groups.Grid = w.grid()
+		key = windowed.Serde(key, &groups.Grid, w.size)
+	}
 	out := &flow{Name: st.Name}
 	var rows op.State // without a key serde unless rows are identified
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
 		if rows.Key == nil {
-			return open(a.Env, next), nil
+			return groups.Open(a.Env, next), nil
 		}
-		return op.IdentifyRows(a.Env, rows, open, next), nil
+		return groups.IdentifyRows(a.Env, rows, next), nil
 	})
 	identifyRows := func(store string) func(*op.Env) (*op.GroupStore, error) {
 		rowKey := t.key.Default(true)
 		rows = op.State{Operator: st.Name, Store: cmp.Or(rows.Store, store), Key: rowKey}
 		return func(e *op.Env) (*op.GroupStore, error) { return op.OpenGroupStore(e, store, key, rowKey) }
 	}
-	return &groupedTable{b: t.b, out: out, key: key, value: value, name: st.Options.Name, tableGroups: &tableGroups{identifyRows: identifyRows}}
+	return &groupedTable{b: t.b, out: out, key: key, value: value, name: st.Options.Name, tableGroups: &tableGroups{w, windowed, identifyRows}}
 }
 
 // tableAggregation is an aggregation of a grouped table that is being added.
@@ -122,7 +124,7 @@ func (g *groupedTable) partitioned(x *tableAggregation) *flow {
 	if x.Builder.RequireNames && !x.Options.Has(build.Store) && g.name == "" {
 		x.Check(fmt.Errorf("%w: the repartition topic needs a name; set one with Named", build.ErrUnnamed))
 	}
-	in := sendSwaps(x, g, g.out, cmp.Or(g.name, x.store.Name), "", g.value.Type, op.SwapSerde(g.value))
+	in := sendSwaps(x, g, g.out, cmp.Or(g.name, x.store.Name), "", g.value.Type, aggregate.SwapSerde(g.value))
 	if g.name != "" {
 		g.repartitioned = in
 	}
@@ -145,7 +147,7 @@ func sendSwaps(
 // aggregateSwaps adds the node of an aggregation, and returns its table. open creates its step.
 func aggregateSwaps(
 	x *tableAggregation, g *groupedTable, in *flow, value *untyped.Serde,
-	open func(*op.Env, op.State) (op.Step, error),
+	open func(*op.Env, op.State) (aggregate.Step, error),
 ) *table {
 	if x.Failed {
 		return &table{}
@@ -165,7 +167,7 @@ func aggregateSwaps(
 		if err != nil {
 			return nil, op.Fail(x.Name, processor.Process, err)
 		}
-		return closing(a, op.Aggregate(a.Env, x.Name, rows, step))
+		return closing(a, aggregate.Aggregate(a.Env, x.Name, rows, step))
 	})
 	return (&table{b: g.b, out: out, key: g.key, value: value, view: storeViewOr(x.Step, state, view{})}).receiving()
 }

@@ -4,10 +4,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/joins"
 	"github.com/weirstream/weir/streams/internal/untyped"
-	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
 // Join is a windowed inner join of two streams. It joins each left record with every right record that has the same key
@@ -215,37 +214,21 @@ func (j *streamJoin) addNodes() {
 	g.Copartition(j.Describe(), left.Window, right.Window)
 }
 
-// sides holds the two inputs of a stream-stream join in one task.
-type sides struct {
-	left  op.Next
-	right op.Next
-}
-
 func (j *streamJoin) build(out *flow) {
-	open := func(a *assembly) (sides, error) {
-		return wiring.Once(a, j, func() (s sides, err error) {
-			next, err := out.Build(a)
-			if err == nil {
-				s.left, s.right, err = j.op.Open(a.Env, next)
+	for i, in := range []*stream{j.l, j.r} {
+		side := []joins.Side{j.op.Left, j.op.Right}[i]
+		late := newLateRecords(j.Step, in, side.Join)
+		in.out.Then(out.Into(func(a *assembly, next op.Next) (op.Next, error) {
+			inputs, err := op.Once(a.Env, j, func() (both [2]op.Next, err error) {
+				both[0], both[1], err = j.op.Open(a.Env, next)
+				return both, err
+			})
+			if err != nil {
+				return nil, err
 			}
-			return s, err
-		})
+			return late.around(a, side.Store, inputs[i])
+		}))
 	}
-	lateLeft, lateRight := newLateRecords(j.Step, j.l, j.op.Left.Join), newLateRecords(j.Step, j.r, j.op.Right.Join)
-	j.l.out.Then(func(a *assembly) (op.Next, error) {
-		s, err := open(a)
-		if err != nil {
-			return nil, err
-		}
-		return lateLeft.around(a, j.op.Left.Store, s.left)
-	})
-	j.r.out.Then(func(a *assembly) (op.Next, error) {
-		s, err := open(a)
-		if err != nil {
-			return nil, err
-		}
-		return lateRight.around(a, j.op.Right.Store, s.right)
-	})
 }
 
 func (j *streamJoin) buildSelf(out *flow) {
@@ -254,15 +237,11 @@ func (j *streamJoin) buildSelf(out *flow) {
 		Retention: j.windows.retention(),
 	}
 	late := newLateRecords(j.Step, j.l, j.merge)
-	j.l.out.Then(func(a *assembly) (op.Next, error) {
-		next, err := out.Build(a)
-		if err != nil {
-			return nil, err
-		}
+	j.l.out.Then(out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		process, err := self.Open(a.Env, next)
 		if err != nil {
 			return nil, err
 		}
 		return late.around(a, self.Side.Store, process)
-	})
+	}))
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/joins"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
@@ -195,7 +195,7 @@ func (j *foreignJoin) needsVersions() bool {
 
 // pending returns the state that the two ends of the join share in a task of the left table.
 func (j *foreignJoin) pending(a *assembly) (joins.Pending, error) {
-	return wiring.Once(a, j, func() (p joins.Pending, err error) {
+	return op.Once(a.Env, j, func() (p joins.Pending, err error) {
 		if p.Requests = j.config.NewRequests(a.Env); j.needsVersions() {
 			p.Versions, err = joins.OpenVersions(a.Env, j.n.store+versionsSuffix, j.config.Key, j.config.Left)
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/joins"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )

@@ -4,8 +4,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/buffered"
+	"github.com/weirstream/weir/streams/internal/op/joins"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
@@ -57,12 +58,12 @@ func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 	for _, store := range t.view.materialize(st) {
 		st.Connect(store)
 	}
-	buffer := op.Delay{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
+	buffer := buffered.Delay{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
 	if st.Failed {
 		return failedStream()
 	}
 	if buffer.Store != "" {
-		s.b.Graph.MarkTimed(st.Name)
+		s.b.Graph.SetTimed(st.Name)
 		s.b.Graph.SetKeys(buffer.Store, graph.Keys{Layout: graph.DelayedKeys, Key: graph.EncodingOf(in.key.Typed)})
 		st.UseSerdes(in.key, in.value)
 	}
@@ -76,7 +77,7 @@ func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 		if buffer.Store != "" {
 			next, err = buffer.Open(e, next)
 		}
-		if e.HasRouter() && err == nil {
+		if e.Router() != nil && err == nil {
 			removed := buffer
 			removed.Key, removed.Value = build.FormerSerdes(s.b, st.Options, in.key, in.value)
 			removed.Receive(e, next)
@@ -89,7 +90,7 @@ func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 func partitionedLike(st *build.Step, s *stream, t *table) *stream {
 	given := st.Options.Key
 	switch {
-	case needsAligning(s.key, t.key) || given != nil && needsAligning(given, t.key):
+	case needsAligning(s.key, t.key) || given != nil && given.Type == s.key.Type && needsAligning(given, t.key):
 		aligned := s.withSerdes(st)
 		aligned.key = t.key
 		return repartition(st, aligned, st.Suffixed("", s.out.Name+"-"+t.out.Name)) // another table may need other partitions
@@ -104,11 +105,7 @@ func partitionedLike(st *build.Step, s *stream, t *table) *stream {
 // addLookupJoin adds a table lookup join downstream of s. withBuffer may insert a grace buffer before it.
 func addLookupJoin(s *stream, join joins.Table, v view, result *untyped.Serde, rekeyed bool, withBuffer func(*op.Env, op.Next) (op.Next, error)) *stream {
 	out := &flow{Name: join.Operator}
-	s.out.Then(func(a *assembly) (op.Next, error) {
-		next, err := out.Build(a)
-		if err != nil {
-			return nil, err
-		}
+	s.out.Then(out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		rows, err := v.open(a)
 		if err != nil {
 			return nil, err
@@ -116,6 +113,6 @@ func addLookupJoin(s *stream, join joins.Table, v view, result *untyped.Serde, r
 		join := join
 		join.Rows = rows
 		return withBuffer(a.Env, join.Open(a.Env, next))
-	})
+	}))
 	return &stream{b: s.b, out: out, key: s.key, value: result, rekeyed: rekeyed}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/joins"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
@@ -120,7 +120,7 @@ func (j *tableJoin) sendsOld() bool {
 
 // results returns a task's results that wait for a change of one of the tables.
 func (j *tableJoin) results(a *assembly) *op.DeferredChanges {
-	results, _ := wiring.Once(a, j, func() (*op.DeferredChanges, error) {
+	results, _ := op.Once(a.Env, j, func() (*op.DeferredChanges, error) {
 		state := *j.state
 		state.Old = j.sendsOld()
 		return joins.NewResults(a.Env, state), nil
@@ -130,10 +130,10 @@ func (j *tableJoin) results(a *assembly) *op.DeferredChanges {
 
 // openOutput returns where one side sends its results, given the operators downstream of the join.
 func (j *tableJoin) openOutput(a *assembly, this, other op.Upstream, next op.Next) (op.Next, error) {
-	results, err := wiring.Once(a, &j.state, func() (*op.DeferredChanges, error) {
+	results, err := op.Once(a.Env, &j.state, func() (*op.DeferredChanges, error) {
 		both, err := a.Env.OpenBacklog(this, other)
 		if err == nil {
-			next, err = op.Materialize(a.Env, *j.state, next)
+			next, err = op.Table(a.Env, *j.state, next)
 		}
 		j.results(a).Connect(a.Env, both, next)
 		return j.results(a), err

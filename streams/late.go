@@ -60,7 +60,7 @@ func newLateRecords(st *build.Step, in *stream, operator string) *lateRecords {
 			in.b.Graph.SetCall(l.out.Name, "OnLate", pos)
 		}
 		if l.deadLetters {
-			in.b.Graph.MarkDeadLetters(l.out.Name)
+			in.b.Graph.SetDeadLetters(l.out.Name)
 		}
 		for _, f := range handlers {
 			f(&stream{b: in.b, out: l.out, key: in.key, value: in.value, mapped: in.mapped})

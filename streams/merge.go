@@ -35,13 +35,12 @@ func (s *stream) merge(other *stream, opts []Option) *stream {
 	out := &flow{Name: st.Name}
 	mapped := s.mapped || other.mapped
 	for _, in := range []*stream{s, other} {
-		in.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
-			next, err := out.Build(a)
+		in.out.ThenNode(st.Name, out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 			if mapped {
 				next = in.nulls(a.Env).Merge(next)
 			}
-			return next, err
-		})
+			return next, nil
+		}))
 	}
 	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
 	return &stream{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed, mapped: mapped}

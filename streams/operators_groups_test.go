@@ -168,6 +168,7 @@ func TestInvalidOperatorsAreRefused(t *testing.T) {
 		"Combine excludes TTL":       count(streams.Combine(), streams.TTL(time.Hour)),
 		"CombineWith is for":         count(streams.CombineWith(func(_ string, a, _ int64) int64 { return a })),
 		"pass CombineWith a func":    func(b *builder) { streams.Aggregate(grouped(b), empty, keep, str, streams.Combine()) },
+		"function is nil":            func(b *builder) { grouped(b).Reduce(nil, streams.Combine()) },
 		"Combine excludes sliding":   func(b *builder) { grouped(b).WindowedBy(streams.Sliding(time.Second)).Count(streams.Combine()) },
 		"does not apply: Combine":    func(b *builder) { grouped(b).WindowedBySession(streams.Sessions(time.Second)).Count(streams.Combine()) },
 		"Combine excludes DropLate":  func(b *builder) { byOwnTime(b, streams.Days(time.UTC)).Count(streams.Combine(), streams.DropLate()) },

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weirstream/weir/streams"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -185,8 +185,8 @@ func sizes(t *testing.T, sent []processor.Message) map[string]int {
 		if !strings.HasSuffix(m.Topic, "-repartition") {
 			continue
 		}
-		value, err := op.SwapSerde(untyped.SerdeOf(str)).Decode(new(untyped.Arena), m.Topic, m.Value, nil)
-		swap := op.SwapOf(value)
+		value, err := aggregate.SwapSerde(untyped.SerdeOf(str)).Decode(new(untyped.Arena), m.Topic, m.Value, nil)
+		swap := aggregate.SwapOf(value)
 		if err != nil {
 			t.Fatal(err)
 		}

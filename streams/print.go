@@ -14,10 +14,10 @@ import (
 //	in     --(a,1)--(b,~)-->
 //	Print  ([in]: a, 1  [in]: b, null)
 func (s *Stream[K, V]) Print(w io.Writer, opts ...Option) {
-	(*stream)(s).print(w, opts)
+	(*stream)(s).printTo(w, opts)
 }
 
-func (s *stream) print(w io.Writer, opts []Option) {
+func (s *stream) printTo(w io.Writer, opts []Option) {
 	sp := spec{prefix: "KSTREAM-PRINTER", opts: opts, nilFunc: w == nil}
 	sp.allowed = build.Label
 	label := collect(opts).Label

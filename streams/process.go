@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
@@ -29,7 +30,7 @@ func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() FixedProcessor
 }
 
 // process adds a custom processor downstream of s. key is nil if it keeps the keys.
-func (s *stream) process(supplier func(*op.Context) op.Processor, key, value *untyped.Serde, opts []Option) *stream {
+func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, value *untyped.Serde, opts []Option) *stream {
 	if s.failed() {
 		return failedStream()
 	}
@@ -50,14 +51,10 @@ func (s *stream) process(supplier func(*op.Context) op.Processor, key, value *un
 	if st.UseRefs(); st.Failed {
 		return failedStream()
 	}
-	s.b.Graph.MarkCustom(st.Name)
+	s.b.Graph.SetCustom(st.Name)
 	out := &stream{b: s.b, out: &flow{Name: st.Name}, key: cmp.Or(key, s.key), value: value, rekeyed: s.rekeyed || key != nil}
-	s.out.Then(func(a *assembly) (op.Next, error) {
-		next, err := out.out.Build(a)
-		if err != nil {
-			return nil, err
-		}
-		p, ctx := op.NewProcessor(a.Env, op.State{Operator: st.Name, Key: out.key, Value: value}, o.Refs, supplier, next)
+	s.out.Then(out.out.Into(func(a *assembly, next op.Next) (op.Next, error) {
+		p, ctx := custom.NewProcessor(a.Env, op.State{Operator: st.Name, Key: out.key, Value: value}, o.Refs, supplier, next)
 		a.AddLifecycle(st.Name, p.Lifecycle)
 		for _, t := range timers {
 			if err := t.store.Fire(ctx, t.store.setters, t.fire); err != nil {
@@ -65,6 +62,6 @@ func (s *stream) process(supplier func(*op.Context) op.Processor, key, value *un
 			}
 		}
 		return p.Process, nil
-	})
+	}))
 	return out
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 )
 
 // Reduce combines the values of each key; the first value is the initial aggregate. Records with a null key or value are
@@ -25,5 +26,5 @@ func (t *TimeWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...
 
 //go:noinline
 func reducer(combine op.Func2) aggregateSpec {
-	return aggregateSpec{prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, fold: op.Reduce(combine), reduces: true, merge: combine.IgnoringKey()}
+	return aggregateSpec{prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, fold: aggregate.Reduce(combine), reduces: true, merge: combine.IgnoringKey()}
 }

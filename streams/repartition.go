@@ -67,7 +67,7 @@ func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) 
 		if s.forTable {
 			write = s.nulls(a.Env).Resolve(write) // the serde may be unable to write a nil pointer
 		} else {
-			write = s.nulls(a.Env).Mark(write)
+			write = s.nulls(a.Env).Tag(write)
 		}
 		if b.Graph.NeedsNullKeys(r.Filter) {
 			return write, nil

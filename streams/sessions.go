@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -63,7 +64,7 @@ func (t *sessionWindowed) failed() bool { return t == nil || t.g.failed() }
 // Count counts the records of each key in each session. Records with a null key are dropped, as are records that arrive
 // after the grace period. Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
-	return (*Table[Windowed[K], int64])((*sessionWindowed)(t).reduce(counter(), op.Sum, opts))
+	return (*Table[Windowed[K], int64])((*sessionWindowed)(t).reduce(counter(), aggregate.Sum, opts))
 }
 
 // Reduce combines the values of each key in each session. combine also merges the aggregates of merged sessions.
@@ -89,7 +90,7 @@ func (t *sessionWindowed) reduce(f aggregateSpec, combine op.Func2, opts []Optio
 	if t.failed() {
 		return &table{}
 	}
-	return t.g.aggregate(f, t.kind(op.ReduceMerger(combine)), opts)
+	return t.g.aggregate(f, t.kind(aggregate.MergeReduced(combine)), opts)
 }
 
 func (t *sessionWindowed) aggregate(initial op.Func0, add, merge op.Func3, value *untyped.Serde, opts []Option) *table {
@@ -98,11 +99,11 @@ func (t *sessionWindowed) aggregate(initial op.Func0, add, merge op.Func3, value
 	}
 	f := aggregator(initial, add, value)
 	f.nilFunc = f.nilFunc || merge == nil
-	return t.g.aggregate(f, t.kind(op.AggregateMerger(initial, merge)), opts)
+	return t.g.aggregate(f, t.kind(aggregate.MergeFromInitial(initial, merge)), opts)
 }
 
 // kind keeps a row for each key and session.
-func (t *sessionWindowed) kind(merge op.Merger) storeKind {
+func (t *sessionWindowed) kind(merge aggregate.Merger) storeKind {
 	return storeKind{
 		allowed: build.Retention | build.ForLate,
 		closes:  build.WindowClose{After: millis(saturatingSum(t.w.openFor(), time.Millisecond)), Key: t.keys.Type, End: t.keys.End},
@@ -114,12 +115,12 @@ func (t *sessionWindowed) kind(merge op.Merger) storeKind {
 		},
 		key: func(key *untyped.Serde) *untyped.Serde { return t.keys.Serde(key, nil, 0) },
 		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
-			rows, err := op.OpenSessions(e, s, t.keys, next)
-			return aggregates{fold: func(operator string, f op.Fold) op.Next {
-				return op.Session(e, operator, rows, t.w.millis(), f, merge)
+			rows, err := aggregate.OpenSessions(e, s, t.keys, next)
+			return aggregates{fold: func(operator string, f aggregate.Fold) op.Next {
+				return aggregate.Session(e, operator, rows, t.w.millis(), f, merge)
 			}}, err
 		},
-		view: func(e *op.Env, s op.State) (op.Lookup, error) { return op.OpenSessionRows(e, s, t.keys) },
+		view: func(e *op.Env, s op.State) (op.Lookup, error) { return aggregate.OpenSessionRows(e, s, t.keys) },
 	}
 }
 
@@ -139,8 +140,8 @@ func (w SessionWindows) check() error {
 func (w SessionWindows) openFor() time.Duration { return saturatingSum(w.gap, w.grace) }
 
 // millis returns the gap and the grace period in milliseconds.
-func (w SessionWindows) millis() op.Sessions {
-	return op.Sessions{Gap: millis(w.gap), Grace: millis(w.grace)}
+func (w SessionWindows) millis() aggregate.Sessions {
+	return aggregate.Sessions{Gap: millis(w.gap), Grace: millis(w.grace)}
 }
 
 // configureSessionStore configures s as the store of a session aggregation.

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -52,17 +52,17 @@ func (r ref[K, V]) Name() string { return r.name }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r StoreRef[K, V]) Open(ctx processor.Stores) (KV[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (KV[K, V], error) { return adapt.OpenKeyValue(ctx, r.name, r.key, r.value) })
+	return custom.OpenOnce(ctx, r.name, func() (KV[K, V], error) { return adapt.OpenKeyValue(ctx, r.name, r.key, r.value) })
 }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r WindowStoreRef[K, V]) Open(ctx processor.Stores) (WindowStore[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (WindowStore[K, V], error) { return adapt.OpenWindow(ctx, r.name, r.key, r.value) })
+	return custom.OpenOnce(ctx, r.name, func() (WindowStore[K, V], error) { return adapt.OpenWindow(ctx, r.name, r.key, r.value) })
 }
 
 // Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (SessionStore[K, V], error) { return adapt.OpenSession(ctx, r.name, r.key, r.value) })
+	return custom.OpenOnce(ctx, r.name, func() (SessionStore[K, V], error) { return adapt.OpenSession(ctx, r.name, r.key, r.value) })
 }
 
 // NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.

@@ -78,13 +78,9 @@ func (s *stream) add(sp spec, mk operatorFactory) *stream {
 		return failedStream()
 	}
 	out := &flow{Name: st.Name}
-	s.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
-		next, err := out.Build(a)
-		if err != nil {
-			return nil, err
-		}
+	s.out.ThenNode(st.Name, out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		return mk(a.Env, st.Name, next), nil
-	})
+	}))
 	return &stream{
 		b: s.b, out: out, key: cmp.Or(sp.key, s.key), value: cmp.Or(sp.value, s.value),
 		rekeyed: s.rekeyed || sp.key != nil, mapped: sp.mapped || s.mapped && sp.value == nil,

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/buffered"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
@@ -43,7 +44,7 @@ func (b Buffer) EmitEarlyWhenFull() Buffer { b.strict = false; return b }
 func (b Buffer) ShutDownWhenFull() Buffer { b.strict = true; return b }
 
 // ErrBufferFull means that a suppression buffer is full and is not allowed to emit early.
-var ErrBufferFull = op.ErrBufferFull
+var ErrBufferFull = buffered.ErrBufferFull
 
 // Suppressed configures [Table.Suppress]. Create one with [UntilTimeLimit] or [UntilWindowCloses].
 type Suppressed struct {
@@ -103,12 +104,12 @@ func (t *table) suppress(s Suppressed, opts []Option) *table {
 	}
 	b.Graph.KeepKeys(st.Name)
 	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key.Typed)})
-	b.Graph.MarkTimed(st.Name)
+	b.Graph.SetTimed(st.Name)
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow{Name: st.Name}
 	state := op.State{Operator: st.Name, Store: store, Key: key, Value: value}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
-		return op.Suppress(a.Env, state, by, next)
+		return buffered.Suppress(a.Env, state, by, next)
 	})
 	input := t.childView(key)
 	rows := view{
@@ -120,7 +121,7 @@ func (t *table) suppress(s Suppressed, opts []Option) *table {
 			if err != nil {
 				return nil, err
 			}
-			return op.SuppressRows(a.Env, state, parent)
+			return buffered.SuppressRows(a.Env, state, parent)
 		},
 		sendOldValues: t.view.sendOldValues,
 		trackEdges:    input.trackEdges,
@@ -129,8 +130,8 @@ func (t *table) suppress(s Suppressed, opts []Option) *table {
 }
 
 // suppression validates s for the output of the given operator.
-func suppression(b *build.Builder, operator string, key *untyped.Type, s Suppressed) (op.Suppression, error) {
-	by := op.Suppression{
+func suppression(b *build.Builder, operator string, key *untyped.Type, s Suppressed) (buffered.Suppression, error) {
+	by := buffered.Suppression{
 		Wait:    millis(s.wait),
 		Records: s.buffer.records, Bytes: s.buffer.bytes, EmitEarly: !s.buffer.strict, Final: s.final,
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -47,15 +48,15 @@ func (g *groupedTable) count(opts []Option) *table {
 		return func(a *op.Arena, _, _, old op.Value) op.Value { return op.Int64(a, untyped.Get[int64](old)+n) }
 	}
 	return g.aggregate(tableAggregateSpec{
-		prefix: "KTABLE-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), sum: op.Sum, difference: op.Difference,
-		funcs: op.TableAggregator{Add: adding(1), Subtract: adding(-1), Initial: func(*op.Arena) op.Value { return op.Value{} }},
+		prefix: "KTABLE-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), sum: aggregate.Sum, difference: aggregate.Difference,
+		funcs: aggregate.TableAggregator{Add: adding(1), Subtract: adding(-1), Initial: func(*op.Arena) op.Value { return op.Value{} }},
 	}, opts)
 }
 
 func (g *groupedTable) reduce(add, subtract op.Func2, opts []Option) *table {
 	return g.aggregate(tableAggregateSpec{
 		prefix: "KTABLE-REDUCE", nilFunc: add == nil || subtract == nil, sum: add, difference: subtract,
-		funcs: op.TableAggregator{
+		funcs: aggregate.TableAggregator{
 			Add:      func(a *op.Arena, _, value, old op.Value) op.Value { return add(a, old, value) },
 			Subtract: func(a *op.Arena, _, value, old op.Value) op.Value { return subtract(a, old, value) },
 		},
@@ -65,7 +66,7 @@ func (g *groupedTable) reduce(add, subtract op.Func2, opts []Option) *table {
 func (g *groupedTable) fold(initial op.Func0, add, subtract op.Func3, value *untyped.Serde, opts []Option) *table {
 	return g.aggregate(tableAggregateSpec{
 		prefix: "KTABLE-AGGREGATE", nilFunc: initial == nil || add == nil || subtract == nil, value: value,
-		funcs: op.TableAggregator{Add: add, Subtract: subtract, Initial: initial},
+		funcs: aggregate.TableAggregator{Add: add, Subtract: subtract, Initial: initial},
 	}, opts)
 }
 
@@ -74,7 +75,7 @@ type tableAggregateSpec struct {
 	prefix  string
 	nilFunc bool
 	value   *untyped.Serde // nil for that of the rows
-	funcs   op.TableAggregator
+	funcs   aggregate.TableAggregator
 
 	sum, difference op.Func2 // for Combine; nil if only the user knows how
 }
@@ -103,7 +104,7 @@ func (g *groupedTable) aggregate(r tableAggregateSpec, opts []Option) *table {
 
 // combineSwaps adds a combiner downstream of g, a repartition topic, and the aggregation of its results.
 func combineSwaps(
-	x *tableAggregation, g *groupedTable, value *untyped.Serde, f op.Aggregation,
+	x *tableAggregation, g *groupedTable, value *untyped.Serde, f aggregate.Aggregation,
 ) *table {
 	out := &flow{Name: x.Name + "-combine"}
 	if x.AddNode(out.Name, g.out.Name); x.Failed {
@@ -112,7 +113,7 @@ func combineSwaps(
 	g.b.Graph.SetRole(out.Name, graph.Regrouping)
 	whole := op.State{Operator: out.Name, Store: x.store.Name, Key: g.key, Value: value}
 	wiring.Connect(g.out, out, func(a *assembly, next op.Next) (op.Next, error) {
-		return f.Combiner(a.Env, whole, op.Combining{Off: g.b.Graph.FeedsDropLate(x.Name)}, next), nil
+		return f.Combiner(a.Env, whole, aggregate.Combining{Off: g.b.Graph.FeedsDropLate(x.Name)}, next), nil
 	})
 	in := sendSwaps(x, g, out, x.store.Name+build.CombinedSuffix, x.partialContent(), value.Type, f.Partial(value))
 	x.store.Content = "combined" // a new topic is filled with all rows, so a store cannot continue with the other one

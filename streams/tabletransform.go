@@ -4,6 +4,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -22,11 +23,11 @@ func TransformTableValues[K, V, V2 any](t *Table[K, V], supplier func() RowTrans
 	return (*Table[K, V2])((*table)(t).transform(adapt.Transformer(supplier), untyped.Unknown[V2](), opts))
 }
 
-func (t *table) transform(supplier func(*op.Context) op.Transformer, value *untyped.Serde, opts []Option) *table {
+func (t *table) transform(supplier func(*custom.Context) custom.Transformer, value *untyped.Serde, opts []Option) *table {
 	return t.derive(derivedSpec{
 		prefix: "KTABLE-TRANSFORMVALUES", opts: opts, allowed: build.StoreRef, nilFunc: supplier == nil, value: value,
 		each: func(st *build.Step, a *assembly) op.RowFunc {
-			r := op.NewTransformer(a.Env, st.Name, st.Options.Refs, supplier)
+			r := custom.NewTransformer(a.Env, st.Name, st.Options.Refs, supplier)
 			a.AddLifecycle(st.Name, r.Lifecycle)
 			return r.Transform
 		},

@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -23,29 +24,8 @@ import (
 func GroupTableByWindow[K, V, K2, V2 any](
 	t *Table[K, V], w Windows, f func(key K, value V) (K2, V2, time.Time), key serde.Serde[K2], value serde.Serde[V2], opts ...Option,
 ) *GroupedTable[Windowed[K2], V2] {
-	return (*GroupedTable[Windowed[K2], V2])((*table)(t).groupByWindow(
-		w, adapt.WindowGrouper(f), untyped.SerdeOf(key), untyped.SerdeOf(value), adapt.WindowedKeys[K2](), opts))
-}
-
-func (t *table) groupByWindow(w Windows, f op.Grouper, key, value *untyped.Serde, windowed *op.WindowedKeys, opts []Option) *groupedTable {
-	if t.failed() {
-		return &groupedTable{}
-	}
-	st := t.b.Next("KTABLE-SELECT", collect(opts), build.Named)
-	st.Require(f != nil, "the function is nil")
-	st.Require(key != nil && value != nil, "a serde is nil")
-	st.Check(w.check())
-	st.Require(w.shape == aligned, "%w: a table has no sliding or unlimited windows", ErrWindow)
-	if st.Failed {
-		return &groupedTable{}
-	}
-	g := regroup(st, t, windowed.Serde(key, new(w.grid()), w.size), value, func(e *op.Env, next op.Next) op.Next {
-		return op.RegroupWindows(e, st.Name, f, key, windowed, w.grid(), t.view.versioned, next)
-	})
-	if !g.failed() {
-		g.windows, g.windowed = &w, windowed
-	}
-	return g
+	return (*GroupedTable[Windowed[K2], V2])((*table)(t).groupBy(
+		adapt.WindowGrouper(f), untyped.SerdeOf(key), untyped.SerdeOf(value), &w, adapt.WindowedKeys[K2](), opts))
 }
 
 // DropLate makes an aggregation after [GroupTableByWindow] drop the changes of a window that has closed, so that its result is final.
@@ -71,14 +51,14 @@ func closeWindows(x *aggregation, g *groupedTable, parent string) func(*assembly
 	if !closes {
 		return func(_ *assembly, process op.Next) (op.Next, error) { return process, nil }
 	}
-	x.Builder.Graph.MarkTimed(x.Name)
-	x.Builder.Graph.MarkDropsLate(x.Name)
+	x.Builder.Graph.SetTimed(x.Name)
+	x.Builder.Graph.SetDropsLate(x.Name)
 	exact := x.Builder.Graph.IsCopyOfTopic(g.out.Name)
 	late := newLateRecords(x.Step, &stream{b: g.b, out: &flow{Name: parent}, key: g.key, value: g.value}, x.Name) // these options exclude Combine
 	x.CheckLate()
-	closing := op.ClosingWindows{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(), End: g.windowed.End, Exact: exact}
+	closing := aggregate.ClosingWindows{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(), End: g.windowed.End, Exact: exact}
 	return func(a *assembly, process op.Next) (op.Next, error) {
 		divert, err := late.open(a)
-		return op.DropLateChanges(a.Env, closing, process, divert), err
+		return aggregate.DropLateChanges(a.Env, closing, process, divert), err
 	}
 }

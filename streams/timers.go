@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -39,7 +40,7 @@ type TimersRef[K, V any] struct {
 
 // timerStore is what the operators of one [NewTimers] have in common.
 type timerStore struct {
-	op.TimerStore
+	custom.TimerStore
 
 	owners  []string // the nodes with OnTimer
 	setters []string // the nodes whose watermarks the timers wait for
@@ -76,7 +77,7 @@ func (b *Builder) addTimers(name string, clock processor.PunctuationType, key, v
 	}
 	b.inner.RecordUserNames(name)
 	st.AddProcessorStore(desc)
-	t := &timerStore{TimerStore: op.TimerStore{
+	t := &timerStore{TimerStore: custom.TimerStore{
 		State: op.State{Store: name, Key: key, Value: value}, WallClock: clock == WallClock, Grace: o.Grace.Milliseconds(),
 	}}
 	if !st.Failed {
@@ -100,7 +101,7 @@ func (t *timerStore) connect(st *build.Step) error {
 		// A processor after the owner has a watermark that waits for the timers.
 		if upstream, _ := g.Lineage(user); !t.WallClock && !slices.Contains(upstream[1:], t.owners[0]) {
 			t.setters = append(t.setters, user)
-			g.MarkTimed(user)
+			g.SetTimed(user)
 		}
 	}
 	if len(users) > 1 {
@@ -111,7 +112,7 @@ func (t *timerStore) connect(st *build.Step) error {
 
 // Open returns the task's instance of the timers. Call it in the processor's Init, or in the function of [ProcessFunc] or [OnTimer].
 func (r TimersRef[K, V]) Open(ctx processor.Stores) (Timers[K, V], error) {
-	return op.OpenOnce(ctx, r.name, func() (Timers[K, V], error) { return adapt.OpenTimers[K, V](ctx, &r.shared.TimerStore) })
+	return custom.OpenOnce(ctx, r.name, func() (Timers[K, V], error) { return adapt.OpenTimers[K, V](ctx, &r.shared.TimerStore) })
 }
 
 // OnTimer makes [Process] or [ProcessFunc] call f for each timer that fires, and lets that processor open the timers. The record has the
@@ -132,7 +133,7 @@ func onTimer(timers Option, handler untyped.Func) Option {
 // timerHandler is one [OnTimer].
 type timerHandler struct {
 	store *timerStore
-	fire  func(*op.Context, op.Record) error
+	fire  func(*custom.Context, op.Record) error
 }
 
 // timerHandlers returns the OnTimer options of a processor that forwards the given types.

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/ranking"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
+	"github.com/weirstream/weir/streams/internal/op/ranking"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -126,8 +127,8 @@ func (g *groupedTable) top(n int, compare comparison, keys *op.RankedKeys, conte
 	x.store.Content = content + " of rows"
 	x.groups = build.GroupStore(x.store, ranking.RowsSuffix, "ranked rows")
 	openRows := g.identifyRows(x.groups.Name)
-	in := sendSwaps(x, g, g.out, x.store.Name, "rows with their keys", g.value.Type, op.RowSerde(g.value))
-	rankings := aggregateSwaps(x, g, in, rankingSerde(), func(e *op.Env, s op.State) (op.Step, error) {
+	in := sendSwaps(x, g, g.out, x.store.Name, "rows with their keys", g.value.Type, aggregate.RowSerde(g.value))
+	rankings := aggregateSwaps(x, g, in, rankingSerde(), func(e *op.Env, s op.State) (aggregate.Step, error) {
 		rows, err := openRows(e)
 		return ranking.OfTable(e, s.Store, o, rows), err
 	})

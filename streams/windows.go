@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/aggregate"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
@@ -108,15 +109,17 @@ func (t *timeWindowed) kind() storeKind {
 		},
 		key: func(key *untyped.Serde) *untyped.Serde { return t.keys.Serde(key, new(w.grid()), w.size) },
 		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
-			rows, err := op.OpenWindows(e, s, t.keys, w.grid(), w.shape == sliding, next)
+			rows, err := aggregate.OpenWindows(e, s, t.keys, w.grid(), w.shape == sliding, next)
 			if w.shape == sliding {
-				return aggregates{fold: func(operator string, f op.Fold) op.Next {
-					return op.Slide(e, operator, rows, millis(w.size), millis(w.grace), f)
+				return aggregates{fold: func(operator string, f aggregate.Fold) op.Next {
+					return aggregate.Slide(e, operator, rows, millis(w.size), millis(w.grace), f)
 				}}, err
 			}
-			return stepped(e, func(operator string, step op.Step) op.Next { return op.Window(e, operator, rows, w.millis(), step) }), err
+			return stepped(e, func(operator string, step aggregate.Step) op.Next {
+				return aggregate.Window(e, operator, rows, w.millis(), step)
+			}), err
 		},
-		view: func(e *op.Env, s op.State) (op.Lookup, error) { return op.OpenWindowRows(e, s, t.keys) },
+		view: func(e *op.Env, s op.State) (op.Lookup, error) { return aggregate.OpenWindowRows(e, s, t.keys) },
 	}
 }
 
@@ -169,8 +172,8 @@ func (w Windows) configureStore(s *graph.Store, emit EmitStrategy) (minimum time
 }
 
 // millis returns windows that are not sliding in milliseconds.
-func (w Windows) millis() op.Windows {
-	return op.Windows{Grid: w.grid(), Start: w.start, Grace: millis(w.grace)}
+func (w Windows) millis() aggregate.Windows {
+	return aggregate.Windows{Grid: w.grid(), Start: w.start, Grace: millis(w.grace)}
 }
 
 // millis converts a duration to milliseconds, and Forever to op.NoEnd.

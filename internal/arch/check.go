@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -146,7 +147,7 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 }
 
 // isEffectivelyConstant reports whether a package variable is, by convention, never reassigned:
-// error sentinels, interface assertions, embedded files, compiled patterns, and caches of what is derived from a Go type.
+// error sentinels, interface assertions, embedded files, compiled patterns, descriptions of Go types, and caches of what is derived from a Go type.
 func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 	if name == "_" || strings.HasPrefix(name, "err") || strings.HasPrefix(name, "Err") {
 		return true
@@ -161,9 +162,8 @@ func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 	}
 	if len(s.Values) == 1 {
 		if call, ok := s.Values[0].(*ast.CallExpr); ok {
-			if sel, ok := call.Fun.(*ast.SelectorExpr); ok {
-				return sel.Sel.Name == "MustCompile"
-			}
+			name := types.ExprString(call.Fun)
+			return strings.HasSuffix(name, ".MustCompile") || strings.HasPrefix(name, "untyped.TypeOf[")
 		}
 	}
 	return false

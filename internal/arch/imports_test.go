@@ -28,7 +28,7 @@ func repositoryRules() Rules {
 			"broker/internal/partition": append(list("internal/admin/extension"), in("broker/internal/", "clocks commitlog isr machine metadata producer record")...),
 			"broker/internal/api": append(list("internal/admin/extension internal/security/acl"), in("broker/internal/",
 				"auth commitlog config/groupconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
-			"streams/internal/op":      list("streams/processor streams/serde statestore internal/schema/schemaformat streams/internal/fill streams/internal/grid streams/internal/timerqueue streams/internal/watermark"),
+			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/schemaformat"), in("streams/internal/", "capability fill grid host untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/sinkstate"),
 			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
@@ -73,7 +73,7 @@ func purePackages() (paths []string) {
 	for prefix, names := range map[string]string{
 		"broker/internal/": `commitlog/cleaner commitlog/layout controller/voters fetchsession isr machine machine/field metadata producer record txn
 			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
-		"streams/": `processor serde internal/assign internal/fill internal/graph internal/grid internal/host internal/timerqueue internal/watermark
+		"streams/": `processor serde internal/assign internal/capability internal/fill internal/graph internal/grid internal/host internal/op/custom/timerqueue internal/watermark
 			internal/runtime/commit internal/runtime/global internal/runtime/job internal/runtime/task internal/runtime/taskdb`,
 		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",

@@ -94,7 +94,7 @@ func TestChangeMakesTheRightUnitsStale(t *testing.T) {
 			"test/broker race/broker/internal/commitlog simulation/others plant/nosync conformance/cluster/faults conformance/mongodb/sink",
 			"test/statestore test/connect/connectors/redis conformance/avro",
 		},
-		"streams/internal/op/buffer.go": {
+		"streams/internal/op/buffered/buffer.go": {
 			"test/streams race/streams conformance/scenarios conformance/streams/kafka/apps conformance/console conformance/mongodb/streams next-go",
 			"test/broker/internal/commitlog conformance/mongodb/sink conformance/mongodb/source conformance/mongodb/oracle/copy/1-10 conformance/cluster/faults",
 		},

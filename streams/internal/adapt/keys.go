@@ -3,7 +3,6 @@ package adapt
 import (
 	"time"
 
-	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
@@ -30,7 +29,7 @@ func WindowedKeys[K any]() *op.WindowedKeys {
 			if g == nil {
 				return untyped.SerdeOf(serde.SessionWindowed(inner))
 			}
-			return untyped.SerdeOf(GridSerde(inner, *g, size))
+			return untyped.SerdeOf(op.GridSerde(inner, *g, size))
 		},
 	}
 }
@@ -53,42 +52,4 @@ func RankedKeys[K any]() *op.RankedKeys {
 			return untyped.SerdeOf(serde.WithRank(inner))
 		},
 	}
-}
-
-// GridSerde returns the serde for keys in the windows of a grid. It writes the bytes of [serde.TimeWindowed].
-func GridSerde[K any](key serde.Serde[K], g grid.Grid, size time.Duration) serde.Serde[serde.Windowed[K]] {
-	plain := serde.TimeWindowed(key, size)
-	if full, ok := plain.(windowedSerde[K]); ok && !g.Regular() {
-		return gridKeys[K]{full, g}
-	}
-	return plain
-}
-
-// windowedSerde has all methods of the result of [serde.TimeWindowed].
-type windowedSerde[K any] interface {
-	serde.Serde[serde.Windowed[K]]
-	serde.HeaderDecoder[serde.Windowed[K]]
-	serde.ManyEncodings
-	capability.Wrapping
-}
-
-// gridKeys corrects the ends of the keys that it decodes.
-type gridKeys[K any] struct {
-	windowedSerde[K]
-
-	grid grid.Grid
-}
-
-// Decode implements serde.Serde.
-func (s gridKeys[K]) Decode(topic string, b []byte) (serde.Windowed[K], error) {
-	return s.DecodeWithHeaders(topic, b, nil)
-}
-
-// DecodeWithHeaders implements serde.HeaderDecoder.
-func (s gridKeys[K]) DecodeWithHeaders(topic string, b []byte, header func(string) []byte) (serde.Windowed[K], error) {
-	w, err := s.windowedSerde.DecodeWithHeaders(topic, b, header)
-	if err == nil {
-		w.End = s.grid.End(w.Start)
-	}
-	return w, err
 }

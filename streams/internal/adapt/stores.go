@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -42,7 +43,7 @@ func openStore[K, V, S any](
 	if err != nil {
 		return none, err
 	}
-	e, topic := op.EnvOf(op.ContextOf(s)), op.Changelog(s.ApplicationID(), name)
+	e, topic := custom.EnvOf(custom.ContextOf(s)), op.Changelog(s.ApplicationID(), name)
 	typed, err := as(raw, &codec[K]{key, topic, e}, &codec[V]{value, topic, e})
 	if err != nil {
 		return none, fmt.Errorf("open store %s: %w", name, err)

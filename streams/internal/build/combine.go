@@ -18,6 +18,9 @@ func Merger(st *Step, key, aggregate *untyped.Type, own op.Func3, excluded Setti
 		st.Require(st.Options.Merge.Typed == nil, "%w: CombineWith is for Aggregate, AggregateWindow and AggregateTable; use Combine", ErrOption)
 		return own
 	}
+	if st.Failed { // own is also missing if the user's function is nil
+		return nil
+	}
 	merge, _ := untyped.Adapted[op.Func3](st.Options.Merge, key, aggregate)
 	st.Require(merge != nil, "%w: to combine these aggregates, pass CombineWith a func(%v, %v, %[3]v) %[3]v that is not nil", ErrOption, key, aggregate)
 	return merge

@@ -18,7 +18,7 @@ type WindowClose struct {
 	Key   *untyped.Type
 	End   func(a *op.Arena, key op.Value) int64 // returns the window end of a key
 
-	LastEnd func(at int64) int64 // see op.Suppression
+	LastEnd func(at int64) int64 // see buffered.Suppression
 }
 
 // FindWindowClose finds the nearest windowing operator on every path upstream of an operator, and returns the windows

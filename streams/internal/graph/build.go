@@ -187,8 +187,8 @@ func (b *Builder) KeepRows(node string) {
 	b.nodes[node].KeepsKeys, b.nodes[node].KeepsRows = true, true
 }
 
-// MarkAsync sets [Node.Async].
-func (b *Builder) MarkAsync(node string) { b.nodes[node].Async = true }
+// SetAsync sets [Node.Async].
+func (b *Builder) SetAsync(node string) { b.nodes[node].Async = true }
 
 // IsStateless reports whether the output of a node depends only on the current record of a source.
 func (b *Builder) IsStateless(node string) bool {
@@ -208,9 +208,9 @@ func (b *Builder) IsCopyOfTopic(node string) bool {
 	})
 }
 
-// MarkDropsLate marks a node as one that drops the late changes of a table. The tables upstream of it then get no caches. A cache would merge
+// SetDropsLate marks a node as one that drops the late changes of a table. The tables upstream of it then get no caches. A cache would merge
 // a change that is on time with a late one, or let the watermark pass a change that has the timestamp of a later one.
-func (b *Builder) MarkDropsLate(node string) { b.dropsLate[node] = true }
+func (b *Builder) SetDropsLate(node string) { b.dropsLate[node] = true }
 
 func (b *Builder) removeCachesBeforeDropLate() {
 	for _, n := range b.nodes {
@@ -221,9 +221,9 @@ func (b *Builder) removeCachesBeforeDropLate() {
 	}
 }
 
-// markRegrouped sets [Store.AfterOutput] for the tables that a regrouping follows in their sub-topology. The aggregation gets the
+// setAfterOutput sets [Store.AfterOutput] for the tables that a regrouping follows in their sub-topology. The aggregation gets the
 // difference between their old and new rows.
-func (b *Builder) markRegrouped() {
+func (b *Builder) setAfterOutput() {
 	for _, regrouping := range b.nodes {
 		if regrouping.Role != Regrouping {
 			continue
@@ -243,7 +243,7 @@ func (b *Builder) markRegrouped() {
 	}
 }
 
-// FeedsDropLate reports whether this node or any node downstream, including across repartition topics, has that mark.
+// FeedsDropLate reports whether this node or any node downstream, including across repartition topics, drops late changes.
 func (b *Builder) FeedsDropLate(node string) bool { return b.leadsTo(b.dropsLate, node) }
 
 // IsLookedUp reports whether a stream join or a processor reads a store of this node, or of one downstream in its sub-topology. What it
@@ -281,14 +281,14 @@ func (b *Builder) SetMigrations(store string, list []Migration) {
 	b.stores[store] = s
 }
 
-// MarkTimed sets [Node.Timed].
-func (b *Builder) MarkTimed(node string) { b.nodes[node].Timed = true }
+// SetTimed sets [Node.Timed].
+func (b *Builder) SetTimed(node string) { b.nodes[node].Timed = true }
 
-// MarkCustom sets [Node.Custom].
-func (b *Builder) MarkCustom(node string) { b.nodes[node].Custom = true }
+// SetCustom sets [Node.Custom].
+func (b *Builder) SetCustom(node string) { b.nodes[node].Custom = true }
 
-// MarkDeadLetters sets [Node.DeadLetters].
-func (b *Builder) MarkDeadLetters(node string) { b.nodes[node].DeadLetters = true }
+// SetDeadLetters sets [Node.DeadLetters].
+func (b *Builder) SetDeadLetters(node string) { b.nodes[node].DeadLetters = true }
 
 // AcceptNullKeys marks a node as one that processes records with a null key.
 func (b *Builder) AcceptNullKeys(node string) { b.nullKeys[node] = true }
@@ -355,7 +355,7 @@ func (b *Builder) upstream(name string) []string {
 // stores are omitted.
 func (b *Builder) Build() *Topology {
 	b.removeCachesBeforeDropLate()
-	b.markRegrouped()
+	b.setAfterOutput()
 	u := newUnion(b.nodes)
 	byStore := map[string]string{}
 	for _, name := range b.order {

@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 	"hash/fnv"
+	"math"
 
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
@@ -15,26 +16,28 @@ import (
 // it lags by up to a window, and after a crash under at-least-once it is ahead of the records that are reprocessed.
 type Clock struct {
 	e         *Env
-	gate      *watermark.Gate
-	now, seen savedTime
-	saveLimit int64 // see [Clock.Tick]; NoEnd if there is none
+	Gate      *watermark.Gate
+	now, seen SavedTime
+	SaveLimit int64 // see [Clock.Tick]; NoEnd if there is none
 }
 
-// savedTime is a time in the commit metadata.
-type savedTime struct {
+// SavedTime is a time in the commit metadata.
+type SavedTime struct {
 	mark      string // empty if it is not saved
-	at, saved int64
+	At, saved int64
 }
 
-func loadTime(e *Env, mark string) savedTime {
+// LoadTime returns the time that was last committed under a name.
+func LoadTime(e *Env, mark string) SavedTime {
 	if at, ok := e.Remembered(mark); ok && mark != "" {
-		return savedTime{mark, at, at}
+		return SavedTime{mark, at, at}
 	}
-	return savedTime{mark, watermark.None, watermark.None}
+	return SavedTime{mark, watermark.None, watermark.None}
 }
 
-func (t *savedTime) save(e *Env, limit int64) {
-	if at := min(t.at, limit); t.saved != at && t.mark != "" {
+// Save adds the time, up to a limit, to the next commit.
+func (t *SavedTime) Save(e *Env, limit int64) {
+	if at := min(t.At, limit); t.saved != at && t.mark != "" {
 		t.saved = at
 		e.Remember(t.mark, at)
 	}
@@ -44,67 +47,89 @@ func (t *savedTime) save(e *Env, limit int64) {
 // name mark, or not at all if mark is empty. A commit by an older release may lack it. The clock then starts at the
 // next record, and the store rejects writes to rows that it has expired.
 func OpenClock(e *Env, mark string, nodes ...string) *Clock {
-	c := &Clock{e: e, gate: e.timeline.Gate(nodes...), now: loadTime(e, mark), seen: loadTime(e, ""), saveLimit: NoEnd}
+	c := &Clock{e: e, Gate: e.timeline.Gate(nodes...), now: LoadTime(e, mark), seen: LoadTime(e, ""), SaveLimit: NoEnd}
 	if mark != "" {
-		c.seen = loadTime(e, shortMark('s', mark))
+		c.seen = LoadTime(e, SeenMark(mark))
 	}
-	c.seen.at = max(c.seen.at, c.now.at)
+	c.seen.At = max(c.seen.At, c.now.At)
 	return c
 }
 
 // ClockMark returns the name under which the time of a store's operator is saved.
-func ClockMark(store string) string { return shortMark('t', store) }
+func ClockMark(store string) string { return ShortMark('t', store) }
 
-// shortMark returns a short hash of a name, since commit metadata is limited to 4 KiB.
-func shortMark(kind byte, name string) string {
+// SeenMark returns the name under which a [Clock] with this mark saves the largest timestamp.
+func SeenMark(mark string) string { return ShortMark('s', mark) }
+
+// ShortMark returns a short hash of a name, since commit metadata is limited to 4 KiB.
+func ShortMark(kind byte, name string) string {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name))
 	return fmt.Sprintf("%c:%08x", kind, h.Sum32())
 }
 
 // Now returns the time, or -1 before it has begun.
-func (c *Clock) Now() int64 { return c.now.at }
+func (c *Clock) Now() int64 { return c.now.At }
 
 // Seen returns the largest timestamp, which is what Kafka Streams calls stream time.
-func (c *Clock) Seen() int64 { return c.seen.at }
+func (c *Clock) Seen() int64 { return c.seen.At }
 
 // Observe takes note of a record's timestamp, and returns the time.
 func (c *Clock) Observe(at int64) int64 {
-	c.seen.at = max(c.seen.at, at)
-	return c.advanceTo(c.gate.Counted(c.seen.at))
+	c.seen.At = max(c.seen.At, at)
+	return c.advanceTo(c.Gate.Counted(c.seen.At))
 }
 
 // Tick advances the clock without a record, and returns the time. end is the time by which the operator has emitted all that
 // it holds, or NoEnd if it never does. A bounded run goes no further, so that a later run can continue. If it has to close the
 // windows of a fast clock, it does not save that part of the way, which would make the records of a later run late.
 func (c *Clock) Tick(end int64) int64 {
-	wanted := c.gate.Floor()
+	wanted := c.Gate.Floor()
 	if wanted == watermark.Max {
 		wanted = watermark.None
-		if end != NoEnd && c.seen.at >= 0 {
+		if end != NoEnd && c.seen.At >= 0 {
 			wanted = end
 		}
-		if ahead := c.seen.at - c.gate.Counted(c.seen.at); ahead > 0 && c.saveLimit == NoEnd {
-			c.saveLimit = max(c.now.at, wanted-ahead)
+		if ahead := c.seen.At - c.Gate.Counted(c.seen.At); ahead > 0 && c.SaveLimit == NoEnd {
+			c.SaveLimit = max(c.now.At, wanted-ahead)
 		}
 	}
-	c.advanceTo(max(wanted, c.seen.at))
+	c.advanceTo(max(wanted, c.seen.At))
 	c.Save()
-	return c.now.at
+	return c.now.At
 }
 
 func (c *Clock) advanceTo(wanted int64) int64 {
-	if wanted > c.now.at {
-		c.now.at = max(c.now.at, c.gate.Allow(wanted))
+	if wanted > c.now.At {
+		c.now.At = max(c.now.At, c.Gate.Allow(wanted))
 	}
-	return c.now.at
+	return c.now.At
 }
 
 // Save adds the time to the next commit. Call it after processing a record, so that a record that fails
 // before it has any effect can be retried in place.
 func (c *Clock) Save() {
-	c.now.save(c.e, c.saveLimit)
-	if c.seen.at > min(c.now.at, c.saveLimit) {
-		c.seen.save(c.e, NoEnd)
+	c.now.Save(c.e, c.SaveLimit)
+	if c.seen.At > min(c.now.At, c.SaveLimit) {
+		c.seen.Save(c.e, NoEnd)
 	}
+}
+
+// NoEnd is an infinite grace period or window size, in milliseconds.
+const NoEnd int64 = math.MaxInt64
+
+// SubTime returns at-by, saturating at MinInt64.
+func SubTime(at, by int64) int64 {
+	if by == NoEnd || at < math.MinInt64+by {
+		return math.MinInt64
+	}
+	return at - by
+}
+
+// AddTime returns at+by, saturating at NoEnd.
+func AddTime(at, by int64) int64 {
+	if at > NoEnd-by {
+		return NoEnd
+	}
+	return at + by
 }

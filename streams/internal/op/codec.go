@@ -64,19 +64,9 @@ func (c *copier) Normalize(v Value) (_ Value, size int, ok bool) { return c.of.N
 func (c *copier) Clone(v Value) Value                            { return c.of.Clone(c.values, v) }
 func (*copier) Assign(dst, src Value) Value                      { return untyped.Assign(dst, src) }
 
-// waiter is a host that can wait for a service that a serde needs.
-type waiter interface {
-	// Await reports whether to call the serde again.
-	Await(err error) bool
-}
-
 // Retry lets the task wait if a serde has failed with [serde.ErrUnavailable], and reports whether to call it again. e may be nil.
 func (e *Env) Retry(err error) bool {
-	if e == nil || !errors.Is(err, serde.ErrUnavailable) {
-		return false
-	}
-	w, ok := e.Host.(waiter)
-	return ok && w.Await(err)
+	return e != nil && errors.Is(err, serde.ErrUnavailable) && e.Await(err)
 }
 
 // RetrySource is [Env.Retry] for the error of a source, which must be its own failure to decode.
@@ -95,14 +85,15 @@ type (
 	StoredRow = statestore.Row[Value, Value]
 )
 
-// OpenStore opens the store of s. as is the function of package statestore for its kind.
-func OpenStore[S any](e *Env, s State, as func(statestore.Store, statestore.Codec[Value], statestore.Codec[Value]) (S, error)) (S, statestore.Store, error) {
+// StoreKind is the function of package statestore that opens a store of one kind.
+type StoreKind[S any] func(statestore.Store, statestore.Codec[Value], statestore.Codec[Value]) (S, error)
+
+// OpenStore opens the store of s.
+func OpenStore[S any](e *Env, s State, as StoreKind[S]) (S, statestore.Store, error) {
 	return openStore(e, e.Values, s, as)
 }
 
-func openStore[S any](
-	e *Env, values *Arena, s State, as func(statestore.Store, statestore.Codec[Value], statestore.Codec[Value]) (S, error),
-) (store S, raw statestore.Store, err error) {
+func openStore[S any](e *Env, values *Arena, s State, as StoreKind[S]) (store S, raw statestore.Store, err error) {
 	if raw, err = e.Store(s.Store); err != nil {
 		return store, nil, Fail(s.Operator, processor.Process, err)
 	}
@@ -112,3 +103,24 @@ func openStore[S any](
 	}
 	return store, raw, Fail(s.Operator, processor.Process, CheckStoredKeys(e, raw, s.Key, KeyPart{}))
 }
+
+// EncodedKey is the codec for keys that are already encoded.
+type EncodedKey struct{}
+
+// Append implements statestore.Codec.
+func (EncodedKey) Append(dst []byte, key string) ([]byte, error) { return append(dst, key...), nil }
+
+// Decode implements statestore.Codec.
+func (EncodedKey) Decode(b []byte) (string, error) { return string(b), nil }
+
+// SharedBytes is the codec of bytes that are used before the next call to their store.
+type SharedBytes struct{}
+
+// Append implements statestore.Codec.
+func (SharedBytes) Append(dst, b []byte) ([]byte, error) { return append(dst, b...), nil }
+
+// Decode implements statestore.Codec.
+func (SharedBytes) Decode(b []byte) ([]byte, error) { return b, nil }
+
+// NoTopic is the topic for bytes that are only compared. A serde registers no schema for it, and needs no registry.
+const NoTopic = ""

@@ -55,10 +55,8 @@ func (b *Backlog) Empty() bool {
 
 // deferredCount returns where a node keeps the number of its deferred records.
 func (e *Env) deferredCount(node string) *int {
-	if e.deferred[node] == nil {
-		e.deferred[node] = new(int)
-	}
-	return e.deferred[node]
+	type key string
+	return variable[int](e, key(node))
 }
 
 // settler releases the deferred records of a node.
@@ -102,7 +100,7 @@ type deferredRecord struct {
 	replay bool
 }
 
-// NewDeferred returns the queue of the operator of s, which releases its records to next. The serdes of s may be nil, and describe
+// NewDeferred returns the queue of the operator of s, which releases its records to next. The serdes of s need not be known, and describe
 // a record that fails. Like timers, queues must be created from the sinks upward.
 func NewDeferred(e *Env, s State, awaited *Backlog, next Next) *Deferred {
 	d := &Deferred{e: e, count: e.deferredCount(s.Operator), hold: e.Hold(s.Operator), next: next}
@@ -113,7 +111,7 @@ func NewDeferred(e *Env, s State, awaited *Backlog, next Next) *Deferred {
 
 // Add appends a record.
 func (d *Deferred) Add(r Record) {
-	extend(&d.records).replay = false
+	Extend(&d.records).replay = false
 	*d.count++
 	d.set(len(d.records)-1, r)
 }
@@ -121,7 +119,7 @@ func (d *Deferred) Add(r Record) {
 func (d *Deferred) set(i int, r Record) {
 	own := &d.records[i]
 	own.record.Assign(r)
-	own.origin, own.replay = d.e.origin(), own.replay || d.e.Replaying()
+	own.origin, own.replay = d.e.Origin(), own.replay || d.e.Replaying()
 	d.hold.Lower(r.Timestamp)
 }
 
@@ -132,8 +130,8 @@ func (d *Deferred) release() error {
 	for *d.count > 0 {
 		r := &d.records[d.first()]
 		*d.count--
-		d.result.Record, d.result.origin = r.record, r.origin
-		if err := d.e.asReplay(r.replay, d.emit); err != nil {
+		d.result.Record, d.result.Origin = r.record, r.origin
+		if err := d.e.AsReplay(r.replay, d.emit); err != nil {
 			return err
 		}
 	}

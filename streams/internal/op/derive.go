@@ -44,11 +44,11 @@ func Derive(e *Env, s State, f RowFunc, skipRedundant bool, next Next) (Next, er
 		if err != nil {
 			return Fail(s.Operator, processor.Process, err)
 		}
-		old, err := table.oldRow(r.Key)
-		if err != nil || skipRedundant && table.next != nil && !ok && !old.ok && !e.Replaying() {
+		old, err := table.OldRow(r.Key)
+		if err != nil || skipRedundant && table.next != nil && !ok && !old.OK && !e.Replaying() {
 			return err
 		}
-		return table.put(r.Key, row{value: now, ok: ok, at: r.Timestamp}, old, r.Headers)
+		return table.Put(r.Key, Row{Value: now, OK: ok, At: r.Timestamp}, old, r.Headers)
 	}, nil
 }
 
@@ -73,26 +73,6 @@ func derive(e *Env, s State, f RowFunc, skipRedundant bool, next Next) Next {
 // WithChange returns the change r with another row, which exists if ok is set, and without an old one.
 func (r *Record) WithChange(value Value, ok bool) Record {
 	return Record{Key: r.Key, Value: value, NullValue: !ok, Late: r.Late, Timestamp: r.Timestamp, Headers: r.Headers}
-}
-
-// Materialize writes incoming rows to the store, if s has one. The store supplies the old values, so upstream
-// operators need not send them.
-func Materialize(e *Env, s State, next Next) (Next, error) {
-	if s.Store == "" {
-		return next, nil
-	}
-	table, err := OpenTable(e, s, next)
-	if err != nil {
-		return nil, err
-	}
-	return func(r Record) error {
-		e.Enter(s.Operator)
-		old, err := table.oldRow(r.Key)
-		if err != nil {
-			return err
-		}
-		return table.put(r.Key, row{value: r.Value, ok: !r.NullValue, at: r.Timestamp}, old, r.Headers)
-	}, nil
 }
 
 // DerivedLookup returns the lookup of an unmaterialized table, whose rows are computed from another table on each read.

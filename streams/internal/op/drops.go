@@ -53,23 +53,23 @@ func (e *Env) Drop(operator string, r Reason) {
 		e.lateDrops++
 	}
 	label, advice := r.explain()
-	e.drop(operator, label, advice)
+	e.DropAt(operator, label, advice)
 }
 
-func (e *Env) drop(operator, reason, advice string) {
-	if e.tracker == nil {
-		e.Host.Drop(reason)
-		return
+// DropsNull reports whether a record has a null key or value, and then counts it as dropped.
+func (e *Env) DropsNull(operator string, r *Record) bool {
+	if r.NullKey {
+		e.Drop(operator, NullKey)
+	} else if r.NullValue {
+		e.Drop(operator, NullValue)
 	}
-	e.tracker.DropAt(operator, reason, advice)
+	return r.NullKey || r.NullValue
 }
 
 // Miss counts a record for which a join finds no match.
 func (e *Env) Miss(operator string, r Reason) {
-	if e.tracker != nil {
-		label, advice := r.explain()
-		e.tracker.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
-	}
+	label, advice := r.explain()
+	e.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
 }
 
 // Advice returns the advice for a metric label, and reports whether an operator of the DSL uses that label.

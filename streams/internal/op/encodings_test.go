@@ -2,34 +2,42 @@ package op
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/weirstream/weir/streams/internal/grid"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
-func TestUnmark(t *testing.T) {
-	var source, sink marker
+func TestSchemaHeadersStayWithTheirBytes(t *testing.T) {
+	var source, sink checksums
 	m := &processor.Message{Value: []byte{}, Headers: []processor.Header{{Key: "__value_schema_id", Value: []byte("7")}}}
-	if got := sink.unmark(source.mark(m), nil, nil); len(got) != 0 {
+	if got := sink.remove(source.add(m), nil, nil); len(got) != 0 {
 		t.Errorf("a tombstone has the headers %q of an empty value", got)
 	}
-	replaced := slices.Clone(source.mark(m))
+	replaced := slices.Clone(source.add(m))
 	replaced[0].Value = []byte("8")
-	if got := sink.unmark(replaced, nil, []byte("new")); len(got) != 1 || string(got[0].Value) != "8" {
+	if got := sink.remove(replaced, nil, []byte("new")); len(got) != 1 || string(got[0].Value) != "8" {
 		t.Errorf("got %q, want the header that a processor has set", got)
 	}
-	if n := testing.AllocsPerRun(10, func() { sink.unmark(source.mark(m), nil, m.Value) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { sink.remove(source.add(m), nil, m.Value) }); n > 0 {
 		t.Errorf("%v allocations for a record", n)
 	}
 }
 
 func TestVersionOfGlobalKeys(t *testing.T) {
-	version := (&GlobalKeys[struct{ A, B int }]{Serde: serde.JSON[struct{ A, B int }]()}).Version
-	other := (&GlobalKeys[struct{ B, A int }]{Serde: serde.JSON[struct{ B, A int }]()}).Version
+	version := (&GlobalKeys{Serde: untyped.SerdeOf(serde.JSON[struct{ A, B int }]())}).Version
+	other := (&GlobalKeys{Serde: untyped.SerdeOf(serde.JSON[struct{ B, A int }]())}).Version
 	if first := version(); first != version() || first == other() {
 		t.Errorf("got %s, %s and %s", first, version(), other())
+	}
+	days := GridSerde(serde.String(), grid.Grid{Size: 1, Advance: 1, Unit: grid.Day, Zone: time.UTC}, time.Hour)
+	if got, released := fmt.Sprintf("%T", days), "op.gridKeys[string]"; got != released {
+		t.Errorf("the version of keys in calendar windows has the type %s, and a stored one %s", got, released)
 	}
 }
 
@@ -49,11 +57,11 @@ func (c *changingRows) Get(dst, _ []byte) ([]byte, int64, bool, error) {
 
 func TestGlobalLookupFailsOnlyIfTheRowStays(t *testing.T) {
 	for last, want := range map[string]error{"four": nil, "worse": serde.ErrLength} {
-		lookUp, err := OpenGlobalRows(&Env{Host: &changingRows{values: []string{"bad", last}}}, "s", "t", serde.String(), serde.Int32())
+		lookUp, err := OpenGlobalRows(NewEnv(&changingRows{values: []string{"bad", last}}), "s", "t", untyped.SerdeOf(serde.String()), untyped.SerdeOf(serde.Int32()))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, ok, err := lookUp("k", Now); !errors.Is(err, want) || ok != (want == nil) {
+		if _, _, ok, err := lookUp(Value{}, Now); !errors.Is(err, want) || ok != (want == nil) {
 			t.Errorf("%s: got %v, %v", last, ok, err)
 		}
 	}

@@ -1,4 +1,5 @@
-// Package op implements the processors behind the operators of the DSL.
+// Package op has what all operators of the DSL share, and the simplest of them: sources, sinks, tables and the stateless ones. The
+// others are in the packages below it, by subject.
 //
 // An operator is a closure that passes a record to the operators downstream. It is created once per task and called from the goroutine
 // that drives the task. Keys and values have no Go types here (see package untyped), and are serialized only at sources, sinks and
@@ -12,6 +13,7 @@ import (
 	"runtime/debug"
 
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -19,73 +21,81 @@ import (
 
 // Env is what the operators of one task share.
 type Env struct {
-	processor.Host
+	host.Task
 	// Values has the keys and values of the record in progress.
 	Values *untyped.Arena
+	// Flushes is set if the host calls [Env.Flush] before each commit.
+	Flushes bool
 
-	current     string  // the operator that is running, for error messages
-	tracker     tracker // nil if the host does not implement tracker
-	emitting    *Result // the deferred result that is being forwarded, or nil
-	punctuating bool
-	replaying   bool // see [Env.asReplay]
-	windows     []watchedWindow
-	lateDrops   int64
-	timeline    *watermark.Timeline
-	timers      []timer                // downstream first
-	unemitted   map[string]*int64      // see [Env.firstUnemitted]
-	deferred    map[string]*int        // see [Env.deferredCount]
-	settlers    []settler              // downstream first
-	combiners   []func() (bool, error) // downstream first; see [Env.Flush]
-	timerStores map[string]*timers     // see [TimerStore.open]
-	checked     map[checkedKeys]bool
-	router      *fill.Router // nil unless the task has stored rows to send
-
+	current         string  // the operator that is running, for error messages
+	emitting        *Result // the deferred result that is being forwarded, or nil
+	punctuating     bool
+	replaying       bool // see [Env.AsReplay]
 	mappedTombstone bool // see tombstone.go
+	lateDrops       int64
+
+	timeline *watermark.Timeline
+	router   *fill.Router // nil unless the task has stored rows to send
+	shared   map[any]any  // see [Once]
+
+	// Operators are instantiated from the sinks upward, so these lists have those downstream first.
+	windows  []watchedWindow
+	tickers  []ticker
+	settlers []settler
+	flushers []func() (bool, error)
 }
 
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
+	task, isTask := h.(host.Task)
+	if !isTask {
+		task = plainHost{h}
+	}
 	e := &Env{
-		Host: h, Values: new(untyped.Arena), timeline: new(watermark.Timeline),
-		unemitted: map[string]*int64{}, deferred: map[string]*int{}, timerStores: map[string]*timers{}, checked: map[checkedKeys]bool{},
+		Task: task, Values: new(untyped.Arena), Flushes: isTask,
+		timeline: cmp.Or(task.Timeline(), new(watermark.Timeline)), router: task.Router(), shared: map[any]any{},
 	}
-	if f, ok := h.(filler); ok {
-		e.router = f.Router()
-	}
-	if t, ok := h.(tracker); ok {
-		e.tracker, e.timeline = t, cmp.Or(t.Timeline(), e.timeline)
-		t.TrackResults(func() (*processor.Message, string, uint64) {
-			if e.emitting == nil {
-				return nil, "", 0
-			}
-			return e.emitting.describe()
-		})
-	}
+	task.TrackResults(func() (*processor.Message, string, uint64) {
+		if e.emitting == nil {
+			return nil, "", 0
+		}
+		return e.emitting.describe()
+	})
 	return e
 }
+
+// Once calls open once per task and key, and returns the shared result. The key must be unique to the shared object.
+func Once[T any](e *Env, key any, open func() (T, error)) (T, error) {
+	if t, ok := e.shared[key].(T); ok {
+		return t, nil
+	}
+	t, err := open()
+	if err == nil {
+		e.shared[key] = t
+	}
+	return t, err
+}
+
+// variable returns a task's variable for a key, which starts as zero.
+func variable[T any](e *Env, key any) *T {
+	v, _ := Once(e, key, func() (*T, error) { return new(T), nil })
+	return v
+}
+
+// Timeline returns the watermarks of the task, which are not nil.
+func (e *Env) Timeline() *watermark.Timeline { return e.timeline }
+
+// Router returns nil unless the task has stored rows to send through its operators.
+func (e *Env) Router() *fill.Router { return e.router }
 
 // Replaying reports whether a failure may have left results downstream that the task's stores do not know of. An operator must
 // then forward a deletion even if the row had no old value.
 func (e *Env) Replaying() bool {
-	return e.replaying || e.tracker != nil && e.tracker.Replaying() || e.router != nil && e.router.Replaying
+	return e.replaying || e.Task.Replaying() || e.router != nil && e.router.Replaying
 }
 
-// Continues reports whether the task has committed input. Asked while its operators are created, it tells that they follow an earlier run.
-func (e *Env) Continues() bool {
-	h, ok := e.Host.(interface{ HasCommitted() bool })
-	return ok && h.HasCommitted()
-}
-
-// Waker returns a function with which any goroutine tells the task's driver that there is work, or nil if the driver does not listen.
-func (e *Env) Waker() func() {
-	if e.tracker == nil {
-		return nil
-	}
-	return e.tracker.Waker()
-}
-
-// asReplay runs f, which forwards a buffered change. If the change was made during a replay, operators treat it as part of one.
-func (e *Env) asReplay(replayed bool, f func() error) error {
+// AsReplay runs f, which forwards a buffered change. If the change was made during a replay, operators treat it as part of one.
+func (e *Env) AsReplay(replayed bool, f func() error) error {
 	defer func(was bool) { e.replaying = was }(e.replaying)
 	e.replaying = e.replaying || replayed
 	return f()
@@ -110,8 +120,8 @@ func PanicError(p any) error {
 	return fmt.Errorf("panic: %v", p)
 }
 
-// punctuation returns f as a punctuation, whose errors and panics are attributed to the operator.
-func (e *Env) punctuation(operator string, f func(now int64) error) func(now int64) error {
+// Punctuation returns f as a punctuation, whose errors and panics are attributed to the operator.
+func (e *Env) Punctuation(operator string, f func(now int64) error) func(now int64) error {
 	return func(now int64) (err error) {
 		e.punctuating = true
 		defer func() { e.punctuating = false }()
@@ -120,6 +130,9 @@ func (e *Env) punctuation(operator string, f func(now int64) error) func(now int
 		return Fail(operator, processor.Process, f(now))
 	}
 }
+
+// InPunctuation reports whether a punctuation is running, and is not emitting a [Result] yet.
+func (e *Env) InPunctuation() bool { return e.punctuating && e.emitting == nil }
 
 // Fail attributes an error to an operator, unless it is already attributed to one.
 func Fail(operator string, stage processor.Stage, err error) error {

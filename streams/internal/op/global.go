@@ -8,12 +8,10 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
-
-// noTopic is the topic for bytes that are only compared. A serde registers no schema for it, and needs no registry.
-const noTopic = ""
 
 // GlobalKeys implements graph.KeyEncoding for a key serde with many encodings.
 type GlobalKeys struct {
@@ -35,14 +33,14 @@ func (g *GlobalKeys) Normalize(dst, b []byte, header func(string) []byte) ([]byt
 	if err != nil {
 		return dst, err
 	}
-	return g.Serde.Append(dst, noTopic, key)
+	return g.Serde.Append(dst, NoTopic, key)
 }
 
 // Version returns a hash of the serde's type, the key's fields, and the encoding of the zero key.
 func (g *GlobalKeys) Version() string {
 	text := fmt.Appendf(nil, "%T", g.Serde.Typed)
 	text = appendFields(text, g.Serde.Type.Reflect, map[reflect.Type]bool{})
-	text = append(text, encodeAny(g.Serde, noTopic, Value{})...)
+	text = append(text, encodeAny(g.Serde, NoTopic, Value{})...)
 	h := fnv.New64a()
 	_, _ = h.Write(text) // a hash never fails
 	return strconv.FormatUint(h.Sum64(), 16)
@@ -68,16 +66,11 @@ func appendFields(dst []byte, t reflect.Type, seen map[reflect.Type]bool) []byte
 	return dst
 }
 
-// storedHeaders is a global table that has headers for the row that was last read.
-type storedHeaders interface {
-	Headers() ([]processor.Header, error)
-}
-
 // globalValues decodes the row that was last read from a global table, with its headers.
 type globalValues struct {
 	untyped.Coder
 	decoder *Decoder
-	rows    storedHeaders
+	rows    host.GlobalHeaders
 }
 
 // Decode implements untyped.Coder.
@@ -95,12 +88,12 @@ func OpenGlobalRows(e *Env, store, topic string, key, value *untyped.Serde) (Loo
 	if err != nil {
 		return nil, err
 	}
-	if stored, ok := rows.(storedHeaders); ok && value.ReadsHeaders {
+	if stored, ok := rows.(host.GlobalHeaders); ok && value.ReadsHeaders {
 		value = &untyped.Serde{Type: value.Type, Coder: globalValues{value.Coder, NewDecoder(e.Values, value), stored}}
 	}
 	keyTopic := topic
 	if key.ManyEncodings {
-		keyTopic = noTopic
+		keyTopic = NoTopic
 	}
 	keys, values := e.Codec(key, keyTopic), e.Codec(value, topic)
 	var k, row, failed []byte

@@ -36,8 +36,8 @@ type rawRow = statestore.Row[[]byte, []byte]
 
 const groupLengthSize = 4
 
-// nameSuffix gives the names of rows a subject of their own in a schema registry, which allows one key schema for each store.
-const nameSuffix = "-name"
+// NameSuffix gives the names of rows a subject of their own in a schema registry, which allows one key schema for each store.
+const NameSuffix = "-name"
 
 // AppendGroupKey appends the start of the keys of a group's rows.
 func AppendGroupKey(dst []byte, c *Codec, key Value) ([]byte, error) {
@@ -79,7 +79,7 @@ func OpenGroupStore(e *Env, store string, key, name *untyped.Serde) (*GroupStore
 	}
 	if err := cmp.Or(
 		CheckStoredKeys(e, raw, key, KeyPart{Name: "group", Cut: CutGroup}),
-		CheckStoredKeys(e, raw, name, KeyPart{Name: "name", Cut: CutName, Suffix: nameSuffix}),
+		CheckStoredKeys(e, raw, name, KeyPart{Name: "name", Cut: CutName, Suffix: NameSuffix}),
 	); err != nil {
 		return nil, err
 	}
@@ -183,12 +183,3 @@ func (g *GroupStore) MustVerify() bool {
 	g.verified[string(g.ID())] = struct{}{}
 	return true
 }
-
-// SharedBytes is the codec of bytes that are used before the next call to their store.
-type SharedBytes struct{}
-
-// Append implements statestore.Codec.
-func (SharedBytes) Append(dst, b []byte) ([]byte, error) { return append(dst, b...), nil }
-
-// Decode implements statestore.Codec.
-func (SharedBytes) Decode(b []byte) ([]byte, error) { return b, nil }

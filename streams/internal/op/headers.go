@@ -6,24 +6,25 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// headerCache holds the headers of the records that changed a cached store since its last flush. A flushed change
+// HeaderCache holds the headers of the records that changed a cached store since its last flush. A flushed change
 // carries the headers of the last record for its row, as in Kafka Streams. Records without headers cost nothing.
-type headerCache struct {
+type HeaderCache struct {
 	key      *Codec
 	sessions bool // the window end is part of a row's identity
 	byRow    map[string][]processor.Header
 	buf      []byte
 }
 
-func newHeaderCache(e *Env, s State, sessions bool) *headerCache {
-	return &headerCache{
+// NewHeaderCache returns the header cache of the store of s.
+func NewHeaderCache(e *Env, s State, sessions bool) *HeaderCache {
+	return &HeaderCache{
 		key: e.StoreCodec(s.Key, s.Store), sessions: sessions,
 		byRow: map[string][]processor.Header{},
 	}
 }
 
-// put saves a copy of the headers of the record that last changed a row.
-func (c *headerCache) put(key Value, start, end int64, headers []processor.Header) error {
+// Put saves a copy of the headers of the record that last changed a row.
+func (c *HeaderCache) Put(key Value, start, end int64, headers []processor.Header) error {
 	if len(headers) == 0 && len(c.byRow) == 0 {
 		return nil
 	}
@@ -39,7 +40,7 @@ func (c *headerCache) put(key Value, start, end int64, headers []processor.Heade
 }
 
 // pop returns the headers of a row and removes them from the cache.
-func (c *headerCache) pop(key Value, start, end int64) ([]processor.Header, error) {
+func (c *HeaderCache) pop(key Value, start, end int64) ([]processor.Header, error) {
 	if len(c.byRow) == 0 {
 		return nil, nil
 	}
@@ -52,7 +53,7 @@ func (c *headerCache) pop(key Value, start, end int64) ([]processor.Header, erro
 }
 
 // encodeKey writes the cache key of a row to c.buf.
-func (c *headerCache) encodeKey(key Value, start, end int64) (err error) {
+func (c *HeaderCache) encodeKey(key Value, start, end int64) (err error) {
 	if !c.sessions {
 		end = 0
 	}

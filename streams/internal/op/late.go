@@ -27,9 +27,5 @@ func WithLate(e *Env, store string, process, late Next) (Next, error) {
 
 // DeadLetterLate writes the record that an operator has found late to the dead-letter topic.
 func (e *Env) DeadLetterLate(operator string) error {
-	cause := &processor.Error{Operator: operator, Stage: processor.Process, Err: ErrLate}
-	if e.tracker == nil {
-		return cause
-	}
-	return e.tracker.DeadLetter(cause)
+	return e.DeadLetter(&processor.Error{Operator: operator, Stage: processor.Process, Err: ErrLate})
 }

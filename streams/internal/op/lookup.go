@@ -60,12 +60,18 @@ func OpenRows(e *Env, s State) (Lookup, error) {
 	}, nil
 }
 
-// unemittedRows returns a function that reports whether the row with a store time is hidden from a lookup. A table that emits
+// UnemittedRows returns a function that reports whether the row with a store time is hidden from a lookup. A table that emits
 // its windows when they close has only the emitted ones for other tables, or a join would emit each result twice.
-func (e *Env) unemittedRows(store string) func(storeTime, asOf int64) bool {
+func (e *Env) UnemittedRows(store string) func(storeTime, asOf int64) bool {
 	if raw, err := e.Store(store); err != nil || !raw.Spec().Held {
 		return func(int64, int64) bool { return false }
 	}
-	first := e.firstUnemitted(store)
+	first := e.FirstUnemitted(store)
 	return func(storeTime, asOf int64) bool { return (asOf == Now || asOf == LastForwarded) && storeTime >= *first }
+}
+
+// FirstUnemitted returns where the emitter of a store's closed windows keeps the store time from which rows have not been emitted.
+func (e *Env) FirstUnemitted(store string) *int64 {
+	type key string
+	return variable[int64](e, key(store))
 }

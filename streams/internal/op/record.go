@@ -75,14 +75,22 @@ type (
 	Chooser func(key, value Value) func(partitions int32) int32
 )
 
+// IgnoringKey returns f as a function that also takes a key.
+func (f Func2) IgnoringKey() Func3 {
+	if f == nil {
+		return nil
+	}
+	return func(a *Arena, _, x, y Value) Value { return f(a, x, y) }
+}
+
 //nolint:gochecknoglobals // constants
 var int64Type = untyped.TypeOf[int64]()
 
 // Int64 returns n as a variable of a.
 func Int64(a *Arena, n int64) Value { return untyped.Set(a.New(int64Type), n) }
 
-// extend makes a slice one longer, and returns its last element. That keeps its variables, if it had any before the slice was truncated.
-func extend[T any](s *[]T) *T {
+// Extend makes a slice one longer, and returns its last element. That keeps its variables, if it had any before the slice was truncated.
+func Extend[T any](s *[]T) *T {
 	*s = slices.Grow(*s, 1)[:len(*s)+1]
 	return &(*s)[len(*s)-1]
 }

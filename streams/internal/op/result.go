@@ -6,34 +6,8 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/untyped"
-	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
-
-// tracker extends [processor.Host], which cannot gain methods because users may implement it.
-type tracker interface {
-	DropAt(operator, reason, advice string)
-	MissAt(operator, reason, advice string, expected bool)
-	Origin() uint64
-	RecordLimit(topic string) int
-	Replaying() bool
-	Resumed() bool
-	NoteEffect()
-	Waker() func()
-	CommitsBeforeResult() bool
-	Attempt(emit, putBack func() error) (again bool, err error)
-	Timeline() *watermark.Timeline
-	DeadLetter(cause *processor.Error) error
-	TrackResults(f func() (m *processor.Message, name string, origin uint64))
-}
-
-// origin returns the task's tag for the input record that caused the current processing, or 0 if there is none.
-func (e *Env) origin() uint64 {
-	if e.tracker == nil {
-		return 0
-	}
-	return e.tracker.Origin()
-}
 
 // Result is a record that an operator emits independently of the input record that caused it: later, or from a
 // punctuation. A downstream failure is attributed to the result, not to the input record that happens to be in
@@ -46,22 +20,21 @@ type Result struct {
 	Record     Record
 	start, end int64 // window bounds, if windowed
 	windowed   bool
-	origin     uint64 // if 0, the task decides
+	Origin     uint64 // if 0, the task decides
 }
 
-func newResult(e *Env, s State) *Result {
+// NewResult returns the result of the operator of s.
+func NewResult(e *Env, s State) *Result {
 	return &Result{Operator: s.Operator, Topic: Changelog(e.ApplicationID(), s.Store), Key: s.Key, Value: s.Value}
 }
 
-func newWindowResult(e *Env, s State) *Result {
-	r := newResult(e, s)
-	r.windowed = true
-	return r
+// Set makes the result a row.
+func (r *Result) Set(key Value, now Row, h []processor.Header) {
+	r.Record = Record{Key: key, Value: now.Value, NullValue: !now.OK, Timestamp: now.At, Headers: h}
 }
 
-func (r *Result) set(key Value, now row, h []processor.Header) {
-	r.Record = Record{Key: key, Value: now.value, NullValue: !now.ok, Timestamp: now.at, Headers: h}
-}
+// SetWindow gives the result a window.
+func (r *Result) SetWindow(start, end int64) { r.start, r.end, r.windowed = start, end, true }
 
 // Emit calls forward, which sends the result downstream. A failure goes to the error handler, and Emit returns nil if
 // the handler skips the result.
@@ -91,11 +64,11 @@ func (r *Result) describe() (m *processor.Message, name string, origin uint64) {
 	if plain, ok := r.Key.Typed.(capability.Partitioned); ok && !r.Record.NullKey {
 		m.Key = plain.PartitionKey(m.Key)
 	}
-	m.Headers = new(marker).unmark(m.Headers, m.Key, m.Value)
+	m.Headers = new(checksums).remove(m.Headers, m.Key, m.Value)
 	if r.windowed {
 		name += fmt.Sprintf(" in the window from %d to %d", r.start, r.end)
 	}
-	return m, name, r.origin
+	return m, name, r.Origin
 }
 
 // encodeAny serializes v with s. If s is not known or fails, it falls back to a human-readable encoding.

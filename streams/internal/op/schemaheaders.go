@@ -12,11 +12,11 @@ import (
 
 // Confluent's serializers may put a schema ID in a header. Readers prefer it to the ID in the data, so the header must stay
 // exactly as long as the bytes that it describes. Only a sink knows that: a function may return its input, and a serde may write
-// other bytes than were read. A source therefore adds a mark with a checksum of the bytes and the header's value. The mark is
+// other bytes than were read. A source therefore adds a checksum of the bytes, with the header's value. The checksum is
 // a header too, so it follows the record through caches and buffers, and across restarts. A sink removes it.
 
-// schemaHeader is the name of a schema header and that of its mark.
-type schemaHeader struct{ name, mark string }
+// schemaHeader is the name of a schema header and that of its checksum.
+type schemaHeader struct{ name, checksum string }
 
 // schemaHeaders returns the headers for the key and for the value.
 func schemaHeaders() [2]schemaHeader {
@@ -46,14 +46,14 @@ func lastHeader(headers []processor.Header, key string) []byte {
 	return nil
 }
 
-// marker adds and removes marks. Its results are valid until its next call. It never modifies its arguments.
-type marker struct {
+// checksums adds and removes the headers with checksums. Its results are valid until its next call. It never modifies its arguments.
+type checksums struct {
 	headers []processor.Header
 	sums    []byte
 }
 
-// mark returns the headers of m, with a mark for each schema header.
-func (k *marker) mark(m *processor.Message) []processor.Header {
+// add returns the headers of m, with a checksum for each schema header.
+func (k *checksums) add(m *processor.Message) []processor.Header {
 	headers := m.Headers
 	k.sums = k.sums[:0]
 	for i, data := range [...][]byte{m.Key, m.Value} {
@@ -61,26 +61,26 @@ func (k *marker) mark(m *processor.Message) []processor.Header {
 		if id := lastHeader(m.Headers, names.name); id != nil {
 			start := len(k.sums)
 			k.sums = append(appendChecksum(k.sums, data), id...)
-			k.headers = append(append(k.headers[:0], headers...), processor.Header{Key: names.mark, Value: k.sums[start:]})
+			k.headers = append(append(k.headers[:0], headers...), processor.Header{Key: names.checksum, Value: k.sums[start:]})
 			headers = slices.Clip(k.headers)
 		}
 	}
 	return headers
 }
 
-// unmark returns headers without the marks, and without the schema headers whose bytes have changed. A schema header that a
+// remove returns headers without the checksums, and without the schema headers whose bytes have changed. A schema header that a
 // processor has given another value stays.
-func (k *marker) unmark(headers []processor.Header, key, value []byte) []processor.Header {
+func (k *checksums) remove(headers []processor.Header, key, value []byte) []processor.Header {
 	for i, data := range [...][]byte{key, value} {
 		names := schemaHeaders()[i]
-		mark := lastHeader(headers, names.mark)
-		if len(mark) < checksumSize {
+		sum := lastHeader(headers, names.checksum)
+		if len(sum) < checksumSize {
 			continue
 		}
 		k.sums = appendChecksum(k.sums[:0], data)
-		stale := !bytes.HasPrefix(mark, k.sums) && bytes.Equal(mark[checksumSize:], lastHeader(headers, names.name))
+		stale := !bytes.HasPrefix(sum, k.sums) && bytes.Equal(sum[checksumSize:], lastHeader(headers, names.name))
 		k.headers = slices.DeleteFunc(append(k.headers[:0], headers...), func(h processor.Header) bool {
-			return h.Key == names.mark || stale && h.Key == names.name
+			return h.Key == names.checksum || stale && h.Key == names.name
 		})
 		headers = k.headers
 	}

@@ -14,13 +14,13 @@ type SourceFunc func(*processor.Message) error
 
 // Source decodes each message and forwards it as a record. If value is nil, records have the zero value, and still say whether theirs is null.
 func Source(name string, key, value *Decoder, next Next) SourceFunc {
-	var marks marker
+	var sums checksums
 	return func(m *processor.Message) error {
 		r := Record{
 			NullKey: m.Key == nil, NullValue: m.Value == nil, Timestamp: m.Timestamp, Headers: m.Headers,
 		}
 		if len(m.Headers) > 0 {
-			r.Headers = marks.mark(m)
+			r.Headers = sums.add(m)
 		}
 		var err error
 		if !r.NullKey {
@@ -46,7 +46,7 @@ func isKeyless(value *Decoder, m *processor.Message) bool {
 		return false
 	}
 	v, err := value.Decode(m, m.Value)
-	keyless, _ := value.serde.Type.Elem(v).Addr().Interface().(capability.Keyless)
+	keyless, _ := reflect.TypeAssert[capability.Keyless](value.serde.Type.Elem(v).Addr())
 	return err == nil && keyless.Keyless()
 }
 
@@ -92,7 +92,7 @@ type sink struct {
 	plain       capability.Partitioned // nil if the whole key decides the partition
 	partitioner *Partitioner           // nil if the key decides
 	kbuf, vbuf  []byte
-	marks       marker
+	sums        checksums
 }
 
 func (s *sink) send(r Record) (err error) {
@@ -121,7 +121,7 @@ func (s *sink) send(r Record) (err error) {
 		o.Value = s.vbuf
 	}
 	if len(o.Headers) > 0 {
-		o.Headers = s.marks.unmark(o.Headers, o.Key, o.Value)
+		o.Headers = s.sums.remove(o.Headers, o.Key, o.Value)
 	}
 	return Fail(s.name, processor.Process, s.e.Send(o))
 }

@@ -17,53 +17,51 @@ type State struct {
 	Old      bool // send old values with changes; a cached store always does
 }
 
-// row is the value of a key, if there is one, and its timestamp.
-type row struct {
-	value Value
-	ok    bool
-	at    int64
+// Row is the value of a key, if there is one, and its timestamp.
+type Row struct {
+	Value Value
+	OK    bool
+	At    int64
 }
 
-// forward sends a change downstream.
-func forward(next Next, key Value, now, old row, h []processor.Header) error {
-	return next(Record{Key: key, Value: now.value, Old: old.value, HasOld: old.ok, NullValue: !now.ok, Timestamp: now.at, Headers: h})
+// Forward sends a change downstream.
+func Forward(next Next, key Value, now, old Row, h []processor.Header) error {
+	return next(Record{Key: key, Value: now.Value, Old: old.Value, HasOld: old.OK, NullValue: !now.OK, Timestamp: now.At, Headers: h})
 }
 
-// keyOf returns the key of a table's row, given the key and the window in its store.
-type keyOf func(a *Arena, key Value, start, end int64) Value
+// KeyOf returns the key of a table's row, given the key and the window in its store.
+type KeyOf func(a *Arena, key Value, start, end int64) Value
 
 func plainKey(_ *Arena, key Value, _, _ int64) Value { return key }
 
-// cachedStore is a store of any kind that can have a cache.
-type cachedStore interface {
+// CachedStore is a store of any kind that can have a cache.
+type CachedStore interface {
 	OnFlush(f func(statestore.Change[Value, Value]) error) error
 }
 
-// forwardOnFlush forwards the changes of a cached store with their cached headers. A row that was inserted and deleted between two
+// ForwardOnFlush forwards the changes of a cached store with their cached headers. A row that was inserted and deleted between two
 // flushes is not forwarded, unless the task is replaying.
-func forwardOnFlush[S cachedStore](
-	e *Env, s State, as func(statestore.Store, statestore.Codec[Value], statestore.Codec[Value]) (S, error), headerCache *headerCache, next Next, key keyOf,
-) error {
+func ForwardOnFlush[S CachedStore](e *Env, s State, as StoreKind[S], headers *HeaderCache, next Next, key KeyOf) error {
 	values := new(Arena) // the store decodes a change before the listener could note what to release
 	store, raw, err := openStore(e, values, s, as)
 	if err != nil {
 		return err
 	}
-	result, incomplete := newResult(e, s), e.incomplete(s.Store)
+	result, incomplete := NewResult(e, s), e.Incomplete(s.Store)
 	result.windowed = raw.Spec().Kind != statestore.KindKeyValue
 	return Fail(s.Operator, processor.Process, store.OnFlush(func(c statestore.Change[Value, Value]) error {
 		defer values.Release(0)
-		headers, err := headerCache.pop(c.Key, c.Start, c.End)
+		h, err := headers.pop(c.Key, c.Start, c.End)
 		if err != nil {
 			return Fail(result.Operator, processor.Process, err)
 		}
 		if !c.HasOld && !c.HasNew && !incomplete && !e.Replaying() {
 			return nil
 		}
-		now, old := row{value: c.New, ok: c.HasNew, at: c.Timestamp}, row{value: c.Old, ok: c.HasOld}
-		result.set(c.Key, now, headers)
+		now, old := Row{Value: c.New, OK: c.HasNew, At: c.Timestamp}, Row{Value: c.Old, OK: c.HasOld}
+		result.Set(c.Key, now, h)
 		result.start, result.end = c.Start, c.End
-		return result.Emit(e, func() error { return forward(next, key(values, c.Key, c.Start, c.End), now, old, headers) })
+		return result.Emit(e, func() error { return Forward(next, key(values, c.Key, c.Start, c.End), now, old, h) })
 	}))
 }
 
@@ -75,9 +73,9 @@ type Rows struct {
 	versions    statestore.Versioned[Value, Value] // nil if not
 	next        Next                               // nil if changes are forwarded on flush
 	old         bool                               // next needs old values
-	headerCache *headerCache                       // nil unless changes are forwarded on flush
+	headerCache *HeaderCache                       // nil unless changes are forwarded on flush
 	cached      *watermark.Hold                    // likewise
-	expired     func(row, record int64) bool
+	Expired     func(row, record int64) bool
 }
 
 // OpenTable opens the store of an operator, once for each task.
@@ -86,52 +84,52 @@ func OpenTable(e *Env, s State, next Next) (*Rows, error) {
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	offerRows(e, s, false, next, plainKey)
-	if e.incomplete(s.Store) {
+	OfferRows(e, s, false, next, plainKey)
+	if e.Incomplete(s.Store) {
 		next = withUnknownDeletions(e, next)
 	}
-	t := &Rows{operator: s.Operator, e: e, next: next, old: s.Old, expired: e.expiredRows(raw)}
+	t := &Rows{operator: s.Operator, e: e, next: next, old: s.Old, Expired: e.expiredRows(raw)}
 	if raw.Spec().Kind == statestore.KindVersioned {
 		t.versions, _, err = OpenStore(e, s, statestore.AsVersioned)
 		return t, err
 	}
 	t.kv, _, err = OpenStore(e, s, statestore.AsKeyValue)
-	if host, ok := e.Host.(expirer); ok && raw.Spec().TTLMs > 0 {
-		t.forwardExpiry(host, s)
+	if raw.Spec().TTLMs > 0 {
+		t.forwardExpiry(s)
 	}
 	if err == nil && raw.Spec().Cached {
-		t.next, t.headerCache, t.cached = nil, newHeaderCache(e, s, false), e.timeline.HoldCache(s.Operator, s.Store)
-		err = forwardOnFlush(e, s, statestore.AsKeyValue, t.headerCache, next, plainKey)
+		t.next, t.headerCache, t.cached = nil, NewHeaderCache(e, s, false), e.timeline.HoldCache(s.Operator, s.Store)
+		err = ForwardOnFlush(e, s, statestore.AsKeyValue, t.headerCache, next, plainKey)
 	}
 	return t, err
 }
 
-// get returns the latest row of a key.
-func (t *Rows) get(key Value) (r row, err error) {
+// Get returns the latest row of a key.
+func (t *Rows) Get(key Value) (r Row, err error) {
 	if t.versions == nil {
-		r.value, r.at, r.ok, err = t.kv.GetAt(key)
+		r.Value, r.At, r.OK, err = t.kv.GetAt(key)
 	} else {
 		var v StoredRow
-		v, r.ok, err = t.versions.Get(key)
-		r.value, r.at = v.Value, v.Timestamp
+		v, r.OK, err = t.versions.Get(key)
+		r.Value, r.At = v.Value, v.Timestamp
 	}
 	return r, Fail(t.operator, processor.Process, err)
 }
 
-// oldRow returns the latest row of a key, to be sent as the old value. It returns an absent row if old values are not
+// OldRow returns the latest row of a key, to be sent as the old value. It returns an absent row if old values are not
 // needed or the cache tracks them. The row is read again because a fold may have modified the value that it received.
-func (t *Rows) oldRow(key Value) (row, error) {
+func (t *Rows) OldRow(key Value) (Row, error) {
 	if t.next == nil || !t.old {
-		return row{}, nil
+		return Row{}, nil
 	}
-	return t.get(key)
+	return t.Get(key)
 }
 
-// put replaces or deletes the row of a key. A versioned table drops updates that are older than its history retention.
-func (t *Rows) put(key Value, now, old row, h []processor.Header) error {
-	change := Record{Key: key, Value: now.value, NullValue: !now.ok, Timestamp: now.at, Headers: h}
+// Put replaces or deletes the row of a key. A versioned table drops updates that are older than its history retention.
+func (t *Rows) Put(key Value, now, old Row, h []processor.Header) error {
+	change := Record{Key: key, Value: now.Value, NullValue: !now.OK, Timestamp: now.At, Headers: h}
 	if t.old {
-		change.Old, change.HasOld = old.value, old.ok
+		change.Old, change.HasOld = old.Value, old.OK
 	}
 	stored, err := true, error(nil)
 	if t.versions == nil {
@@ -151,27 +149,44 @@ func (t *Rows) put(key Value, now, old row, h []processor.Header) error {
 	return t.next(change)
 }
 
-func (t *Rows) set(key Value, now row, h []processor.Header) error {
+func (t *Rows) set(key Value, now Row, h []processor.Header) error {
 	var err error
-	if now.ok {
-		err = t.kv.PutAt(key, now.value, now.at)
+	if now.OK {
+		err = t.kv.PutAt(key, now.Value, now.At)
 	} else {
-		err = t.kv.DeleteAt(key, now.at)
+		err = t.kv.DeleteAt(key, now.At)
 	}
 	if err != nil || t.headerCache == nil {
 		return err
 	}
-	t.cached.Lower(now.at)
-	return t.headerCache.put(key, 0, 0, h)
+	t.cached.Lower(now.At)
+	return t.headerCache.Put(key, 0, 0, h)
 }
 
 // putVersion writes a version of a row. late reports whether a newer version exists.
-func (t *Rows) putVersion(key Value, now row) (stored, late bool, err error) {
+func (t *Rows) putVersion(key Value, now Row) (stored, late bool, err error) {
 	var until int64
-	if now.ok {
-		until, stored, err = t.versions.Put(key, now.value, now.at)
+	if now.OK {
+		until, stored, err = t.versions.Put(key, now.Value, now.At)
 	} else {
-		until, stored, err = t.versions.Delete(key, now.at)
+		until, stored, err = t.versions.Delete(key, now.At)
 	}
 	return stored, until != statestore.Forever, err
+}
+
+// Table stores the latest value of each key, from records or from the changes of another table. The store supplies the old values, so
+// upstream operators need not send them. Without a store it only drops null keys.
+func Table(e *Env, s State, next Next) (Next, error) {
+	if s.Store == "" {
+		return DropNullKeys(e, s.Operator, next), nil
+	}
+	table, err := OpenTable(e, s, next)
+	return DropNullKeys(e, s.Operator, func(r Record) error {
+		e.Enter(s.Operator)
+		old, err := table.OldRow(r.Key)
+		if err != nil {
+			return err
+		}
+		return table.Put(r.Key, Row{Value: r.Value, OK: !r.NullValue, At: r.Timestamp}, old, r.Headers)
+	}), err
 }

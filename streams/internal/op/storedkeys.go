@@ -30,8 +30,8 @@ type checkedKeys struct{ store, part string }
 // CheckStoredKeys returns an error if the key serde no longer writes the bytes that a store has, so that it would not find their
 // rows. A task checks each store once.
 func CheckStoredKeys(e *Env, raw statestore.Store, key *untyped.Serde, part KeyPart) error {
-	id := checkedKeys{raw.Name(), part.Name}
-	if h, ok := e.Host.(interface{ OwnState() bool }); ok && h.OwnState() || e.checked[id] {
+	checked := variable[bool](e, checkedKeys{raw.Name(), part.Name})
+	if e.OwnState() || *checked {
 		return nil
 	}
 	key = key.Unchecked() // a default serde would reject the example of isReversible
@@ -39,7 +39,7 @@ func CheckStoredKeys(e *Env, raw statestore.Store, key *untyped.Serde, part KeyP
 	if err := check.run(raw, part); err != nil {
 		return fmt.Errorf("open store %s: %w", raw.Name(), err)
 	}
-	e.checked[id] = true
+	*checked = true
 	return nil
 }
 
@@ -166,7 +166,7 @@ func sampleKeys(raw statestore.Store) (keys [][]byte, err error) {
 	var store interface {
 		All(statestore.Order) iter.Seq2[statestore.Row[string, string], error]
 	}
-	switch asIs := (encodedKey{}); raw.Spec().Kind {
+	switch asIs := (EncodedKey{}); raw.Spec().Kind {
 	case statestore.KindKeyValue:
 		store, err = statestore.AsKeyValue(raw, asIs, asIs)
 	case statestore.KindWindow:

@@ -126,13 +126,13 @@ func forwardAs(e *Env, mappedTombstone bool, next Next, r Record) error {
 	return next(r)
 }
 
-// tombstoneHeader marks a record in a repartition topic that is live, but is a tombstone for To and ToTable. Its value is empty for
+// tombstoneHeader tags a record in a repartition topic that is live, but is a tombstone for To and ToTable. Its value is empty for
 // a mapped tombstone, and nilPointer for any other nil pointer. The record's value is still the encoded zero value, so a version of
 // Weir that does not know the header reads the same record. It is null only if the serde cannot write the zero value.
 const tombstoneHeader, nilPointer = "__streams.tombstone", "nil"
 
-// Mark returns sink, which writes a repartition topic, such that [UnmarkTombstones] can restore its records.
-func (n Nulls) Mark(sink Next) Next {
+// Tag returns sink, which writes a repartition topic, such that [UntagTombstones] can restore its records.
+func (n Nulls) Tag(sink Next) Next {
 	if !n.mapped && !n.canBeNil {
 		return sink
 	}
@@ -142,24 +142,24 @@ func (n Nulls) Mark(sink Next) Next {
 		if r.NullValue || !n.IsTombstone(&r) {
 			return sink(r)
 		}
-		marked := r
+		tagged := r
 		headers = append(append(headers[:0], r.Headers...), processor.Header{Key: tombstoneHeader})
-		if marked.Headers = headers; n.wasNull(false) {
-			r = marked
+		if tagged.Headers = headers; n.wasNull(false) {
+			r = tagged
 		} else {
 			headers[len(headers)-1].Value = notMapped
 		}
 		err := sink(r)
 		if failed, ok := errors.AsType[*processor.Error](err); ok && failed.Stage == processor.Serialize {
-			marked.NullValue = true
-			return sink(marked)
+			tagged.NullValue = true
+			return sink(tagged)
 		}
 		return err
 	}
 }
 
-// UnmarkTombstones reverses [Nulls.Mark] for the records of a repartition topic.
-func UnmarkTombstones(e *Env, next Next) Next {
+// UntagTombstones reverses [Nulls.Tag] for the records of a repartition topic.
+func UntagTombstones(e *Env, next Next) Next {
 	var headers []processor.Header
 	return func(r Record) error {
 		i := slices.IndexFunc(r.Headers, func(h processor.Header) bool { return h.Key == tombstoneHeader })

@@ -3,8 +3,12 @@ package op
 import (
 	"testing"
 
-	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/internal/untyped"
 )
+
+func mapTo(result Value) Mapper {
+	return func(_ *Arena, key, _ Value) (_, _ Value, _ error) { return key, result, nil }
+}
 
 func TestTombstonesDoNotAllocate(t *testing.T) {
 	type row struct {
@@ -12,51 +16,40 @@ func TestTombstonesDoNotAllocate(t *testing.T) {
 		items []int
 	}
 	e, nulls := NewEnv(nil), 0
-	in := NewNulls[string, row](e, true)
-	sink := in.Resolve(func(r processor.Record[string, row]) error {
+	in := NewNulls(e, untyped.TypeOf[row](), true)
+	sink := in.Resolve(func(r Record) error {
 		if r.NullValue {
 			nulls++
 		}
 		return nil
 	})
-	rows := MapValues(in, "map", func(_ string, v row) row { return v }, in.Mark(UnmarkTombstones(e, sink)))
-	pointers := NewNulls[string, *row](e, false).Drop(func(processor.Record[string, *row]) error { return nil })
-	live := &row{name: "x", items: []int{1}}
+	rows := Map(in, "map", mapTo(untyped.TypeOf[row]().New()), true, in.Tag(UntagTombstones(e, sink)))
+	pointers := NewNulls(e, untyped.TypeOf[*row](), false).Drop(func(Record) error { return nil })
+	live := untyped.Set(untyped.TypeOf[*row]().New(), &row{name: "x", items: []int{1}})
 	n := testing.AllocsPerRun(9, func() {
-		_ = rows(processor.Record[string, row]{NullValue: true})
-		_ = rows(processor.Record[string, row]{})
-		_ = pointers(processor.Record[string, *row]{Value: live})
+		_ = rows(Record{NullValue: true})
+		_ = rows(Record{})
+		_ = pointers(Record{Value: live})
 	})
 	if n > 0 || nulls != 10 {
 		t.Errorf("%v allocations and %d tombstones", n, nulls)
 	}
 }
 
-func TestReopeningDoesNotAllocate(t *testing.T) {
-	var ctx processor.Context[string, string] = userContext[string, string]{opened: map[string]any{}}
-	opened := 0
-	n := testing.AllocsPerRun(10, func() {
-		_, _ = OpenOnce(ctx, "store", func() (*int, error) { opened++; return &opened, nil })
-	})
-	if n > 0 || opened != 1 {
-		t.Errorf("%v allocations, and opened %d times", n, opened)
-	}
-}
-
 // A panic that is handled below a map must not change what the map's other children receive.
 func TestMappedTombstoneSurvivesPanic(t *testing.T) {
 	e := NewEnv(nil)
-	in := NewNulls[string, int](e, true)
-	panics := MapValues(in, "one", func(string, int) int { return 1 }, func(processor.Record[string, int]) error { panic("bad") })
-	handled := func(r processor.Record[string, int]) error {
+	in := NewNulls(e, untyped.TypeOf[int64](), true)
+	panics := Map(in, "one", mapTo(Int64(e.Values, 1)), true, func(Record) error { panic("bad") })
+	handled := func(r Record) error {
 		defer func() { _ = recover() }()
 		return panics(r)
 	}
-	sink := in.Resolve(func(r processor.Record[string, int]) error {
+	sink := in.Resolve(func(r Record) error {
 		if !r.NullValue {
 			t.Error("the record is live")
 		}
 		return nil
 	})
-	_ = MapValues(in, "zero", func(string, int) int { return 0 }, FanOut([]Next[string, int]{handled, sink}))(processor.Record[string, int]{NullValue: true})
+	_ = Map(in, "zero", mapTo(Int64(e.Values, 0)), true, FanOut([]Next{handled, sink}))(Record{NullValue: true})
 }

@@ -30,17 +30,7 @@ func (e *Env) AwaitsWatermark() bool {
 	return slices.ContainsFunc(e.windows, func(w watchedWindow) bool { return w.holds && w.closes() <= w.clock.Seen() })
 }
 
-// after returns a function that returns the first time that is more than wait ahead of the clock.
-func (c *Clock) after(wait int64) func() int64 {
-	return func() int64 { return addTime(addTime(c.Now(), wait), 1) }
-}
-
-// due returns a function that returns the time at which the buffer's oldest row has waited long enough.
-func (b *buffer) due(wait int64) func() int64 {
-	return func() int64 {
-		if first, ok := b.order.Min(); ok {
-			return addTime(first.at, wait)
-		}
-		return NoEnd
-	}
+// After returns a function that returns the first time that is more than wait ahead of the clock.
+func (c *Clock) After(wait int64) func() int64 {
+	return func() int64 { return AddTime(AddTime(c.Now(), wait), 1) }
 }

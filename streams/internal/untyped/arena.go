@@ -24,19 +24,18 @@ type pool struct {
 
 // New returns a variable, which the caller must [Set]. It is valid until it is released.
 func (a *Arena) New(t *Type) Value {
-	if t.index >= len(a.pools) || a.pools[t.index] == nil || a.pools[t.index].inUse == a.pools[t.index].peak {
-		if !a.grow(t) {
-			return t.New()
+	if t.index < len(a.pools) {
+		if p := a.pools[t.index]; p != nil && p.inUse < p.peak {
+			p.inUse++
+			a.taken = append(a.taken, p)
+			return Value{p.variables[p.inUse-1]}
 		}
 	}
-	p := a.pools[t.index]
-	a.taken = append(a.taken, p)
-	p.inUse++
-	return Value{p.variables[p.inUse-1]}
+	return a.grow(t)
 }
 
-// grow raises the peak of a type by one, unless it has reached the limit.
-func (a *Arena) grow(t *Type) bool {
+// grow is New for a type whose peak has to rise.
+func (a *Arena) grow(t *Type) Value {
 	if t.index >= len(a.pools) {
 		a.pools = append(a.pools, make([]*pool, t.index+1-len(a.pools))...)
 	}
@@ -45,12 +44,12 @@ func (a *Arena) grow(t *Type) bool {
 	}
 	p := a.pools[t.index]
 	if p.peak == maxVariables {
-		return false
+		return t.New()
 	}
 	if p.peak++; p.peak > len(p.variables) {
 		p.variables = append(p.variables, t.New().v)
 	}
-	return true
+	return a.New(t)
 }
 
 // Copy returns a copy of v, whose type is not a [Composite].

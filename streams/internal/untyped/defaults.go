@@ -98,8 +98,8 @@ func (l *Losses) mustCheck(encoded []byte) bool {
 }
 
 func (l *Losses) variable() Value {
-	if v, ok := l.variables.Get().(Value); ok {
-		return v
+	if v, ok := l.variables.Get().(*variable); ok {
+		return Value{v}
 	}
 	return l.typ.New()
 }
@@ -108,7 +108,7 @@ func (l *Losses) variable() Value {
 func (l *Losses) check(key Value) error {
 	err := l.checker.Check(l.typ.Elem(key))
 	key.Clear()
-	if l.variables.Put(key); err != nil {
+	if l.variables.Put(key.v); err != nil {
 		return fmt.Errorf("the default serde, JSON, would make this key of type %v equal to others: %w; "+
 			"change the type, or set a serde with KeySerde", l.Type, err)
 	}

@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
 )
 
 // Value is a key or a value of any type. The zero Value stands for the zero value of that type.
@@ -36,11 +35,8 @@ type Composite interface {
 	Assign(src Value)
 }
 
-//nolint:gochecknoglobals // a cache like that of encoding/json
-var (
-	types     sync.Map // by reflect.Type
-	typeCount atomic.Int64
-)
+// descriptionsByType has each [Type] under its reflect.Type, and under its index.
+var descriptionsByType sync.Map //nolint:gochecknoglobals // a cache like that of encoding/json
 
 // TypeOf returns the description of T.
 //
@@ -57,12 +53,16 @@ func TypeOf[T any]() *Type {
 }
 
 func register(of reflect.Type, allocate func() *variable, assign func(dst, src Value)) *Type {
-	known, ok := types.Load(of)
+	known, ok := descriptionsByType.Load(of)
 	if !ok {
+		t := &Type{Reflect: of, allocate: allocate, copy: assign}
 		if reflect.PointerTo(of).Implements(reflect.TypeFor[Composite]()) {
-			assign = func(dst, src Value) { dst.v.pointer.(Composite).Assign(src) } //nolint:errcheck // see above
+			t.copy = func(dst, src Value) { dst.v.pointer.(Composite).Assign(src) } //nolint:errcheck // see above
 		}
-		known, _ = types.LoadOrStore(of, &Type{Reflect: of, index: int(typeCount.Add(1) - 1), allocate: allocate, copy: assign})
+		for _, taken := descriptionsByType.LoadOrStore(t.index, t); taken; _, taken = descriptionsByType.LoadOrStore(t.index, t) {
+			t.index++
+		}
+		known, _ = descriptionsByType.LoadOrStore(of, t)
 	}
 	t, _ := known.(*Type)
 	return t

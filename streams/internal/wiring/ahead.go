@@ -3,10 +3,11 @@ package wiring
 import (
 	"slices"
 
-	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/async"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -61,7 +62,7 @@ func (h *ahead) poolsOf(source string) (pools []*async.Pool) {
 func OpenAsync(a *Assembly, m *async.Map, in op.Nulls, next op.Next) op.Next {
 	process, pool := m.Open(a.ahead.preparer, in, next)
 	a.ahead.pools[m.Operator] = pool
-	a.AddLifecycle(m.Operator, op.Lifecycle{Init: func() error { return nil }, Close: pool.Close})
+	a.AddLifecycle(m.Operator, custom.Lifecycle{Init: func() error { return nil }, Close: pool.Close})
 	return process
 }
 

@@ -5,23 +5,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
-// countingHost is a processor.Host that counts the records of each node.
-type countingHost interface {
-	// FlowCounter returns the counter of a node's output or input, or nil if nothing is counted.
-	FlowCounter(node string, out bool) *int64
-}
-
-func (a *Assembly) counter(node string, out bool) *int64 {
-	if h, ok := a.Env.Host.(countingHost); ok {
-		return h.FlowCounter(node, out)
-	}
-	return nil
-}
-
 // counted counts the records that a node passes to next. A node may have several flows: one for each time that its topic is
 // read, or a chain of steps. Only the first to be built counts, and in a chain that is the last step.
 func counted(a *Assembly, node string, next op.Next) op.Next {
-	n := a.counter(node, true)
+	n := a.Env.FlowCounter(node, true)
 	if n == nil || a.counted[node] {
 		return next
 	}

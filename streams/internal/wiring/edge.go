@@ -69,7 +69,7 @@ type delivery struct {
 
 // deliveries returns a task's stack of the records that the flow is passing on.
 func (f *Flow) deliveries(a *Assembly) *[]delivery {
-	stack, _ := Once(a, &f.tracked, func() (*[]delivery, error) { return new([]delivery), nil })
+	stack, _ := op.Once(a.Env, &f.tracked, func() (*[]delivery, error) { return new([]delivery), nil })
 	return stack
 }
 

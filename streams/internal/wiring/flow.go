@@ -8,9 +8,10 @@ package wiring
 import (
 	"time"
 
-	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/async"
+	"github.com/weirstream/weir/streams/internal/op/custom"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -51,7 +52,7 @@ func (f *Flow) IgnoresValues() bool { return len(f.next) > 0 && !f.valuesRead }
 
 // Build instantiates all operators downstream of the node.
 func (f *Flow) Build(a *Assembly) (op.Next, error) {
-	return Once(a, f, func() (op.Next, error) {
+	return op.Once(a.Env, f, func() (op.Next, error) {
 		next := make([]op.Next, 0, len(f.next))
 		for i, c := range f.next {
 			n, err := c.build(a)
@@ -67,22 +68,27 @@ func (f *Flow) Build(a *Assembly) (op.Next, error) {
 		if a.ahead.children[f.Name] { // a split calls its branches itself
 			all = async.Postponed(a.ahead.preparer, all)
 		}
-		if f.Receive != nil && a.Env.HasRouter() {
+		if f.Receive != nil && a.Env.Router() != nil {
 			f.Receive(a, all)
 		}
 		return all, nil
 	})
 }
 
-// Connect links two flows through an operator, which mk instantiates given its downstream operators.
-func Connect(from *Flow, to *Flow, mk func(a *Assembly, next op.Next) (op.Next, error)) {
-	from.ThenNode(to.Name, func(a *Assembly) (op.Next, error) {
-		next, err := to.Build(a)
+// Into returns the function that instantiates an operator whose output is the flow. open gets the operators downstream.
+func (f *Flow) Into(open func(a *Assembly, next op.Next) (op.Next, error)) func(*Assembly) (op.Next, error) {
+	return func(a *Assembly) (op.Next, error) {
+		next, err := f.Build(a)
 		if err != nil {
 			return nil, err
 		}
-		return mk(a, next)
-	})
+		return open(a, next)
+	}
+}
+
+// Connect links two flows through an operator that has the name of the second. See [Flow.Into].
+func Connect(from, to *Flow, open func(a *Assembly, next op.Next) (op.Next, error)) {
+	from.ThenNode(to.Name, to.Into(open))
 }
 
 // Source is a source node: its topics and its downstream flows.
@@ -103,7 +109,7 @@ type Source struct {
 func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
 	src.Key = graph.EncodingOf(key.Typed)
 	values := func(a *Assembly) *op.Decoder {
-		d, _ := Once(a, &value, func() (*op.Decoder, error) { return op.NewDecoder(a.Env.Values, value), nil })
+		d, _ := op.Once(a.Env, &value, func() (*op.Decoder, error) { return op.NewDecoder(a.Env.Values, value), nil })
 		return d
 	}
 	if timeOf, ok := untyped.Adapted[func(op.Value) time.Time](src.Timestamps.FromValue, value.Type); ok && len(src.feeds) == 0 {
@@ -117,7 +123,7 @@ func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
 			return nil, err
 		}
 		if src.Internal {
-			next = op.UnmarkTombstones(a.Env, next)
+			next = op.UntagTombstones(a.Env, next)
 		}
 		keys := op.NewDecoder(a.Env.Values, key.ForKeys())
 		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
@@ -132,7 +138,6 @@ func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
 // Assembly is the state of a task that is being instantiated.
 type Assembly struct {
 	Env        *op.Env
-	built      map[any]any // objects shared by several operators
 	lifecycles []lifecycle
 	counted    map[string]bool // the nodes that have a counter
 	ahead      ahead
@@ -141,22 +146,10 @@ type Assembly struct {
 // lifecycle holds the Init and Close functions of a node's user code.
 type lifecycle struct {
 	node string
-	op.Lifecycle
-}
-
-// Once calls open once per task and key, and returns the shared result. The key must be unique to the shared object.
-func Once[T any](a *Assembly, key any, open func() (T, error)) (T, error) {
-	if t, ok := a.built[key].(T); ok {
-		return t, nil
-	}
-	t, err := open()
-	if err == nil {
-		a.built[key] = t
-	}
-	return t, err
+	custom.Lifecycle
 }
 
 // AddLifecycle registers the functions that initialize and close a node's user code.
-func (a *Assembly) AddLifecycle(node string, l op.Lifecycle) {
+func (a *Assembly) AddLifecycle(node string, l custom.Lifecycle) {
 	a.lifecycles = append(a.lifecycles, lifecycle{node, l})
 }

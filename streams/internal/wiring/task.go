@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirstream/weir/streams/internal/async"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/op/async"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -18,7 +18,7 @@ import (
 // which they were scheduled. If one fails, those already initialized are closed.
 func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Host) (host.Operators, error) {
 	tk := &task{env: op.NewEnv(h), sources: map[string]*taskSource{}}
-	a := &Assembly{Env: tk.env, built: map[any]any{}, counted: map[string]bool{}, ahead: findAhead(sub, tk.env)}
+	a := &Assembly{Env: tk.env, counted: map[string]bool{}, ahead: findAhead(sub, tk.env)}
 	tk.preparer = a.ahead.preparer
 	for _, n := range sub.Nodes {
 		if n.Kind != graph.Source {
@@ -71,7 +71,7 @@ type taskSource struct {
 }
 
 func (t *task) open(a *Assembly, s *Source) error {
-	in := &taskSource{name: s.Name, times: s.Timestamps, read: cmp.Or(a.counter(s.Name, false), new(int64))}
+	in := &taskSource{name: s.Name, times: s.Timestamps, read: cmp.Or(a.Env.FlowCounter(s.Name, false), new(int64))}
 	if s.valueTime != nil {
 		in.times.From = s.valueTime(a)
 	}

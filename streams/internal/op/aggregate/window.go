@@ -1,0 +1,169 @@
+package aggregate
+
+import (
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/grid"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// Windows defines time windows, in milliseconds. An Advance of 0 means one unlimited window that starts at Start.
+type Windows struct {
+	grid.Grid
+
+	Start, Grace int64
+}
+
+// closing returns when the windows close.
+func (w *Windows) closing() closing {
+	c := closing{
+		lag: w.Grace, lastEnd: later(w.Size),
+		firstOpen: func(closeTime int64) int64 { return w.First(max(closeTime, 0)).Start },
+		newest:    func(now int64) int64 { return w.Last(max(now, 0)).Start },
+	}
+	if !w.Regular() {
+		c.lastEnd = func(at int64) int64 { return w.Last(max(at, 0)).End }
+	}
+	return c
+}
+
+// Window aggregates the records of each key into one row per window. A record first advances time and is then
+// checked against each of its windows, so it may be late for one and on time for the next. Records with a null value
+// are aggregated like any other.
+func Window(e *op.Env, operator string, rows *WindowRows, w Windows, step Step) op.Next {
+	if w.Advance == 0 {
+		return unlimitedWindow(e, operator, rows, w.Start, step)
+	}
+	panes := &grid.Panes{Grid: w.Grid}
+	rows.start(w.closing())
+	e.WatchWindow(operator, rows.clock, rows.emitter != nil, func() int64 {
+		closed := op.SubTime(rows.clock.Now(), w.Grace)
+		if rows.emitter != nil { // a closed window counts until it is emitted
+			closed, _ = rows.emitter.progress()
+		}
+		return op.AddTime(w.First(max(closed, 0)).End, w.Grace)
+	})
+	return func(r op.Record) error {
+		if r.NullKey {
+			e.Drop(operator, op.NullKey)
+			return nil
+		}
+		closed, err := rows.observe(r.Timestamp) // windows that end at or before it are closed
+		if err != nil {
+			return err
+		}
+		if r.Timestamp < 0 { // only a processor can make one
+			return nil
+		}
+		values := e.Values.Len()
+		for _, window := range panes.Windows(r.Timestamp) {
+			e.Values.Release(values)
+			if window.End <= closed {
+				e.Drop(operator, op.Late)
+				continue
+			}
+			if err := update(e, operator, rows, &r, window.Start, step); err != nil {
+				return err
+			}
+		}
+		rows.clock.Save()
+		return nil
+	}
+}
+
+// unlimitedWindow is Window for a single window that never ends.
+func unlimitedWindow(e *op.Env, operator string, rows *WindowRows, start int64, step Step) op.Next {
+	return func(r op.Record) error {
+		switch {
+		case r.NullKey:
+			e.Drop(operator, op.NullKey)
+			return nil
+		case r.Timestamp < start:
+			e.Drop(operator, op.BeforeStart)
+			return nil
+		}
+		return update(e, operator, rows, &r, start, step)
+	}
+}
+
+// update folds a record into the row of one window.
+func update(e *op.Env, operator string, rows *WindowRows, r *op.Record, start int64, step Step) error {
+	e.Enter(operator)
+	old, at, has, err := rows.store.Get(r.Key, start)
+	if err != nil {
+		return op.Fail(operator, processor.Process, err)
+	}
+	now := op.Row{At: r.Timestamp}
+	if has {
+		now.At = max(now.At, at)
+	}
+	if now.Value, now.OK, err = step(*r, start, old, has); err != nil {
+		return op.Fail(operator, processor.Process, err)
+	}
+	return rows.put(r.Key, start, now, r.Headers)
+}
+
+// putWindow folds a record into from, which the fold may modify, and writes the result as the window's row.
+func (f Fold) putWindow(rows *WindowRows, r *op.Record, start int64, from op.Row) error {
+	agg, ok := f(rows.e.Values, r.Key, r.Value, r.NullValue, from.Value, from.OK)
+	at := r.Timestamp
+	if from.OK {
+		at = max(at, from.At)
+	}
+	return rows.put(r.Key, start, op.Row{Value: agg, OK: ok, At: at}, r.Headers)
+}
+
+// WindowRows is an operator's window store together with its downstream operators.
+type WindowRows struct {
+	windowedRows
+	store op.WindowStore
+	old   bool // next needs old values, and no cache tracks them
+}
+
+// OpenWindows opens an operator's window store, once per task. If inclusive is set, windows contain their end.
+func OpenWindows(e *op.Env, s op.State, keys *op.WindowedKeys, g grid.Grid, inclusive bool, next op.Next) (*WindowRows, error) {
+	windowed := func(a *op.Arena, key op.Value, start, _ int64) op.Value {
+		return keys.Join(a, key, start, g.End(start))
+	}
+	rows, store, err := openWindowed(e, s, statestore.AsWindow, closeRuleOf(&g, inclusive), windowed, next)
+	return &WindowRows{rows, store, s.Old && rows.headers == nil && rows.emitter == nil}, err
+}
+
+// put replaces or deletes the row of a key and window.
+func (t *WindowRows) put(key op.Value, start int64, now op.Row, h []processor.Header) (err error) {
+	var old op.Row
+	if t.old { // it is read again because a fold may have modified the value that it received
+		old.Value, old.At, old.OK, err = t.store.Get(key, start)
+	}
+	stored := true
+	switch {
+	case err != nil:
+	case now.OK:
+		stored, err = t.store.Put(key, start, now.Value, now.At)
+	default:
+		err = t.store.Delete(key, start, now.At)
+	}
+	return t.written(stored, err, key, start, 0, now, old, h)
+}
+
+// OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after time has
+// passed its window, so the lookup also finds rows that have expired since the last commit.
+func OpenWindowRows(e *op.Env, s op.State, keys *op.WindowedKeys) (op.Lookup, error) {
+	w, _, err := op.OpenStore(e, s, statestore.AsWindow)
+	if err != nil {
+		return nil, err
+	}
+	unemitted := e.UnemittedRows(s.Store)
+	return func(windowed op.Value, asOf int64) (none op.Value, _ int64, _ bool, _ error) {
+		key, start, _ := keys.Split(e.Values, windowed)
+		if unemitted(start, asOf) {
+			return none, 0, false, nil
+		}
+		if asOf != op.LastForwarded {
+			if v, at, ok, err := w.Get(key, start); ok || err != nil {
+				return v, at, ok, err
+			}
+		}
+		return w.GetFlushed(key, start)
+	}, nil
+}

@@ -1,0 +1,35 @@
+package op
+
+import (
+	"math"
+
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// plainHost is a [host.Task] for a host that the user has written. It has no watermarks, retries or earlier runs.
+type plainHost struct{ processor.Host }
+
+func (plainHost) Timeline() *watermark.Timeline                            { return nil }
+func (plainHost) Waker() func()                                            { return nil }
+func (plainHost) RecordLimit(string) int                                   { return math.MaxInt }
+func (plainHost) OnExpire(string, func([]byte, int64) error)               {}
+func (plainHost) TTLTime() int64                                           { return watermark.None }
+func (h plainHost) DropAt(_, reason, _ string)                             { h.Drop(reason) }
+func (plainHost) MissAt(_, _, _ string, _ bool)                            {}
+func (plainHost) FlowCounter(string, bool) *int64                          { return nil }
+func (plainHost) Origin() uint64                                           { return 0 }
+func (plainHost) TrackResults(func() (*processor.Message, string, uint64)) {}
+func (plainHost) NoteEffect()                                              {}
+func (plainHost) CommitsBeforeResult() bool                                { return false }
+func (plainHost) Attempt(emit, _ func() error) (bool, error)               { return false, emit() }
+func (plainHost) Await(error) bool                                         { return false }
+func (plainHost) DeadLetter(cause *processor.Error) error                  { return cause }
+func (plainHost) HasCommitted() bool                                       { return false }
+func (plainHost) Resumed() bool                                            { return false }
+func (plainHost) Replaying() bool                                          { return false }
+func (plainHost) OwnState() bool                                           { return false }
+func (plainHost) Router() *fill.Router                                     { return nil }
+func (plainHost) Incomplete(string) bool                                   { return false }
+func (plainHost) EmittedElsewhere(string) func(key []byte) int64           { return nil }
