@@ -1,0 +1,75 @@
+// Command releaseapp is a stream app with most kinds of store and internal topic. It uses only the API of a50876c4, so that a test
+// can build it against that release too.
+//
+//	releaseapp BROKER DIRECTORY
+//
+// It reads orders, whose value is a customer, and customers, whose value is a country. It writes each result to the topic results,
+// under a key that starts with its name.
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+func main() {
+	if err := run(os.Args[1], os.Args[2]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(broker, dir string) error {
+	t, err := topology()
+	if err != nil {
+		return err
+	}
+	app, err := streams.NewApp(t, streams.Config{
+		ApplicationID: "release", Brokers: []string{broker}, StateDir: dir, Guarantee: streams.ExactlyOnceV2, SessionTimeout: 6 * time.Second,
+	})
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) //nolint:forbidigo // this is main
+	defer stop()
+	go func() {
+		<-app.Ready()
+		log.Print("the instance is ready")
+	}()
+	return app.Run(ctx)
+}
+
+// publish writes a table to the topic results.
+func publish[K any](name string, t *streams.Table[K, int64]) {
+	streams.ToStreamBy(t, func(key K, _ int64) string { return fmt.Sprint(name, " ", key) }).To("results", serde.String(), serde.Int64())
+}
+
+func topology() (*streams.Topology, error) {
+	b, text := streams.NewBuilder(), serde.String()
+	orders, customers := streams.From(b, "orders", text, text), streams.TableFrom(b, "customers", text, text)
+
+	countries := streams.JoinForeign(orders.ToTable(), customers,
+		func(_, customer string) (string, bool) { return customer, true }, func(_, _, country string) string { return country })
+	perCountry := streams.GroupTableBy(countries, func(order, country string) (string, string) { return country, order }, text, text).Count()
+	publish("country", perCountry)
+	publish("most", streams.MaxTable(
+		streams.GroupTableBy(perCountry, func(_ string, n int64) (string, int64) { return "all", n }, text, serde.Int64()), cmp.Compare[int64]))
+
+	byCustomer := streams.GroupByKey(streams.Map(orders, func(order, customer string) (string, string) { return customer, order }))
+	second := streams.Tumbling(time.Second)
+	publish("updates", byCustomer.Count(streams.Combine()))
+	publish("orders", streams.CountDistinct(byCustomer, func(_, order string) string { return order }))
+	publish("closed", byCustomer.WindowedBy(second).EmitStrategy(streams.OnWindowClose).Count())
+	publish("suppressed", byCustomer.WindowedBy(second).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())))
+	first := streams.Deduplicate(orders, func(order, _ string) string { return order }, streams.Forever)
+	publish("first", streams.GroupBy(first, func(_, _ string) string { return "all" }, text).Count())
+	return b.Build()
+}
