@@ -76,6 +76,7 @@ func (b *laggingBroker) respond(req, resp []byte) []byte {
 				return slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(4+len(old))), resp[4:8], old)
 			}
 		}
+	default:
 	}
 	return resp
 }
@@ -86,7 +87,7 @@ func readFrame(c net.Conn) []byte {
 	if _, err := io.ReadFull(c, frame); err != nil {
 		return nil
 	}
-	frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
+	frame = slices.Concat(frame, make([]byte, binary.BigEndian.Uint32(frame)))
 	if _, err := io.ReadFull(c, frame[4:]); err != nil {
 		return nil
 	}
