@@ -124,9 +124,19 @@ func (b *Builder) tableFromChanges(topic string, key *untyped.Serde, events *cha
 		return &table{}
 	}
 	state := &op.State{Operator: s.Name, Store: o.Store, Key: key, Value: value}
+	open := rowTable
 	if events.document != nil {
-		return documentTable(s, source, events, state, generated)
+		open = documentTable
 	}
+	t := open(s, source, events, state, generated)
+	if !t.failed() && !o.Has(build.TTL) { // a row that has expired must stay away until its next update
+		t.lookUpOldest(source, graph.BacklogRecords, events.serde, events.firstVersion)
+	}
+	return t
+}
+
+// rowTable returns the table of a source whose events apply to decoded rows.
+func rowTable(s *build.Step, source *flow, events *changeEvents, state *op.State, generated string) *table {
 	out := &flow{Name: s.Name}
 	wiring.Connect(source, out, func(a *assembly, next op.Next) (op.Next, error) {
 		store, err := op.Table(a.Env, *state, next)
@@ -137,9 +147,7 @@ func (b *Builder) tableFromChanges(topic string, key *untyped.Serde, events *cha
 		return eventsToRows(s.Name, store, func(r op.Record) (op.Value, bool, error) { return events.changedRow(a.Env.Values, &r, rows) }), err
 	})
 	t := inputTable(s, out, state, generated)
-	if t.view.materialize(s); !o.Has(build.TTL) { // a row that has expired must stay away until its next update
-		t.lookUpOldest(source, graph.BacklogRecords, events.serde, events.firstVersion)
-	}
+	t.view.materialize(s)
 	return t
 }
 

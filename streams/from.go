@@ -104,16 +104,24 @@ func (b *Builder) tableFrom(topic string, key, value *untyped.Serde, opts []Opti
 	return t
 }
 
-// lookUpOldest lets a record that is older than the retained history of a table with a connector's keys join the first version of its
-// row. in has the table's changes, and rowOf returns the row that one shows to have existed before it, if any.
+// lookUpOldest lets a record that is older than the retained history of a table join the first version of its row. in has the table's
+// changes, and rowOf returns the row that one shows to have existed before it, if any. h applies to a connector's keys.
 func (t *table) lookUpOldest(in *flow, h graph.History, changes *untyped.Serde, rowOf op.FirstVersion) {
-	if !t.key.ManyEncodings || t.view.versioned {
+	if t.view.versioned {
 		return
+	}
+	repartitioned := t.key.ManyEncodings
+	if !repartitioned {
+		h = graph.BeforeLogStart
 	}
 	open, topic := t.view.open, t.b.Graph.KeepOldest(in.Name, h)
 	t.view.open = func(a *assembly) (op.Lookup, error) {
 		rows, err := open(a)
-		return op.OrOldest(a.Env, rows, graph.RepartitionTopic(a.Env.ApplicationID(), topic), t.key, changes, rowOf), err
+		topic := topic
+		if repartitioned {
+			topic = graph.RepartitionTopic(a.Env.ApplicationID(), topic)
+		}
+		return op.OrOldest(a.Env, rows, topic, t.key, changes, rowOf), err
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 //
 // The app processes the records and the table's changes in the order of event time, across all repartitions, and the tables upstream of
 // the join have no caches. A record that is late, or out of order in its own partition, gets the row as of the records before it, unless
-// the table is [Versioned]. That is counted as the miss "newer_row".
+// the table is [Versioned]. That is counted as the miss "newer_row". If another app computes the table, it must write it with [EveryVersion].
 //
 // Options: [Named], [Grace] (with a versioned table), and [KeySerde] and [ValueSerde] (for the repartition topic and the
 // grace buffer).

@@ -112,6 +112,10 @@ func TTL(d time.Duration) Option { return option{build.TTL, func(o *build.Option
 // deduplicated by key and forwarded at the next commit.
 func NoCache() Option { return option{build.NoCache, func(*build.Options) {}} }
 
+// EveryVersion makes [Table.ToStream] emit each version of a row, as of its time, however fast the input is read. Another app needs that to
+// look the table up with [JoinTable]. The tables upstream get no caches, and their input is processed in the order of event time.
+func EveryVersion() Option { return option{build.EveryVersion, func(*build.Options) {}} }
+
 // InMemory keeps a store in memory; its changelog still restores it.
 func InMemory() Option { return option{build.InMemory, func(*build.Options) {}} }
 

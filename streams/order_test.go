@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/schema/mongodb"
 	"github.com/weirstream/weir/schema/rows"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -213,6 +214,25 @@ func TestFastClockDoesNotReorderABacklog(t *testing.T) {
 func TestOnlyARecordBeforeAllPlainRowsJoinsTheOldestVersion(t *testing.T) {
 	t.Parallel()
 	joinBacklogOf(t, anyCase{serde.String()}, backlog("oA oB cA oB cA cB oA oB"), "02 15 64 75 ")
+}
+
+func TestRecordBeforeTheFirstUpdateOfItsDocumentJoinsThatVersion(t *testing.T) {
+	t.Parallel()
+	type customer struct {
+		Name string `bson:"name"`
+	}
+	records, ops := backlog("oA oB oC cA cB cC oC"), strings.Fields("update replace insert")
+	for _, r := range records {
+		if r.Topic == "customers" {
+			r.Value = fmt.Appendf(nil, `{"_id":{"_data":"1"},"operationType":%q,"wallTime":{"$date":1},"ns":{"db":"d","coll":"c"},"fullDocument":{"name":":%s"}}`, ops[0], r.Value)
+			ops = ops[1:]
+		}
+	}
+	key := anyCase{serde.String()}
+	joinBacklogWith(t, key, func(b *streams.Builder) *streams.Table[string, string] {
+		customers := streams.TableFromChanges(b, "customers", key, mongodb.Serde[mongodb.Change[customer]]())
+		return streams.MapTableValues(customers, func(_ string, c customer) string { return c.Name })
+	}, records, "0:3 1:4 6:5 ")
 }
 
 // Compaction has left a snapshot row of A, and updates of B and E. C and D are created later.

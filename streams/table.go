@@ -78,7 +78,7 @@ func (t *table) builder() *build.Builder {
 }
 
 // ToStream returns the table's changelog stream: a record with the new value for each update, and a tombstone (null
-// value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named].
+// value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named], [EveryVersion].
 //
 //	table     --a:1----b:5----a:2----a gone-->
 //	ToStream  --(a,1)--(b,5)--(a,2)--(a,~)--->
@@ -91,11 +91,15 @@ func (t *table) ToStream(opts ...Option) *stream {
 	if t.failed() {
 		return failedStream()
 	}
-	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named)
+	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named|build.EveryVersion)
 	st.AddProcessor(t.out.Name)
 	st.SetRole(graph.Changes)
 	if st.Failed {
 		return failedStream()
+	}
+	if st.Options.Has(build.EveryVersion) {
+		t.b.Graph.NeedsOrder(st.Name, "")
+		t.b.Graph.SetNeedsEveryChange(st.Name)
 	}
 	out := &flow{Name: st.Name}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {
@@ -104,8 +108,8 @@ func (t *table) ToStream(opts ...Option) *stream {
 	return &stream{b: t.b, out: out, key: t.key, value: t.value}
 }
 
-// ToStreamBy is [Table.ToStream] followed by [SelectKey]. It marks the stream for repartitioning. Options: [Named], which
-// names the first of the two operators.
+// ToStreamBy is [Table.ToStream] followed by [SelectKey]. It marks the stream for repartitioning. Options: those of ToStream.
+// [Named] names the first of the two operators.
 //
 //	table       --a:1----b:5----a:2-->
 //	ToStreamBy  --(1,1)--(5,5)--(2,2)-->   (the value)

@@ -47,6 +47,9 @@ var errNoOldDocument = errors.New("the update names only the changed fields, and
 // IsSnapshot reports whether c is an event for a document of the initial copy. A plain document does not say so.
 func (c Change[T]) IsSnapshot() bool { return c.Op == Insert && c.Time.IsZero() }
 
+// IsUpdate reports whether the event changes a document that has existed before it.
+func (c Change[T]) IsUpdate() bool { return c.Op == Update || c.Op == Replace && !c.Time.IsZero() }
+
 // NeedsOld reports whether the document after the event depends on the one before it.
 func (c Change[T]) NeedsOld() bool {
 	return c.After == nil && c.Op != Delete && !c.Op.removesAll()

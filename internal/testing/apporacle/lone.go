@@ -2,6 +2,7 @@ package apporacle
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,6 +19,7 @@ func loneSteps() []step {
 		{name: "idle-in-outage", run: (*run).idleInOutage},
 		{name: "results-expire", run: (*run).expireResults},
 		{name: "table-is-cut", run: (*run).cutTable},
+		{name: "keys-go-back", run: (*run).moveKeysBack},
 		{name: "input-expires-unread", run: (*run).expireUnreadInput},
 	}
 }
@@ -112,15 +114,48 @@ func (r *run) expireResults() {
 	r.awaitWarning("results_expire", "windows", "retention.ms")
 }
 
-// cutTable starts a new app on a table whose first rows have expired.
+// cutTable starts a new app on a table whose first rows have expired. The events from before that join the oldest rows that are left.
 func (r *run) cutTable() {
 	r.setUpOldInput("join-direct")
+	writeAll := func() {
+		for user := range users {
+			r.sendInOrder(r.addChange(accounts, change{key: strconv.Itoa(user), row: &row{Value: 1 + r.data.Int64N(999)}, snapshot: true}))
+		}
+	}
+	writeAll()
 	r.load(60)
 	r.expireRecords(accounts)
-	r.live = true
+	r.history.changes[accounts], r.live = nil, true
+	writeAll()
 	r.traffic()
 	r.startApps(r.main)
+	r.check()
 	r.awaitLastingWarning("table_incomplete", accounts, "cleanup.policy")
+}
+
+// moveKeysBack joins a backlog with another app's table, in which some changes are older than earlier ones of their row.
+func (r *run) moveKeysBack() {
+	r.queries = slices.DeleteFunc(allQueries(), func(q query) bool { return q.name != relayedTable })
+	r.chooseApps(0)
+	r.createTopics()
+	for range 12 {
+		r.load(10)
+		now := r.clock
+		r.clock -= r.data.Int64N(20_000)
+		r.sendInOrder(r.addChange(accounts, change{key: r.anyUser(), row: &row{Value: 1 + r.data.Int64N(999)}}))
+		r.clock = max(now, r.clock)
+	}
+	r.startApps(r.apps...)
+	r.await(func() string {
+		if r.main.worked.Load() == 0 {
+			return "hung: the main app processes nothing"
+		}
+		return ""
+	})
+	r.kill(r.main.instances...)
+	r.startApps(r.main)
+	r.check()
+	r.checkNoWarnings()
 }
 
 // expireUnreadInput deletes records while their app is stopped. The app must say so, and count all others.

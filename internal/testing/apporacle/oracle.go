@@ -250,22 +250,27 @@ func (r *run) deployedQueries() []query {
 	return slices.DeleteFunc(slices.Clone(r.queries), func(q query) bool { return q.deployedOn != nil && !r.deployed })
 }
 
-func (r *run) relaysTable() bool {
-	return slices.ContainsFunc(r.queries, func(q query) bool { return q.relayed })
+// relayedQueries returns the queries whose tables the first relay writes.
+func (r *run) relayedQueries() []query {
+	return slices.DeleteFunc(slices.Clone(r.queries), func(q query) bool { return q.relay == nil })
 }
 
 // chooseApps puts relays before the main app, and the rollup behind it.
 func (r *run) chooseApps(needs need) {
 	relays, input := r.rng.IntN(5)/2, events
-	if needs&upstream != 0 || r.relaysTable() {
+	if needs&upstream != 0 || len(r.relayedQueries()) > 0 {
 		relays = max(relays, 1)
 	}
 	maySwap := !slices.ContainsFunc(r.queries, func(q query) bool { return !q.unordered })
 	for n := range relays {
 		output, swap, stateful := fmt.Sprint("relayed", n), maySwap && r.rng.IntN(3) > 0, r.rng.IntN(3) > 0
 		r.addApp(fmt.Sprint("relay", n), input, func(p *program) {
-			if p.relay(output, swap, stateful); n == 0 && r.relaysTable() {
-				p.relayTable(stateful)
+			p.stateful = stateful
+			p.relay(output, swap)
+			for _, q := range r.relayedQueries() {
+				if n == 0 {
+					q.relay(p)
+				}
 			}
 		})
 		if input, r.swapped = output, r.swapped != swap; swap && slices.ContainsFunc(r.queries, func(q query) bool { return q.kind == records }) {
@@ -334,8 +339,8 @@ func (r *run) createTopics() {
 			create(r.topic(topic), "retention.ms", "-1")
 		}
 	}
-	if r.relaysTable() {
-		create(r.topic(relayedRows), "retention.ms", "-1")
+	for _, q := range r.relayedQueries() {
+		create(r.topic(relayedTopic(q.name)), "retention.ms", "-1")
 	}
 	for topic := range r.results.topics {
 		create(topic, "retention.ms", retention)

@@ -24,7 +24,7 @@ type query struct {
 	kind       resultKind
 	topics     string           // the input topics besides the events, separated by spaces
 	unordered  bool             // it allows events that are out of order within their partition
-	relayed    bool             // the first relay writes its table
+	relay      func(p *program) // if set, the first relay writes its table with this
 	deployedOn func(p *program) // if set, only the second version has the query, and this declares its table in the first
 	build      func(p *program, output string)
 	sql        func(h *history) answer
@@ -105,10 +105,21 @@ func withOldest(q query) query {
 	return direct(q)
 }
 
-// behindRelay is for a join with the table that [program.relayTable] writes.
-func behindRelay(q query) query {
-	q.relayed = true
+// behindRelay is for a join with a table that another app writes.
+func behindRelay(write func(p *program), q query) query {
+	q.relay = write
 	return q
+}
+
+// joinRelayed returns a query that looks up a table of numbers which the first relay computes.
+func joinRelayed(name, topics string, table func(p *program) *streams.Table[string, int64], key func(e event) string, lookup func(h *history, e event) int64) query {
+	write := func(p *program) {
+		table(p).ToStream(streams.EveryVersion()).To(p.topic(relayedTopic(name)), serde.String(), number())
+	}
+	return behindRelay(write, join(name, topics, func(p *program) *lookups {
+		stream := streams.SelectKey(p.events(), func(_ string, e event) string { return key(e) })
+		return joinNumbers(stream, streams.TableFrom(p.b, p.topic(relayedTopic(name)), serde.String(), number()))
+	}, lookup))
 }
 
 type lookups = streams.Stream[string, found]
@@ -129,7 +140,9 @@ func joinsWithInputs() []query {
 			changes := streams.From(p.b, p.topic("aliases"), serde.String(), serde.JSON[row]())
 			return joinRows(p.events(), streams.SelectKey(changes, alias).ToTable(streams.KeySerde(serde.String())))
 		}, aliasAccount),
-		behindRelay(join("join-relayed-table", "profiles", func(p *program) *lookups { return joinRows(p.events(), p.table(relayedRows)) }, aliasAccount)),
+		behindRelay((*program).relayTable, join(relayedTable, "profiles", func(p *program) *lookups {
+			return joinRows(p.events(), p.table(relayedTopic(relayedTable)))
+		}, aliasAccount)),
 		withOldest(join("join-connector-keys", "payments limits", func(p *program) *lookups {
 			return p.joinPayments(streams.TableFrom(p.b, p.topic("limits"), rows.Serde[int64](), serde.JSON[row]()))
 		}, account)),
@@ -156,7 +169,16 @@ func joinsWithInputs() []query {
 // joinsWithResults look up the rows of a table that the app computes.
 func joinsWithResults() []query {
 	ordered := func(h *history, e event) int64 { return h.referencesAsOf(orders, e.User, e.At) }
+	onPage := func(h *history, e event) int64 { return h.referencesAsOf(accounts, e.Page, e.At) }
+	withPage := func(h *history, e event) int64 {
+		account := orZero(h.asOf(accounts, e.At)[e.User])
+		return pair(account.Value, h.valueAsOf(pages, account.Ref, e.At))
+	}
+	user, page := func(e event) string { return e.User }, func(e event) string { return e.Page }
 	return []query{
+		joinRelayed("join-relayed-count", "purchases", (*program).purchases, user, ordered),
+		joinRelayed("join-relayed-regrouping", accounts, func(p *program) *streams.Table[string, int64] { return p.accountsByPage().Count() }, page, onPage),
+		joinRelayed("join-relayed-foreign-key", "accounts pages", (*program).accountsWithPages, user, withPage),
 		join("join-count", "purchases", func(p *program) *lookups { return joinNumbers(p.events(), p.purchases()) }, ordered),
 		join("join-filtered-count", "purchases", func(p *program) *lookups {
 			return joinNumbers(p.events(), p.purchases().Filter(func(_ string, n int64) bool { return n%2 == 1 }, streams.Store("odd")))
@@ -167,15 +189,8 @@ func joinsWithResults() []query {
 		}, func(h *history, e event) int64 { return pair(ordered(h, e), h.valueAsOf(accounts, e.User, e.At)) }),
 		join("join-regrouped-table", accounts, func(p *program) *lookups {
 			return joinNumbers(streams.SelectKey(p.events(), func(_ string, e event) string { return e.Page }), p.accountsByPage().Count())
-		}, func(h *history, e event) int64 { return h.referencesAsOf(accounts, e.Page, e.At) }),
-		join("join-foreign-key", "accounts pages", func(p *program) *lookups {
-			page := func(_ string, account row) (string, bool) { return account.Ref, true }
-			both := func(_ string, account, page row) int64 { return pair(account.Value, page.Value) }
-			return joinNumbers(p.events(), streams.JoinForeign(p.table(accounts), p.table(pages), page, both))
-		}, func(h *history, e event) int64 {
-			account := orZero(h.asOf(accounts, e.At)[e.User])
-			return pair(account.Value, h.valueAsOf(pages, account.Ref, e.At))
-		}),
+		}, onPage),
+		join("join-foreign-key", "accounts pages", func(p *program) *lookups { return joinNumbers(p.events(), p.accountsWithPages()) }, withPage),
 		join("join-own-count", "", func(p *program) *lookups {
 			return joinNumbers(p.events(), streams.GroupBy(p.events(), func(_ string, e event) string { return e.To }, serde.String()).Count())
 		}, func(h *history, e event) int64 { return h.receivedAsOf(e.User, e.At) }),
@@ -188,6 +203,8 @@ type program struct {
 	topic func(name string) string // adds the prefix of the run
 	input string                   // the topic of the events
 	work  func()                   // takes the time of one record
+
+	stateful bool // for a relay
 
 	stream   *streams.Stream[string, event]
 	payments *streams.Stream[int64, event]
@@ -245,10 +262,16 @@ func (p *program) accountsByPage() *streams.GroupedTable[string, int64] {
 	return streams.GroupTableBy(p.table(accounts), func(_ string, r row) (string, int64) { return r.Ref, r.Value }, serde.String(), number())
 }
 
+func (p *program) accountsWithPages() *streams.Table[string, int64] {
+	page := func(_ string, account row) (string, bool) { return account.Ref, true }
+	both := func(_ string, account, page row) int64 { return pair(account.Value, page.Value) }
+	return streams.JoinForeign(p.table(accounts), p.table(pages), page, both)
+}
+
 // relay copies the events to a topic. With swap, each partition of that topic gets records from all tasks.
-func (p *program) relay(output string, swap, stateful bool) {
+func (p *program) relay(output string, swap bool) {
 	out := p.events()
-	if stateful {
+	if p.stateful {
 		streams.GroupByKey(out).Count(streams.Store("relayed"))
 	}
 	if swap {
@@ -260,20 +283,23 @@ func (p *program) relay(output string, swap, stateful bool) {
 	out.To(p.topic(output), serde.String(), serde.JSON[event]())
 }
 
-// relayedRows is the topic that [program.relayTable] writes.
-const relayedRows = "relayed-rows"
+// relayedTable is the query whose table [program.relayTable] writes.
+const relayedTable = "join-relayed-table"
+
+// relayedTopic returns the topic to which a relay writes the table of a query.
+func relayedTopic(query string) string { return query + "-rows" }
 
 func alias(user string, _ row) string { return aliasOf(user) }
 
 // relayTable moves the changes of a table to other keys, so that each partition gets records from all tasks.
-func (p *program) relayTable(asTable bool) {
+func (p *program) relayTable() {
 	var changes *streams.Stream[string, row]
-	if asTable {
+	if p.stateful {
 		changes = streams.TableFrom(p.b, p.topic("profiles"), serde.String(), serde.JSON[row]()).ToStream()
 	} else {
 		changes = streams.From(p.b, p.topic("profiles"), serde.String(), serde.JSON[row]())
 	}
-	streams.SelectKey(changes, alias).To(p.topic(relayedRows), serde.String(), serde.JSON[row]())
+	streams.SelectKey(changes, alias).To(p.topic(relayedTopic(relayedTable)), serde.String(), serde.JSON[row]())
 }
 
 // rollUp sums the final windows of another app by larger windows.

@@ -50,7 +50,7 @@ const (
 	customers = "customers" // by user; written as change events
 )
 
-// history is all input so far, in time order. No two records have the same time.
+// history is all input so far, in the order in which it was written. That is the order of time, unless a step says otherwise.
 type history struct {
 	events  []event
 	changes map[string][]change
@@ -59,7 +59,7 @@ type history struct {
 // answer has the rows of a result.
 type answer map[string]string
 
-// asOf returns the rows of a table at a time.
+// asOf returns the rows of a table at a time: for each key, the last change that is not later.
 func (h *history) asOf(table string, at int64) map[string]*row {
 	rows := map[string]*row{}
 	for _, c := range h.changes[table] {

@@ -81,11 +81,12 @@ func (l *lossWatcher) onGap(g runtime.Gap) {
 
 // onDisorder is [runtime.WorkerOptions.OnDisorder].
 func (l *lossWatcher) onDisorder(topic string, merged bool) {
-	code, text := appreport.InputOutOfOrder, "the records that another app writes to topic %s come too late or cannot be sorted, as when the changes "+
-		"of one key go back in time or a tombstone has no event time, so a JoinTable or Deduplicate may decide otherwise than with live traffic: compute them in this app"
+	code, text := appreport.InputOutOfOrder, "the records that another app writes to topic %s come too late or have no event time, as a tombstone "+
+		"has none with TimestampFromValue, so a JoinTable or Deduplicate may decide otherwise than with live traffic: compute them in this app"
 	if merged {
 		code, text = appreport.InputMerged, "the app that writes the table in topic %s caches it or computes it behind a repartition, so the topic lacks "+
-			"versions, most of all after a backlog, and a JoinTable may not find the row of a record's time: compute the table in this app"
+			"versions, most of all after a backlog, and a JoinTable may not find the row of a record's time: "+
+			"let that app write it with ToStream(streams.EveryVersion()), or compute the table in this app"
 	}
 	l.warnings.add(lasting(code, topic, "", fmt.Sprintf(text, topic)))
 	env.Notify(l.wake)

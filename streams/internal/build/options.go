@@ -43,6 +43,7 @@ const (
 	MaxInFlight
 	CallTimeout
 	OnTimer
+	EveryVersion
 	// ForLate is the set of options for late records.
 	ForLate = OnLate | DeadLetterLate
 	// ForStorage is the set of options that say where a store is kept.
@@ -59,7 +60,7 @@ func (s Setting) String() string {
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
 		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate", "DeleteWhen", "Migrate",
-		"Combine", "DropLate", "PerKey", "MaxInFlight", "CallTimeout", "OnTimer",
+		"Combine", "DropLate", "PerKey", "MaxInFlight", "CallTimeout", "OnTimer", "EveryVersion",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {

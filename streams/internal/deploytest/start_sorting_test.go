@@ -59,9 +59,9 @@ func logTo(log *testkit.LogBuffer) func(*streams.Config) {
 
 func TestTableOfAnotherAppIsJoinedAsOfEachRecord(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct{ changes, events, want, warnings string }{
-		"keys interleave": {"a=10 a=30 b=1 b=20 a=40", "b=2 a=11 b=21 a=31 a=50", "b=2:1 a=11:10 b=21:20 a=31:30 a=50:40", ""},
-		"a key goes back": {"a=10 b=1 a=30 a=20 b=40", "b=2 a=11 a=50 b=51", "b=2:1 a=11:10 a=50:20 b=51:40", "input_out_of_order/in"},
+	for name, test := range map[string]struct{ changes, events, want string }{
+		"keys interleave": {"a=10 a=30 b=1 b=20 a=40", "b=2 a=11 b=21 a=31 a=50", "b=2:1 a=11:10 b=21:20 a=31:30 a=50:40"},
+		"a key goes back": {"a=10 a=30 a=20 b=40 b=1 c=45 d=3", "b=2 d=4 a=11 a=21 a=50", "b=2:1 d=4:3 a=11:10 a=21:20 a=50:20"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -71,7 +71,7 @@ func TestTableOfAnotherAppIsJoinedAsOfEachRecord(t *testing.T) {
 			c.putHistory("changes", test.changes)
 			c.putHistory("events", test.events)
 			c.run(relayingTable, asWriter)
-			wantWarnings(t, c.run(joining), test.warnings)
+			wantWarnings(t, c.run(joining), "")
 			c.wantOutput(test.want)
 		})
 	}
@@ -104,6 +104,61 @@ func TestJoinWarnsOfAnotherAppsTableThatLacksVersions(t *testing.T) {
 			c.run(func(b *streams.Builder) { test.table(b).ToStream().To("in", text, text) }, asWriter)
 			wantWarnings(t, c.run(joining), test.want)
 		})
+	}
+}
+
+func TestEveryVersionLetsAnotherAppJoinAnAggregate(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.create("changes")
+	c.create("events")
+	c.putHistory("changes", "x=1 y=3 z=5")
+	c.putHistory("events", "all=2 all=4 all=6")
+	c.run(func(b *streams.Builder) {
+		all := streams.GroupBy(streams.From(b, "changes", text, text), func(_, _ string) string { return "all" }, text)
+		all.Reduce(func(list, value string) string { return list + value }).ToStream(streams.EveryVersion()).To("in", text, text)
+	}, asWriter)
+	wantWarnings(t, c.run(joining), "")
+	c.wantOutput("all=2:1 all=4:13 all=6:135")
+}
+
+func TestTombstoneWithoutATimeLeavesOtherKeysSorted(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.create("changes")
+	c.create("events")
+	c.put("changes", "a=10", "a=", "b=30", "c=1")
+	c.putHistory("events", "c=2 b=31")
+	c.run(func(b *streams.Builder) {
+		streams.SelectKey(streams.From(b, "changes", text, text), func(key, _ string) string { return key }).To("in", text, text)
+	}, asWriter)
+	wantWarnings(t, c.run(func(b *streams.Builder) {
+		joinEvents(b, streams.TableFrom(b, "in", text, text, streams.Store("rows"), streams.TimestampFromValue(timeOf)))
+	}), "input_out_of_order/in")
+	c.wantOutput("c=2:1 b=31:30")
+}
+
+// The table is longer than a fetch and than a queue, and the row that the first record needs is its last.
+func TestRecordBeforeTheRetainedHistoryJoinsTheOldestVersion(t *testing.T) {
+	t.Parallel()
+	for lost, want := range []string{"a=60:50", "a=2:40 a=60:50"} {
+		c := newCluster(t)
+		c.create("events")
+		c.putHistory("in", "gone=10")
+		var rows []*kgo.Record
+		for i, random := 0, rand.NewChaCha8([32]byte{}); i < 3000; i++ {
+			noise := make([]byte, 1200)
+			_, err := random.Read(noise)
+			must(t, err)
+			rows = append(rows, &kgo.Record{Topic: "in", Key: fmt.Append(nil, i), Value: noise, Timestamp: timeOf("20")})
+		}
+		must(t, c.app.Client.ProduceSync(t.Context(), rows...).FirstErr())
+		c.putHistory("in", "a=40 a=50")
+		c.putHistory("events", "a=2 a=30 a=60")
+		_, err := c.adm.DeleteRecords(t.Context(), kadm.Offsets{"in": {0: {Topic: "in", At: int64(lost)}}})
+		must(t, err)
+		c.run(joining, func(config *streams.Config) { config.Buffered, config.RestoreBytes = 100, 1<<20 })
+		c.wantOutput(want)
 	}
 }
 
@@ -188,6 +243,24 @@ func TestDeployThatACursorDoesNotAllowIsRefused(t *testing.T) {
 			c.wantOutput("a=1 b=9 c=3 b=9") // the cursor says that b is not processed
 		})
 	}
+}
+
+func TestCursorOfMovedRecordsNeedsTheJoin(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.create("events")
+	c.putHistory("in", "a=1 b=9 b=3")
+	c.run(joining)
+	c.changeCommit(1, func(m *commit.Metadata) {
+		m.Cursor = sorter.Cursor{Time: timeOf("3").UnixMilli(), Next: 3, End: 3, Keyed: true, Moved: true}
+	})
+	alone := func(b *streams.Builder) { streams.TableFrom(b, "in", text, text, streams.Store("rows")) }
+	if err := c.newApp(alone).Run(t.Context()); !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "no longer sorts") {
+		t.Fatalf("got %v", err)
+	}
+	c.putHistory("events", "b=10")
+	c.run(joining)
+	c.wantOutput("b=10:3")
 }
 
 func TestRecordsWithoutATimeKeepTheirPlace(t *testing.T) {

@@ -29,6 +29,7 @@ const (
 	NoRecords      History = iota
 	BeforeAllRows          // those that are older than all changes, since plain rows do not say whether they are a snapshot
 	BacklogRecords         // all old ones, since a change event shows whether its row has existed before
+	BeforeLogStart         // for a user's topic: the old ones that precede all changes of a partition which has lost its first records
 )
 
 // orderedInput names the nodes whose output an operator needs in order.
@@ -58,7 +59,7 @@ func (b *Builder) LooksUp(join, table string) {
 	}
 }
 
-// KeepOldest sets [Order.Oldest] for the source of a repartition topic, and returns the topic.
+// KeepOldest sets [Order.Oldest] for the source of a table, and returns its topic.
 func (b *Builder) KeepOldest(source string, h History) string {
 	b.nodes[source].Order.Oldest = h
 	return b.nodes[source].Topics[0]

@@ -82,7 +82,7 @@ func (e *Env) FirstUnemitted(store string) *int64 {
 // FirstVersion returns the row of the first change of a key, and whether records before that change join it.
 type FirstVersion func(a *Arena, change Value) (row Value, ok bool)
 
-// OrOldest returns rows for a table whose changes come from a repartition topic. A record that finds no row, and may be older than the
+// OrOldest returns rows for a table whose changes come from a topic. A record that finds no row, and may be older than the
 // retained history, gets the first version of it.
 func OrOldest(e *Env, rows Lookup, topic string, key, value *untyped.Serde, rowOf FirstVersion) Lookup {
 	keys, values := e.Codec(key, topic), NewDecoder(e.Values, value)

@@ -18,16 +18,18 @@ type Arrived struct {
 	Unsorted  bool // an earlier release may write the partition or take it over, so it is read in the order of its offsets
 }
 
-// Shuffle says how other applications have changed the order of a topic's records.
+// Shuffle is the set of ways in which other applications have changed the order of a topic's records.
 type Shuffle int
 
-// The kinds of [Shuffle]. If a topic has several, the highest counts.
+// The elements of a [Shuffle].
 const (
-	Unshuffled     Shuffle = iota
-	ShuffledStream         // several tasks interleave in each partition, in an order that means nothing
-	ShuffledTable          // the changes of a table are in order only for each key
-	MergedTable            // and some versions of its rows are missing, as behind a cache
+	Interleaved    Shuffle = 1 << iota // several tasks write each partition, in an order that means nothing
+	TableChanges                       // the records are in order only for each key
+	MergedVersions                     // some versions of the rows are missing, as behind a cache
 )
+
+// Has reports whether the set has an element.
+func (s Shuffle) Has(element Shuffle) bool { return s&element != 0 }
 
 // Arrived returns what is known of the records below the offset that was last passed to [Input.Fetched].
 func (in *Input) Arrived() *Arrived { return &in.arrived }

@@ -147,11 +147,7 @@ func depth(x *graph.Index, source *graph.Node) (most int) {
 }
 
 func (w *Writer) append(b []byte) []byte {
-	stopped := int64(0)
-	if w.Stopped {
-		stopped = 1
-	}
-	b = appendNumbers(b, w.Ahead, w.Held, stopped, w.Started, int64(w.Sources), w.Tables, w.Rekeyed, w.Merged)
+	b = appendNumbers(b, w.Ahead, w.Held, flag(w.Stopped), w.Started, int64(w.Sources), w.Tables, w.Rekeyed, w.Merged)
 	b = appendNumbers(b, int64(len(w.Outputs)), int64(len(w.Inputs)))
 	for _, topic := range w.Outputs {
 		b = appendNumbers(b, int64(topic))

@@ -52,6 +52,9 @@ type Cursor struct {
 	Time int64 // of the last one
 	Next int64 // the offset after it
 	End  int64 // the offset after the records that the sorter had when it reached Time
+
+	Keyed bool // the sorter keeps the order of each key; see keys.go
+	Moved bool // and has moved records for that, so only a sorter can tell which of them the cursor covers
 }
 
 // Covers reports whether a record was returned.
@@ -102,11 +105,19 @@ func (s *Sorter) Add(m *processor.Message, time int64) error {
 	if n := len(s.batches); n == 0 || s.batches[n-1].round != unsealed {
 		s.batches = append(s.batches, batch{first: Sample{m.Offset, time}, round: unsealed})
 	}
+	if time >= 0 {
+		s.keys.planMove(m, s.raised(time))
+	}
 	time = s.raised(time)
-	s.keys.add(m.Key, time)
 	s.batches[len(s.batches)-1].left++
-	s.memory.push(time, m)
 	s.next, s.newest, s.len = max(s.next, m.Offset+1), max(s.newest, time), s.len+1
+	return s.hold(m, time)
+}
+
+func (s *Sorter) hold(m *processor.Message, time int64) error {
+	if s.memory.push(time, m); s.cursor.Keyed {
+		s.keys.add(m.Key, time)
+	}
 	if s.oldest != nil {
 		s.noteOldest(time, m, location{})
 	}
@@ -169,34 +180,47 @@ func (s *Sorter) runIsNext() bool {
 
 // Pop removes the next record, and returns it with a cursor that covers it.
 func (s *Sorter) Pop() (m processor.Message, _ Cursor, err error) {
+	if err := s.Move(); err != nil {
+		return m, s.cursor, err
+	}
 	time := s.Time()
-	if s.runIsNext() {
-		if m, err = s.runs.pop(); err != nil {
-			return m, s.cursor, err
-		}
-	} else {
-		m = s.memory.pop()
-		s.bytes -= size(&m)
+	if m, err = s.take(); err != nil {
+		return m, s.cursor, err
 	}
 	if s.keys.remove(m.Key, time); time != s.cursor.Time || s.cursor.Next == 0 {
-		s.cursor = Cursor{Time: time, End: s.next}
+		s.cursor.Time, s.cursor.End = time, s.next
 	}
 	s.cursor.Next = m.Offset + 1
-	s.batches[sort.Search(len(s.batches), func(i int) bool { return s.batches[i].first.Offset > m.Offset })-1].left--
+	s.release(m.Offset)
+	return m, s.cursor, nil
+}
+
+// take removes the next record from the memory or its file.
+func (s *Sorter) take() (processor.Message, error) {
+	if s.runIsNext() {
+		return s.runs.pop()
+	}
+	m := s.memory.pop()
+	s.bytes -= size(&m)
+	return m, nil
+}
+
+// release stops counting a record.
+func (s *Sorter) release(offset int64) {
+	s.batches[sort.Search(len(s.batches), func(i int) bool { return s.batches[i].first.Offset > offset })-1].left--
 	for len(s.batches) > 0 && s.batches[0].left == 0 {
 		s.batches = s.batches[1:]
 	}
 	if s.len--; len(s.oldest) > 2*s.len { // most of its records are gone
 		s.oldest = nil
 	}
-	return m, s.cursor, nil
 }
 
 // Reset forgets the cursor, and reports whether it could. Call it when every record that the cursor covers is below the offset to commit.
 // Records that it has raised need it until they are gone: later ones of the same writer would overtake them.
 func (s *Sorter) Reset() bool {
 	if s.len == 0 {
-		s.cursor, s.newest, s.oldest = Cursor{}, 0, nil
+		s.cursor, s.newest, s.oldest = Cursor{Keyed: s.cursor.Keyed}, 0, nil
 		s.keys.clear()
 	}
 	return s.len == 0

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"sort"
 	"testing"
 
 	"github.com/weirstream/weir/streams/processor"
@@ -140,36 +141,101 @@ func TestEachRecordIsReturnedOnceAcrossRestarts(t *testing.T) {
 	}
 }
 
-// The times go back and forth for each key. A record that would overtake waits until the sorter is empty.
-func TestKeysKeepTheirOrder(t *testing.T) {
+// keyedLog returns records of few keys whose times go back and forth.
+func keyedLog(r *rand.Rand, n int) (log []processor.Message) {
+	for i := range int64(n) {
+		log = append(log, processor.Message{Offset: i, Key: fmt.Append(nil, r.IntN(12)), Timestamp: i + r.Int64N(60)})
+	}
+	return log
+}
+
+// As of each time, the last returned change of a key is the last one in the log that is not later.
+func TestOlderChangeMovesEarlierOnesOfItsKey(t *testing.T) {
 	for seed := range uint64(100) {
-		r := rand.New(rand.NewPCG(seed, 4))
-		log, times := interleave(r, 200)
-		s, last, waited := New(Cursor{}, 4000, new(disk).create), map[string]int64{}, 0
-		s.WatchKeys()
-		pop := func() {
-			m, _, err := s.Pop()
-			if err != nil || m.Key != nil && m.Offset < last[string(m.Key)] {
-				t.Fatalf("seed %d: offset %d follows %d of the same key; %v", seed, m.Offset, last[string(m.Key)], err)
-			}
-			last[string(m.Key)] = m.Offset
-		}
+		r, d := rand.New(rand.NewPCG(seed, 4)), &disk{}
+		log, s, got := keyedLog(r, 200), New(Cursor{}, 200<<r.IntN(11), d.create), map[string]int64{}
+		s.KeepKeyOrder()
 		for i := range log {
-			if s.Overtakes(log[i].Key, times[i]) {
-				for waited++; s.Len() > 0; {
-					pop()
+			must(t, s.Add(&log[i], log[i].Timestamp))
+		}
+		for now := range int64(260) {
+			for s.Len() > 0 && s.Time() <= now {
+				m, _, err := s.Pop()
+				must(t, err)
+				got[string(m.Key)] = m.Offset
+			}
+			want := map[string]int64{}
+			for _, m := range log {
+				if m.Timestamp <= now {
+					want[string(m.Key)] = m.Offset
 				}
 			}
-			if must(t, s.Add(&log[i], times[i])); r.IntN(4) == 0 {
-				pop()
+			if !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d: as of %d the offsets are %v, want %v", seed, now, got, want)
 			}
 		}
-		for s.Len() > 0 {
-			pop()
+		if s.Len() != 0 || d.open != 0 || len(s.keys.newest) > 0 {
+			t.Fatalf("seed %d: %d records, %d files and %d keys are left", seed, s.Len(), d.open, len(s.keys.newest))
 		}
-		if waited > len(log)/4 || len(s.keys.byHash) > 0 {
-			t.Fatalf("seed %d: %d records have waited, and %d keys are left", seed, waited, len(s.keys.byHash))
+	}
+}
+
+// Between restarts, compaction may remove the changes that a later one has replaced. A late change that would overtake has to wait.
+func TestKeysKeepTheirOrderAcrossRestartsAndCompaction(t *testing.T) {
+	for seed := range uint64(150) {
+		r, d := rand.New(rand.NewPCG(seed, 5)), &disk{}
+		log, cursor, next, last, returned := keyedLog(r, 150), Cursor{}, 0, map[string]int64{}, map[int64]bool{}
+		s := New(cursor, 4000, d.create)
+		for s.KeepKeyOrder(); next < len(log) || s.Len() > 0; s.KeepKeyOrder() {
+			caughtUp := next == len(log) || log[next].Offset >= cursor.Limit()
+			if caughtUp {
+				must(t, s.Move())
+			}
+			switch n := r.IntN(60); {
+			case n < 2 && s.Len() > 0:
+				position, cleaned := s.Position().Offset, r.Int64N(200)*int64(seed%2)
+				must(t, s.Close())
+				log = slices.DeleteFunc(slices.Clone(log), func(m processor.Message) bool {
+					return slices.ContainsFunc(log, func(later processor.Message) bool {
+						return later.Offset > m.Offset && later.Offset < cleaned && bytes.Equal(later.Key, m.Key)
+					})
+				})
+				s, next = New(cursor, 4000, d.create), sort.Search(len(log), func(i int) bool { return log[i].Offset >= position })
+			case n < 6:
+				s.Seal(int64(next))
+			case n < 45 && next < len(log):
+				m := &log[next]
+				if caughtUp && s.HasPassed(m.Timestamp) && s.Overtakes(m.Key, m.Timestamp) {
+					continue
+				}
+				if next++; cursor.Covers(m.Timestamp, m.Offset) {
+					s.Skip(m, m.Timestamp)
+				} else {
+					must(t, s.Add(m, m.Timestamp))
+				}
+			case s.Len() > 0 && caughtUp:
+				m, c, err := s.Pop()
+				if before, ok := last[string(m.Key)]; err != nil || ok && m.Offset <= before {
+					t.Fatalf("seed %d: offset %d follows %d of the same key; %v", seed, m.Offset, before, err)
+				}
+				cursor, last[string(m.Key)], returned[m.Offset] = c, m.Offset, true
+			}
 		}
+		if i := slices.IndexFunc(log, func(m processor.Message) bool { return !returned[m.Offset] }); i >= 0 || d.open != 0 {
+			t.Fatalf("seed %d: record %d was not returned, or %d files are open", seed, i, d.open)
+		}
+	}
+}
+
+func TestMoveReturnsDiskErrors(t *testing.T) {
+	d := &disk{}
+	s, row := New(Cursor{}, chunk, d.create), &processor.Message{Key: []byte("k"), Value: make([]byte, chunk)}
+	s.KeepKeyOrder()
+	must(t, s.Add(row, 9))
+	must(t, s.Add(&processor.Message{Offset: 1, Key: row.Key}, 1))
+	d.full = true
+	if _, _, err := s.Pop(); !errors.Is(errors.Join(err, s.Close()), errDisk) || d.open != 0 {
+		t.Errorf("got %v with %d open files", err, d.open)
 	}
 }
 

@@ -63,12 +63,16 @@ func (t *Task) Enqueue(m *processor.Message) error {
 		at = sorter.TakeTime(m)
 	}
 	switch {
+	case q.overflow != nil:
+		if q.receive(m) {
+			return t.addOverflow(q, m)
+		}
 	case q.sorter == nil && m.Offset >= q.cursor.Limit() && len(q.staged) == 0, m.Offset < max(q.next, q.resumeAt):
 		q.push(m)
 	case q.internal:
 		return t.admit(q, m, at)
-	default:
-		q.stage(m)
+	case q.receive(m):
+		q.staged = append(q.staged, *m)
 	}
 	return nil
 }
@@ -89,7 +93,7 @@ func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 	}
 	q.end = end
 	if next > q.next || next >= 0 && end < q.next {
-		q.truncated = q.truncated || next < q.next && (q.held() > 0 || len(q.popped) > 0 || len(q.staged) > 0 || q.cursor.Next > 0)
+		q.truncated = q.truncated || next < q.next && (q.held() > 0 || len(q.popped) > 0 || len(q.staged) > 0 || q.cursor.Next > 0 || q.overflow != nil)
 		q.next = next
 	}
 }
@@ -168,7 +172,12 @@ func (t *Task) Input(tp TopicPartition) InputState {
 		return InputState{Next: -1, End: -1}
 	}
 	buffered := q.len + len(q.staged)
-	if q.held() > 0 && q.sorter.Large() && (!q.awaited || !q.group.waits) { // the record that is next may be anywhere in the partition
+	switch {
+	case q.readsAhead():
+		buffered = 0
+	case q.overflow != nil:
+		buffered += q.overflow.Len()
+	case q.held() > 0 && q.sorter.Large() && (!q.awaited || !q.group.waits): // the record that is next may be anywhere in the partition
 		buffered = math.MaxInt
 	}
 	return InputState{Next: q.next, End: q.end, Buffered: buffered, AwaitsFetch: q.awaitsFetch(), Stopped: q.stopped()}

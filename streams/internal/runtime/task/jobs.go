@@ -11,7 +11,7 @@ import (
 
 // startJobs plans the work that precedes the records. See package job.
 func (t *Task) startJobs() error {
-	if err := t.checkRereadCursors(); err != nil {
+	if err := t.checkCursors(); err != nil {
 		return err
 	}
 	env := &job.Env{

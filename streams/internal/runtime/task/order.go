@@ -52,6 +52,7 @@ type ordering struct {
 	firstAt  int64  // see [watermark.Order.First]
 	notes    []note // by offset, for the records that are not sorted
 	sorting
+	readAhead
 }
 
 // note says that the records below an offset existed when a round began.
@@ -286,18 +287,6 @@ func (t *Task) hasAllBefore(q *queue, at, round int64) bool {
 	return q.admitted() >= q.cursor.Limit() && (a.Round >= round || a.Time > at && !t.precedesRows(q, at))
 }
 
-// precedesRows reports whether a record with a time may have to look up one of the later changes in a queue.
-func (t *Task) precedesRows(q *queue, at int64) bool {
-	switch first := q.input.Arrived().First; q.order.Oldest {
-	case graph.BeforeAllRows:
-		return first == watermark.None || at < first
-	case graph.BacklogRecords:
-		return t.isOld(at)
-	default:
-		return false
-	}
-}
-
 func (t *Task) isOld(at int64) bool { return at < t.orders.wall-watermark.OldAfter.Milliseconds() }
 
 // AwaitsOrder reports whether a record waits for a round.
@@ -319,20 +308,4 @@ func (t *Task) CommitAwaited(rows bool) bool {
 func (h Host) HasPassed(at int64) bool {
 	q := h.t.orders.current
 	return q != nil && q.group != nil && at <= q.group.rowTime
-}
-
-// PrecedesRows implements host.Task.
-func (h Host) PrecedesRows(topic string) bool {
-	q, rows := h.t.orders.current, h.t.queue(TopicPartition{Topic: topic, Partition: h.t.id.Partition})
-	if q == nil || h.t.work.current == nil || rows == nil || rows.held() == 0 {
-		return false
-	}
-	at, _ := q.headTime()
-	return h.t.precedesRows(rows, at)
-}
-
-// OldestRow implements host.Task.
-func (h Host) OldestRow(topic string, key []byte) (*processor.Message, error) {
-	m, err := h.t.queue(TopicPartition{Topic: topic, Partition: h.t.id.Partition}).sorter.Oldest(key)
-	return m, h.t.fail(err)
 }

@@ -49,6 +49,9 @@ func (t *Task) processNext() (bool, error) {
 	if q == nil || err != nil {
 		return false, err
 	}
+	if err := t.refill(q); err != nil {
+		return false, err
+	}
 	m := q.first()
 	if t.needsCommitBefore(m) {
 		t.commit.Requested = true
@@ -93,6 +96,11 @@ func (t *Task) processHead(q *queue, m *processor.Message) (_ bool, err error) {
 func (t *Task) next() (*queue, error) {
 	if t.paused() {
 		return nil, nil
+	}
+	for _, q := range t.queues {
+		if err := t.dropProcessed(q); err != nil {
+			return nil, err
+		}
 	}
 	if t.operators.async {
 		for _, q := range t.queues {
@@ -143,12 +151,20 @@ func (t *Task) choose() (*queue, error) {
 			}
 			return t.choose()
 		}
-		best = earlier(best, q)
+		if waits, err := t.readAhead(q); err != nil {
+			return nil, err
+		} else if !waits {
+			best = earlier(best, q)
+		}
 	}
-	if best != nil && t.o.Wait && !t.orders.forced && len(t.queues) > 1 && slices.ContainsFunc(t.queues, (*queue).blocksOthers) {
+	if best != nil && t.awaitsOtherQueues() {
 		return nil, nil
 	}
 	return best, nil
+}
+
+func (t *Task) awaitsOtherQueues() bool {
+	return t.o.Wait && !t.orders.forced && len(t.queues) > 1 && slices.ContainsFunc(t.queues, (*queue).blocksOthers)
 }
 
 // earlier returns the queue whose head has the smaller timestamp. Either may be nil, and b may be empty.
@@ -186,6 +202,9 @@ func (t *Task) extractTimestamp(q *queue) (pending bool, _ error) {
 			if again, err := t.handleError(m, err, false); again || err != nil {
 				return again, err
 			}
+		}
+		if err := t.refill(q); err != nil {
+			return false, err
 		}
 		t.finish(q)
 	}

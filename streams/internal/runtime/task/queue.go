@@ -28,15 +28,24 @@ func newQueue(tp TopicPartition) *queue {
 	return &queue{tp: tp, next: -1, end: -1, committed: -1, time: -1, eventTime: eventTime{stop: watermark.None}}
 }
 
-// push appends a message. A message below the next offset is a duplicate and is dropped.
+// push appends a message, unless [queue.receive] rejects it.
 func (q *queue) push(m *processor.Message) {
+	if q.receive(m) {
+		q.append(m)
+	}
+}
+
+// receive advances the next offset, and reports whether to keep the message. It may be a duplicate, or after the end of a bounded run.
+func (q *queue) receive(m *processor.Message) bool {
 	switch {
 	case m.Offset < q.next:
+		return false
 	case q.stop >= 0 && m.Offset >= q.stop:
 		q.next = max(q.next, q.stop)
+		return false
 	default:
-		q.append(m)
 		q.next = m.Offset + 1
+		return true
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/streams/internal/host"
-	"github.com/weirstream/weir/streams/internal/runtime/job"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -18,21 +17,11 @@ import (
 // such a partition too. Its records have no order times, so their timestamps serve. Only started operators can extract those, so the
 // records are staged until the next tick.
 //
-// Two kinds of record cannot be sorted: a change that is older than an earlier one of its row, since the last must stay the last, and a
-// record that takes its time from those before it. Such a record waits until the sorter is empty, and the rest of that backlog is read in
-// the order of its offsets.
+// Some records cannot be sorted; see [queue.canSort]. Such a record waits until the sorter is empty, and the records that are behind it then
+// are read in the order of their offsets.
 
 // maxDisorder is how far, in milliseconds, the tasks of a live application can be apart.
 const maxDisorder = 2000
-
-// stage keeps a new message of a user's topic for [Task.admitStaged].
-func (q *queue) stage(m *processor.Message) {
-	if q.stop >= 0 && m.Offset >= q.stop {
-		q.next = max(q.next, q.stop)
-		return
-	}
-	q.staged, q.next = append(q.staged, *m), m.Offset+1
-}
 
 // followShuffle starts and stops the sorting of a user's topic.
 func (t *Task) followShuffle(q *queue) error {
@@ -45,18 +34,23 @@ func (t *Task) followShuffle(q *queue) error {
 			return fmt.Errorf("task %s: %w", t.id, err)
 		}
 	}
-	if q.sorter == nil && q.order.Sortable && q.input.Arrived().Shuffle != watermark.Unshuffled && q.position() >= q.unsortedTo {
+	if q.sorter == nil && q.needsSorter() {
 		t.startSorting(q)
 	}
 	if q.sorter != nil && q.isKeyed() {
-		q.sorter.WatchKeys()
+		q.sorter.KeepKeyOrder()
 	}
 	return nil
 }
 
+func (q *queue) needsSorter() bool {
+	shuffled := q.input.Arrived().Shuffle != 0 || q.cursor.Keyed // the writer's offsets may have expired since the cursor was committed
+	return shuffled && q.order.Sortable && q.overflow == nil && q.position() >= q.unsortedTo
+}
+
 // isKeyed reports whether the records of each key must keep their order. The queue must have an input.
 func (q *queue) isKeyed() bool {
-	return q.order.Keyed || q.input.Arrived().Shuffle >= watermark.ShuffledTable
+	return q.order.Keyed || q.input.Arrived().Shuffle.Has(watermark.TableChanges)
 }
 
 // startSorting gives a queue a sorter, and stages the records that it has not begun with.
@@ -90,6 +84,9 @@ func (t *Task) admitStaged(q *queue) (left bool, _ error) {
 		if s := q.sample; s != nil && s.Offset == m.Offset && s.Time != at {
 			return false, t.stoppedWhileSorting(q, "gets other timestamps from")
 		}
+		if err := t.dropProcessed(q); err != nil {
+			return false, err
+		}
 		if q.sample = nil; q.sorter != nil && m.Offset >= q.cursor.Limit() && (q.unsortedTo > 0 || !q.canSort(m, at, err)) {
 			q.unsortedTo = cmp.Or(q.unsortedTo, max(q.next, q.end))
 			return true, nil
@@ -111,11 +108,14 @@ func (t *Task) sortTime(q *queue, m *processor.Message) (int64, error) {
 	if errors.Is(err, host.ErrPartitionTime) {
 		return m.Timestamp, err
 	}
-	if err == nil && q.input != nil {
+	if err != nil { // it fails or is skipped, so it changes no row
+		return watermark.None, err
+	}
+	if q.input != nil {
 		q.sameClock = max(at-m.Timestamp, m.Timestamp-at) <= maxDisorder
 		q.input.Seen(at) // or live traffic would count as a backlog that is still being written
 	}
-	return at, err
+	return at, nil
 }
 
 // compareClocks lets the next record with a value set sameClock, for a tombstone that no such record has preceded in this run.
@@ -130,43 +130,29 @@ func (t *Task) compareClocks(q *queue) {
 
 // canSort reports whether a message may enter the sorter, given the results of [Task.sortTime].
 func (q *queue) canSort(m *processor.Message, at int64, err error) bool {
-	switch {
-	case errors.Is(err, host.ErrPartitionTime): // its timestamp may stand in for a tombstone's time, and a stream does not care
-		return m.Value == nil && (q.sameClock || !q.isKeyed()) && !q.sorter.Overtakes(m.Key, at)
-	case err != nil: // it fails or is skipped, so it changes no row
+	timeless := errors.Is(err, host.ErrPartitionTime)
+	if err != nil && !timeless {
 		return true
-	default:
-		return !q.sorter.Overtakes(m.Key, at)
 	}
-}
-
-// nextSample returns the [commit.Metadata.Sample] for the position of a queue.
-func (q *queue) nextSample() *sorter.Sample {
-	if first, ok := q.firstSorted(); ok && !q.internal {
-		return &first
-	}
-	return q.sample
-}
-
-// checkRereadCursors fails if a fill has to read a source again that has a cursor. The new operator would lack the records that the cursor
-// covers, and the others must not get them twice.
-func (t *Task) checkRereadCursors() error {
-	for _, q := range t.queues {
-		if _, rereads := job.RereadFrom(t.o.Plan, t.sub, q.tp.Topic); rereads && q.position() < q.cursor.Limit() {
-			return t.stoppedWhileSorting(q, "has to fill a new operator from")
+	// A record without a time has that of the records before it, unless they are another task's. Then its timestamp is the best guess.
+	if timeless && (m.Value != nil || !q.sameClock && q.isKeyed()) {
+		if q.guessed = q.input.Arrived().Shuffle.Has(watermark.Interleaved); !q.guessed {
+			return false
 		}
 	}
-	return nil
+	// A late change, or a row of a second snapshot, must not move the earlier changes of its row.
+	return at != watermark.None && !q.sorter.HasPassed(at) || !q.sorter.Overtakes(m.Key, at)
 }
 
-// ErrSorting means that a deploy cannot continue from the cursor of a partition.
-var ErrSorting = errors.New("the last run stopped while it was sorting a topic")
-
-// stoppedWhileSorting returns an [ErrSorting]. does is what the task does with the topic.
-func (t *Task) stoppedWhileSorting(q *queue, does string) error {
-	return fmt.Errorf("%w, and task %s %s it (%s): pause the input, run the previous version until "+
-		"App.Drained reports true, and deploy again; or set partition %d to offset %d with weir group reset, which repeats some records",
-		ErrSorting, t.id, does, q.tp.Topic, q.tp.Partition, q.position())
+// dropProcessed removes from the sorter what the run before has moved and processed, once the queue has all records that show it.
+func (t *Task) dropProcessed(q *queue) error {
+	if q.sorter == nil || !q.cursor.Keyed || q.admitted() < q.cursor.Limit() && !t.orders.forced {
+		return nil
+	}
+	if err := q.sorter.Move(); err != nil {
+		return fmt.Errorf("task %s: %w", t.id, err)
+	}
+	return nil
 }
 
 // admitAll is the part of a tick that a task without a timeline needs.
@@ -192,10 +178,10 @@ func (t *Task) checkDisorder(q *queue, at int64) {
 	if q.disordered || !q.input.Fed() || t.o.OnDisorder == nil || q.snapshot || at == watermark.None || q.first().Value == nil {
 		return // a row of a snapshot, and perhaps a tombstone, has no time of its own
 	}
-	merged := q.order.Rows && q.input.Arrived().Shuffle == watermark.MergedTable
+	merged := q.order.Rows && q.input.Arrived().Shuffle.Has(watermark.MergedVersions)
 	unsorted := q.sorter == nil && at < q.input.Time()-maxDisorder
 	lateRow := q.order.Rows && at < q.group.recordTime-maxDisorder
-	if q.disordered = merged || unsorted || lateRow; q.disordered {
+	if q.disordered = merged || unsorted || lateRow || q.guessed; q.disordered {
 		t.o.OnDisorder(q.tp.Topic, merged)
 	}
 }

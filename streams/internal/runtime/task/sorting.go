@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/fill"
-	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/processor"
@@ -28,6 +27,7 @@ type sorting struct {
 	sample     *sorter.Sample      // of the commit at which the task started, until its record is staged
 	unsortedTo int64               // if positive, a record could not be sorted, and those below this offset follow it in the order of offsets
 	sameClock  bool                // the last record with a time of its own had that as its timestamp
+	guessed    bool                // a record without a time was sorted by a timestamp from another clock
 	truncated  bool                // the log has lost records that the queue had
 	disordered bool                // see [Task.checkDisorder]
 	awaited    bool                // the group waits for more of this partition
@@ -51,8 +51,8 @@ const (
 
 // openSorter sets up the sorting of a partition, given its committed metadata.
 func (t *Task) openSorter(q *queue, in *InputStart, m *commit.Metadata) {
-	q.cursor = sorter.Cursor{Time: m.Cursor.Time, Next: min(m.Cursor.Next, in.End), End: min(m.Cursor.End, in.End)} // the log may have lost records
-	q.sample = m.Sample
+	q.cursor, q.sample = m.Cursor, m.Sample
+	q.cursor.Next, q.cursor.End = min(q.cursor.Next, in.End), min(q.cursor.End, in.End) // the log may have lost records
 	if _, q.internal = t.sub.Input(t.o.ApplicationID, q.tp.Topic); q.group == nil {
 		return
 	}
@@ -88,6 +88,9 @@ func (t *Task) getsFill(q *queue) bool {
 func (t *Task) admit(q *queue, m *processor.Message, at int64) error {
 	switch {
 	case q.cursor.Covers(at, m.Offset):
+		if q.sorter != nil {
+			q.sorter.Skip(m, at)
+		}
 	case q.sorter == nil, q.held() == 0 && len(q.popped) == 0 && (m.Offset < q.sortFrom || q.input.Arrived().Unsorted):
 		q.append(m)
 	default:
@@ -121,7 +124,7 @@ func (t *Task) popSorted(q *queue) error {
 
 // popAhead moves the records whose order is final to the ring.
 func (t *Task) popAhead(q *queue) error {
-	for q.held() > 0 && q.len == len(q.popped) && q.len < maxPopped && q.order.Oldest == graph.NoRecords && t.hasAllBefore(q, q.sorter.Time(), q.sorter.Round()) {
+	for q.held() > 0 && q.len == len(q.popped) && q.len < maxPopped && !q.needsOldest() && t.hasAllBefore(q, q.sorter.Time(), q.sorter.Round()) {
 		if err := t.popSorted(q); err != nil {
 			return err
 		}
@@ -232,6 +235,9 @@ func (t *Task) closeSorters() (err error) {
 	for _, q := range t.queues {
 		if q.sorter != nil {
 			err = errors.Join(err, q.sorter.Close())
+		}
+		if q.overflow != nil {
+			err = errors.Join(err, q.overflow.Close())
 		}
 	}
 	return err

@@ -113,31 +113,32 @@ func (w *Writers) Written(topics []string) []string {
 // Shuffle returns how the applications upstream of a topic have changed the order of its records.
 func (w *Writers) Shuffle(topic string) watermark.Shuffle { return w.shuffle(topic, map[string]bool{}) }
 
-func (w *Writers) shuffle(topic string, seen map[string]bool) (most watermark.Shuffle) {
+func (w *Writers) shuffle(topic string, seen map[string]bool) (all watermark.Shuffle) {
 	if seen[topic] {
-		return most
+		return all
 	}
 	seen[topic] = true
 	for _, a := range w.apps {
 		bit := a.Bit(topic)
-		switch {
-		case a.Merged&bit != 0:
-			return watermark.MergedTable
-		case a.Tables&bit != 0:
-			most = max(most, watermark.ShuffledTable)
-		case a.Rekeyed&bit != 0:
-			most = max(most, watermark.ShuffledStream)
+		if a.Rekeyed&bit != 0 {
+			all |= watermark.Interleaved
+		}
+		if a.Tables&bit != 0 {
+			all |= watermark.TableChanges
+		}
+		if a.Merged&bit != 0 {
+			all |= watermark.MergedVersions
 		}
 		for _, in := range a.Inputs {
 			if in.Outputs&bit == 0 {
 				continue
 			}
 			for _, from := range a.topics(in) {
-				most = max(most, w.shuffle(from, seen))
+				all |= w.shuffle(from, seen)
 			}
 		}
 	}
-	return most
+	return all
 }
 
 // Step advances the cuts of the topics as far as they go without waiting, and begins new ones at m. It returns the state of each topic,

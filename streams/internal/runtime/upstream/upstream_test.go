@@ -209,8 +209,8 @@ func TestShuffledTopics(t *testing.T) {
 	c.commit("plain", "in", 0, commit.Writer{App: pipeline("in", "plain")})
 	w, _ := c.reader(t, nil)
 	for topic, want := range map[string]watermark.Shuffle{
-		"in": watermark.Unshuffled, "plain": watermark.Unshuffled, "rekeyed": watermark.ShuffledStream, "copied": watermark.ShuffledStream,
-		"counts": watermark.ShuffledTable, "copied-counts": watermark.ShuffledTable,
+		"in": 0, "plain": 0, "rekeyed": watermark.Interleaved, "copied": watermark.Interleaved,
+		"counts": watermark.Interleaved | watermark.TableChanges, "copied-counts": watermark.Interleaved | watermark.TableChanges,
 	} {
 		if w.Shuffle(topic) != want {
 			t.Errorf("%s: want %v", topic, want)

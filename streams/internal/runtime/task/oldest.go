@@ -1,0 +1,117 @@
+package task
+
+import (
+	"fmt"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/sorter"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// A record that is older than the retained history of a table joins the oldest version of its row; see [graph.History]. That version is
+// among the changes that wait for their turn. If the table's queue has a sorter, they are in that. Otherwise the queue reads ahead.
+
+// readAhead is the state of an unsorted queue that has fetched more than its ring may hold.
+type readAhead struct {
+	overflow *sorter.Sorter // the queue's records by offset, beginning with copies of those in the ring; nil if the ring has all
+	readTo   int64          // the offset up to which it has to be fetched
+}
+
+// needsOldest reports whether records may have to look up the waiting changes of the queue.
+func (q *queue) needsOldest() bool {
+	if q.order.Oldest == graph.BeforeLogStart {
+		return q.time < 0 && q.position() > 0
+	}
+	return q.order.Oldest != graph.NoRecords
+}
+
+// precedesRows reports whether a record with a time may have to look up one of the later changes in a queue.
+func (t *Task) precedesRows(q *queue, at int64) bool {
+	if q.order.Oldest == graph.BeforeAllRows {
+		first := q.input.Arrived().First
+		return first == watermark.None || at < first
+	}
+	return q.needsOldest() && t.isOld(at)
+}
+
+// readAhead reports whether the head of a queue, which is next in its group, waits until the changes that it may look up are fetched.
+// The queue may be nil.
+func (t *Task) readAhead(next *queue) (waits bool, err error) {
+	if next == nil || !next.order.Records {
+		return false, nil
+	}
+	for _, q := range next.group.queues {
+		if q == next || q.order.Oldest != graph.BeforeLogStart || !q.needsOldest() || q.sorter != nil || q.len == 0 {
+			continue
+		}
+		if at, _ := next.headTime(); !t.precedesRows(q, at) {
+			continue
+		}
+		if q.overflow == nil {
+			q.overflow, q.readTo = sorter.New(sorter.Cursor{}, t.o.SortBytes, t.o.TempFile), q.end
+			for i := 0; i < q.len && err == nil; i++ {
+				err = t.addOverflow(q, q.at(i))
+			}
+		}
+		waits = waits || q.readsAhead() && !t.orders.forced
+	}
+	return waits, err
+}
+
+func (q *queue) readsAhead() bool { return q.overflow != nil && q.next < min(q.readTo, q.end) }
+
+func (t *Task) addOverflow(q *queue, m *processor.Message) error {
+	if err := q.overflow.Add(m, 0); err != nil {
+		return fmt.Errorf("task %s: %w", t.id, err)
+	}
+	return nil
+}
+
+// refill must be called before the head of a queue is removed. The position to commit is that of the head, so the ring may only
+// become empty once the overflow is.
+func (t *Task) refill(q *queue) (err error) {
+	for q.overflow != nil && q.len < maxPopped && err == nil {
+		if q.overflow.Len() == 0 {
+			err, q.overflow = q.overflow.Close(), nil
+			break
+		}
+		var m processor.Message
+		if m, _, err = q.overflow.Pop(); err == nil && m.Offset > q.at(q.len-1).Offset {
+			q.append(&m)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("task %s: %w", t.id, err)
+	}
+	return nil
+}
+
+// waitingChanges returns the queue of a table's topic, and the sorter that has its changes. The sorter is nil if there are none.
+func (t *Task) waitingChanges(topic string) (*queue, *sorter.Sorter) {
+	switch q := t.queue(TopicPartition{Topic: topic, Partition: t.id.Partition}); {
+	case q == nil:
+		return nil, nil
+	case q.held() > 0:
+		return q, q.sorter
+	default:
+		return q, q.overflow
+	}
+}
+
+// PrecedesRows implements host.Task.
+func (h Host) PrecedesRows(topic string) bool {
+	rows, changes := h.t.waitingChanges(topic)
+	if h.t.orders.current == nil || h.t.work.current == nil || changes == nil {
+		return false
+	}
+	at, _ := h.t.orders.current.headTime()
+	return h.t.precedesRows(rows, at)
+}
+
+// OldestRow implements host.Task.
+func (h Host) OldestRow(topic string, key []byte) (*processor.Message, error) {
+	_, changes := h.t.waitingChanges(topic)
+	m, err := changes.Oldest(key)
+	return m, h.t.fail(err)
+}
