@@ -54,20 +54,20 @@ func TestStatusWarnsOfDeltasInACompactedTopic(t *testing.T) {
 		source <- topic
 	}
 	status := u.waitForStatus("c", "the topic to-compacted has cleanup.policy=compact", "send whole rows")
-	if strings.Count(status, "to-") != 1 || strings.Contains(status, "FAILED") {
+	if strings.Count(status, `"code"`) != 1 || strings.Contains(status, "FAILED") {
 		t.Errorf("got %s, want a running task that names one topic", status)
 	}
 	consume(t, at, "to-compacted", 1)
 
 	source <- "later"
-	u.waitForStatus("c", "2 topics, such as to-compacted, have")
+	u.waitForStatus("c", "the topic to-compacted has", "the topic to-later has")
 
 	stopCompaction := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("delete")}}
 	if _, err := adm.AlterTopicConfigs(t.Context(), stopCompaction, "to-compacted", "to-later"); err != nil {
 		t.Fatal(err)
 	}
 	source <- "another" // a new topic makes the worker look at all of them again
-	u.waitUntil("the status without a warning", func() bool { return !strings.Contains(u.waitForStatus("c"), "trace") })
+	u.waitUntil("the status without a warning", func() bool { return !strings.Contains(u.waitForStatus("c"), "conditions") })
 }
 
 func TestDeltasFlowWhileTheCompactionCheckGetsNoAnswer(t *testing.T) {

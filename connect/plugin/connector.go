@@ -15,6 +15,8 @@ type Connector struct {
 	Version string
 	Doc     string // one sentence
 	Keys    []Key
+	// Conditions are those that its tasks may raise. A code that is not declared counts as [Advice].
+	Conditions []ConditionType
 
 	// Check validates the configuration as a whole, for example that the database is reachable. It is called only
 	// after each value has passed its key's validation. It may be nil.
@@ -58,8 +60,10 @@ type Task struct {
 	// often. total is 0 if it is unknown; the operation is complete when done equals total.
 	Progress func(what string, done, total int64)
 	// Backlog reports, in the task status and a metric, how many bytes the external system retains for the task, such
-	// as the WAL held by a replication slot. note is an optional explanation for users.
+	// as the WAL held by a replication slot. note, unless empty, is shown as advice with the code "note" until the next call or restart.
 	Backlog func(bytes int64, note string)
+	// Conditions tells users what keeps a copy from being equal to its source.
+	Conditions Conditions
 }
 
 // Position is a source partition and its source offset. Both maps are shown to users and must be encodable as JSON.

@@ -3,9 +3,11 @@ package transform
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -115,7 +117,7 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 	before, _ := change[shape.before].(plugin.Struct)
 	after, _ := change[shape.after].(plugin.Struct)
 	if before == nil && after == nil {
-		return nil, nil // a truncate event
+		return nil, droppedTruncation(r, change)
 	}
 	row, from, deleted := after, shape.rowAfter, "false"
 	if after == nil {
@@ -143,6 +145,18 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 		r.Value = plugin.Value{Schema: shape.rowAfter}
 	}
 	return r, nil
+}
+
+// droppedTruncation returns the remark for an event without rows, or nil unless it is a truncation.
+func droppedTruncation(r *plugin.Record, change plugin.Struct) error {
+	if op := r.Value.Schema.Index("op"); op < 0 || change[op] != "t" {
+		return nil
+	}
+	text := "The table of topic " + r.Topic + " was truncated, and ExtractNewRecordState has dropped that event, so copies keep the old rows."
+	return conditions.Remark{
+		RemarkError: plugin.RemarkError{Level: slog.LevelWarn, Text: text},
+		Condition:   plugin.TaskCondition{Code: conditions.TruncationDropped, Table: r.Topic, Text: text},
+	}
 }
 
 // tombstone handles the tombstone that follows a delete event. Only the op header can be derived for it.

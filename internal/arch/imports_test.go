@@ -30,8 +30,8 @@ func repositoryRules() Rules {
 				"auth commitlog config/groupconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
 			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/schemaformat"), in("streams/internal/", "capability fill grid host untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host watermark")...),
-			"connect/plugin":           list("schema/data connect/convert connect/internal/sinkstate"),
-			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
+			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate"),
+			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
 
 			// Shared code imports no component. Only the test harness starts a broker, and schema/data is the data model.
 			"internal/admin":       list("internal/kafka internal/redelivery/unavailable internal/schema internal/security/acl internal/streamsmeta"),

@@ -145,7 +145,7 @@ func Common() []plugin.Key {
 		number("request.timeout.ms", "How long a client waits for a response."),
 		number("socket.connection.setup.timeout.ms", "How long a client waits for a connection."),
 		number("connections.max.idle.ms", "Idle time after which a connection is closed; at most 15 minutes."),
-		number("metadata.max.age.ms", "How often metadata is refreshed, which finds new topics and partitions."),
+		number("metadata.max.age.ms", "How often metadata is refreshed, which finds new topics and partitions. A sink does that every 5 seconds by default."),
 	},
 		ignored("clients retry and reconnect with their own backoff", "retry.backoff.ms", "retry.backoff.max.ms", "reconnect.backoff.ms",
 			"reconnect.backoff.max.ms", "socket.connection.setup.timeout.max.ms"),

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/s3"
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/client"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/formats"
 	"github.com/weirstream/weir/connect/internal/keypage/markdown"
 	"github.com/weirstream/weir/connect/internal/worker"
@@ -105,6 +106,8 @@ func commonPage(all []plugin.Connector) string {
 	p.section("## All connectors", without(sourceKeys, without(sourceKeys, sinkKeys)))
 	p.section("### All sources", without(sourceKeys, sinkKeys))
 	p.section("### All sinks", without(sinkKeys, sourceKeys))
+	p.text.WriteString("\n## Conditions\n\nAny connector can have these [conditions](../connect/guide.md#conditions). Its own page has the others.\n")
+	p.conditions(conditions.Common())
 	p.text.WriteString("\n## Connectors\n\n| keys of | what it does |\n|---|---|\n")
 	for _, x := range all {
 		fmt.Fprintf(&p.text, "| [%s](%s) | %s |\n", shortName(x.Class), connectorPath(&x), markdown.Escape(x.Doc))
@@ -117,7 +120,18 @@ func connectorPage(x *plugin.Connector) string {
 	fmt.Fprintf(&p.text, "\n%s It also has the keys of [all connectors](../connect-keys.md#all-connectors) and "+
 		"[all %[2]ss](../connect-keys.md#all-%[2]ss).\n\n%s\n%s",
 		markdown.Escape(x.Doc), direction(x), classes(x.Class, x.Aliases), markdown.Tables(x.Keys))
+	if len(x.Conditions) > 0 {
+		p.text.WriteString("\n## Conditions\n\nIt can also have the [conditions of all connectors](../connect-keys.md#conditions).\n")
+		p.conditions(x.Conditions)
+	}
 	return p.text.String()
+}
+
+func (p *page) conditions(types []plugin.ConditionType) {
+	p.text.WriteString("\n| code | severity | cause | remedy |\n|---|---|---|---|\n")
+	for _, t := range types {
+		fmt.Fprintf(&p.text, "| `%s` | %s | %s | %s |\n", t.Code, strings.ReplaceAll(string(t.Severity), "_", " "), markdown.Escape(t.Doc), markdown.Escape(t.Remedy))
+	}
 }
 
 // connectorPath returns, for example, connectors/jdbc-sink.md for JdbcSinkConnector.

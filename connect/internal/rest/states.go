@@ -1,11 +1,13 @@
 package rest
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
@@ -24,6 +26,9 @@ func (a *API) states() []rest.Route {
 		{Pattern: "PUT /connectors/{name}/pause", Permission: change(), Handle: target(state.Paused, http.StatusAccepted)},
 		{Pattern: "PUT /connectors/{name}/resume", Permission: change(), Handle: target(state.Started, http.StatusAccepted)},
 		{Pattern: "PUT /connectors/{name}/stop", Permission: change(), Handle: target(state.Stopped, http.StatusNoContent)},
+		{Pattern: "DELETE /connectors/{name}/conditions", Permission: change(), Handle: func(r *http.Request) (any, error) {
+			return a.Worker.Dismiss(r.Context(), r.PathValue("name"), condition.ID{Code: r.URL.Query().Get("code"), Table: r.URL.Query().Get("table")})
+		}},
 		{Pattern: "POST /connectors/{name}/restart", Permission: change(), Handle: a.restart},
 	}
 }
@@ -51,6 +56,8 @@ type status struct {
 	Connector stateInfo       `json:"connector"`
 	Tasks     []taskStateInfo `json:"tasks"`
 	Type      string          `json:"type"`
+	// Conditions are not in Kafka Connect's responses. The note of each task's backlog repeats them as text.
+	Conditions []condition.Condition `json:"conditions,omitempty"`
 }
 
 func showState(s state.Status) stateInfo {
@@ -58,12 +65,23 @@ func showState(s state.Status) stateInfo {
 }
 
 func showStatus(r *http.Request, s worker.Status) status {
-	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind}
+	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind, Conditions: s.Conditions}
 	for n, task := range s.Tasks {
 		shown.Tasks = append(shown.Tasks, taskStateInfo{n, showState(task)})
 		if isTrue(r, "warnings") {
 			shown.Tasks[n].Stalls = task.Stalls
 		}
+	}
+	byUnit := map[*stateInfo][]condition.Condition{}
+	for _, c := range s.Conditions {
+		unit := &shown.Connector
+		if len(shown.Tasks) > 0 {
+			unit = &shown.Tasks[min(max(c.Task, 0), len(shown.Tasks)-1)].stateInfo
+		}
+		byUnit[unit] = append(byUnit[unit], c)
+	}
+	for unit, own := range byUnit {
+		unit.Backlog = &state.Backlog{Bytes: cmp.Or(unit.Backlog, &state.Backlog{}).Bytes, Note: condition.Summary(own)}
 	}
 	return shown
 }

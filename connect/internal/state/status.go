@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
@@ -63,6 +64,7 @@ type Statuses struct {
 	connectors map[string]Status
 	tasks      map[string]map[int]Status
 	topics     map[string]map[string]bool
+	conditions map[string]map[condition.ID]condition.Condition
 }
 
 const (
@@ -74,12 +76,20 @@ const (
 // Apply applies a record.
 func (s *Statuses) Apply(key string, value []byte) error {
 	if s.connectors == nil {
-		*s = Statuses{connectors: map[string]Status{}, tasks: map[string]map[int]Status{}, topics: map[string]map[string]bool{}}
+		s.connectors, s.tasks, s.topics = map[string]Status{}, map[string]map[int]Status{}, map[string]map[string]bool{}
+		s.conditions = map[string]map[condition.ID]condition.Condition{}
+	}
+	if name, id, ok := condition.ParseKey(key); ok {
+		return s.applyCondition(name, id, value)
 	}
 	if name, ok := strings.CutPrefix(key, topicStatus); ok {
 		s.applyTopic(name, value != nil)
 		return nil
 	}
+	return s.applyStatus(key, value)
+}
+
+func (s *Statuses) applyStatus(key string, value []byte) error {
 	var status Status
 	if value != nil {
 		if err := json.Unmarshal(value, &status); err != nil {

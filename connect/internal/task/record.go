@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
@@ -17,8 +18,9 @@ import (
 type Pipeline struct {
 	Converters   catalog.Converters
 	Stages       []catalog.Stage
-	TransformLog *slog.Logger // receives the messages that transforms return as plugin.RemarkError, and those of converters
-	History      History      // may be nil
+	TransformLog *slog.Logger      // receives the messages that transforms return as plugin.RemarkError, and those of converters
+	History      History           // may be nil
+	Conditions   plugin.Conditions // may be nil
 
 	dropped, failed streak
 	delivered       bool // History has been told
@@ -32,6 +34,9 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 		next, err := s.Process(r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
 			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
+			if raised := (conditions.Remark{}); errors.As(err, &raised) {
+				p.raise(raised.Condition)
+			}
 			err = nil
 		}
 		if err != nil {
@@ -46,6 +51,12 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 		r = next
 	}
 	return r, nil
+}
+
+func (p *Pipeline) raise(c plugin.TaskCondition) {
+	if p.Conditions != nil {
+		p.Conditions.Raise(c)
+	}
 }
 
 // decode converts a Kafka record into a sink record. The result is stored in r, unless a transform returns a new record.

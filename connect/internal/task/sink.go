@@ -232,8 +232,8 @@ func fetchError(fetches kgo.Fetches) error {
 	return kafka.CheckPoll(fetches, nil)
 }
 
-// withGracePeriod returns a context that is canceled stopTimeout after ctx.
-func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) {
+// WithGracePeriod returns a context that is canceled stopTimeout after ctx.
+func WithGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		timer := time.AfterFunc(stopTimeout, cancel)
@@ -515,7 +515,7 @@ func (s *Sink) commitOffsets(ctx context.Context, offsets []kafka.Offset, deadLe
 // commit commits the offsets of items, in the same transaction as their dead letters. The records are already written,
 // so a stopping task gets a grace period to finish the commit.
 func (s *Sink) commit(taskCtx context.Context, items []item) error {
-	ctx, cancel := withGracePeriod(taskCtx)
+	ctx, cancel := WithGracePeriod(taskCtx)
 	defer cancel()
 	spans := s.spans(items)
 	offsets := make([]kafka.Offset, len(spans))

@@ -161,7 +161,7 @@ func (s *Sink) flush(taskCtx context.Context, all bool) (err error) {
 	}
 	defer func() { b.abandoned = err != nil }()
 	defer recoverAs(&err) // this may be the client's goroutine
-	ctx, cancel := withGracePeriod(taskCtx)
+	ctx, cancel := WithGracePeriod(taskCtx)
 	defer cancel()
 	pending, err := b.flushTarget(ctx, all)
 	if err != nil {

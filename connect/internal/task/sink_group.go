@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
@@ -27,6 +28,7 @@ func (s *Sink) join(ctx context.Context) (err error) {
 		kgo.ConsumerGroup(s.Group), kgo.ConsumeTopics(s.Topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.FetchMaxWait(fetchWait), kgo.AdjustFetchOffsetsFn(s.adjustOffsets), kgo.KeepControlRecords(),
+		kgo.MetadataMaxAge(logCheckInterval), // finds new topics and partitions; with Kafka's default, their records would wait for minutes
 		kgo.OnPartitionsAssigned(s.assigned), kgo.OnOffsetsFetched(s.offsetsFetched), kgo.OnPartitionsLost(s.lost),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) { s.revoked(ctx, partitions) }),
 	}
@@ -59,10 +61,7 @@ func (s *Sink) client() *kgo.Client {
 
 // settle ends the wait of AwaitStart.
 func (s *Sink) settle() {
-	select {
-	case s.settled <- struct{}{}:
-	default:
-	}
+	env.Notify(s.settled)
 }
 
 // assigned stops the task if it was expelled while it rejoined. Its supervisor restarts it.

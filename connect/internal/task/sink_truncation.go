@@ -44,7 +44,7 @@ func (s *Sink) markTruncated(ctx context.Context, tp plugin.Place, next int64) e
 		return errRejoin
 	}
 	s.buffer.setTruncated()
-	ctx, cancel := withGracePeriod(ctx)
+	ctx, cancel := WithGracePeriod(ctx)
 	defer cancel()
 	mark, err := truncatedLog, s.truncationError(tp, next)
 	if s.deduplicator != nil {

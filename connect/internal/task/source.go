@@ -69,7 +69,7 @@ const stopTimeout = 5 * time.Second
 
 // Run runs the task until ctx is canceled or the task fails.
 func (s *Source) Run(ctx context.Context, started func()) (err error) {
-	writing, cancel := withGracePeriod(ctx)
+	writing, cancel := WithGracePeriod(ctx)
 	defer cancel()
 	defer s.stopRechecks()
 	defer func() { err = errors.Join(err, s.close()) }()

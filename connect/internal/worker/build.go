@@ -43,10 +43,13 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 		return err
 	}
 	pipeline.History = w.history(ctx, spec.workItem, c.Config, len(pipeline.Stages) > 0)
+	var done func()
+	pipeline.Conditions, done = w.conditions(ctx, spec.workItem, connector.Conditions, log, redactor.Text)
+	defer done()
 	info := plugin.Task{
 		Connector: spec.connector, Number: spec.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
 		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().offset(spec.connector, partition) },
-		Progress: w.progress(ctx, spec.workItem, log), Backlog: w.backlog(ctx, spec.workItem, log),
+		Progress: w.progress(ctx, spec.workItem, log), Backlog: w.backlog(ctx, spec.workItem, log), Conditions: pipeline.Conditions,
 	}
 	if connector.Source != nil {
 		return w.runSource(ctx, connector, values, c.Tasks[spec.task], pipeline, info, started)

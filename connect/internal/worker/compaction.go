@@ -2,8 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +9,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // compactionInterval is how often the topics are checked again. A user may alter one, and the broker may create one only after the
@@ -22,10 +24,9 @@ const compactionInterval = time.Minute
 //
 // It does not fail the task, because the topic is of use to a consumer that only wants to know which keys have changed.
 type compactionWatch struct {
-	worker *Worker
-	values map[string]string    // the connector's configuration
-	report func(warning string) // "" withdraws it
-	log    *slog.Logger
+	worker     *Worker
+	values     map[string]string // the connector's configuration
+	conditions conditions.Set
 
 	added  chan struct{}
 	mu     sync.Mutex
@@ -33,8 +34,8 @@ type compactionWatch struct {
 }
 
 // watchCompaction starts a watch for a task with this configuration. stop waits for its end.
-func (w *Worker) watchCompaction(ctx context.Context, values map[string]string, log *slog.Logger, report func(string)) (c *compactionWatch, stop func()) {
-	c = &compactionWatch{worker: w, values: values, report: report, log: log, added: make(chan struct{}, 1), advice: map[string]string{}}
+func (w *Worker) watchCompaction(ctx context.Context, values map[string]string, found conditions.Set) (c *compactionWatch, stop func()) {
+	c = &compactionWatch{worker: w, values: values, conditions: found, added: make(chan struct{}, 1), advice: map[string]string{}}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { c.run(ctx) })
@@ -46,48 +47,36 @@ func (c *compactionWatch) add(topic, advice string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.advice[topic] = advice
-	select {
-	case c.added <- struct{}{}:
-	default: // the next check includes it
-	}
+	env.Notify(c.added)
 }
 
 func (c *compactionWatch) run(ctx context.Context) {
-	var again <-chan time.Time
-	for reported := ""; ; again = time.After(compactionInterval) {
+	for again := (<-chan time.Time)(nil); ; again = time.After(compactionInterval) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.added:
 		case <-again:
 		}
-		warning, err := c.check(ctx)
-		if err != nil || warning == reported { // the task itself reports a cluster that does not answer
-			continue
-		}
-		if reported = warning; warning != "" {
-			c.log.Warn("a compacted topic gets deltas", slog.String("reason", warning))
-		}
-		c.report(warning)
+		c.check(ctx)
 	}
 }
 
-// check returns the warning, or "".
-func (c *compactionWatch) check(ctx context.Context) (string, error) {
+func (c *compactionWatch) check(ctx context.Context) {
 	c.mu.Lock()
 	advice := maps.Clone(c.advice)
 	c.mu.Unlock()
 	compacted, err := c.worker.findCompacted(ctx, c.values, slices.Collect(maps.Keys(advice)))
-	if len(compacted) == 0 {
-		return "", err
+	if err != nil { // the task itself reports a cluster that does not answer
+		return
 	}
-	first := slices.Min(compacted)
-	subject := "the topic " + first + " has"
-	if len(compacted) > 1 {
-		subject = fmt.Sprintf("%d topics, such as %s, have", len(compacted), first)
+	for topic, whole := range advice {
+		c.conditions.Update(slices.Contains(compacted, topic), plugin.TaskCondition{
+			Code: conditions.CompactedDeltas, Table: topic,
+			Text:   "Copies may differ from their source: the topic " + topic + " has cleanup.policy=compact, which removes values that later records do not repeat.",
+			Remedy: "Set cleanup.policy=delete, or " + whole + ". Then take a new snapshot.",
+		})
 	}
-	return fmt.Sprintf("Copies may differ from their source: %s cleanup.policy=compact, which removes values that later records do not repeat. "+
-		"Set cleanup.policy=delete, or %s. Then take a new snapshot.", subject, advice[first]), nil
 }
 
 // findCompacted returns those of a connector's topics that are compacted. It omits one that does not exist, or whose configs the

@@ -87,6 +87,9 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+	if err := w.clearAdvice(ctx, n.Name, anyTask); err != nil { // for an earlier connector with this name
+		return Info{}, err
+	}
 	if len(n.Offsets) > 0 {
 		if err := w.setInitialOffsets(ctx, n.Name, config, n.Offsets); err != nil {
 			return Info{}, err
@@ -120,6 +123,11 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 	config, warnings, err := w.prepare(ctx, name, config, before.Config)
 	if err != nil {
 		return info, false, err
+	}
+	if !maps.Equal(config, before.Config) {
+		if err := w.clearAdvice(ctx, name, anyTask); err != nil {
+			return info, false, err
+		}
 	}
 	err = w.write(ctx, func(*state.Configs) ([]state.Record, error) {
 		return []state.Record{state.SetConnector(name, config)}, nil
@@ -307,6 +315,20 @@ func (w *Worker) SetTarget(ctx context.Context, name string, t state.Target) err
 
 // Restart restarts a connector, its tasks, or one task.
 func (w *Worker) Restart(ctx context.Context, r state.Restart) error {
+	s, _ := w.Status(r.Connector) // the request for an unknown connector fails
+	err := w.clearAdvice(ctx, r.Connector, func(n int) bool {
+		if n >= len(s.Tasks) || s.Tasks[n].State == state.StatePaused {
+			return false
+		}
+		return n == r.Task || r.Tasks && (!r.OnlyFailed || s.Tasks[n].State == state.StateFailed)
+	})
+	if err != nil {
+		return err
+	}
+	return w.requestRestart(ctx, r)
+}
+
+func (w *Worker) requestRestart(ctx context.Context, r state.Restart) error {
 	return w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
 		current, exists := c.Connector(r.Connector)
 		if !exists {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
+	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
@@ -19,7 +20,7 @@ type taskStats struct {
 	progress  atomic.Pointer[state.Progress] // nil unless a long-running operation is in progress
 	backlog   atomic.Pointer[state.Backlog]  // nil for none
 	failure   atomic.Pointer[string]         // the status trace, from a failure until the task recovers
-	note      atomic.Pointer[string]         // the trace while running, such as why a connector has no tasks
+	note      atomic.Pointer[string]         // the trace of a running connector: why it has no tasks
 	stalls    atomic.Pointer[[]stall.Cause]  // why a running task moves no records
 	delivered atomic.Pointer[string]         // see state.Status.Delivered; nil keeps the stored mark
 }
@@ -64,6 +65,17 @@ func (t *taskStats) addSamples(out *metric.Samples, kind string, labels ...strin
 	add("kafka_connect_task_progress_expected", progress.Total)
 }
 
+// addConditions appends the number of a connector's conditions for each code.
+func addConditions(out *metric.Samples, name string, all []condition.Condition) {
+	counts := map[[2]string]int{}
+	for _, c := range all {
+		counts[[2]string{c.Code, c.Severity}]++
+	}
+	for labels, n := range counts {
+		out.Add("kafka_connect_connector_conditions", float64(n), name, labels[0], labels[1])
+	}
+}
+
 // Samples returns the current values of the metrics that metric.Connect declares, or none until the worker is ready.
 func (w *Worker) Samples() (out metric.Samples) {
 	select {
@@ -80,6 +92,7 @@ func (w *Worker) Samples() (out metric.Samples) {
 		if status.Connector.Worker == w.Name {
 			connectors++
 			out.Add("kafka_connect_connector_status", 1, name, string(status.Connector.State))
+			addConditions(&out, name, status.Conditions)
 		}
 		for n, s := range status.Tasks {
 			if s.Worker != w.Name {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
@@ -128,7 +129,16 @@ func (w *Worker) setInitialOffsets(ctx context.Context, name string, config map[
 	return w.alterOffsets(ctx, name, config, at)
 }
 
+// deleteOffsets also clears the conditions, since the connector copies everything again.
 func (w *Worker) deleteOffsets(ctx context.Context, name string, config map[string]string) error {
+	if err := w.deleteStoredOffsets(ctx, name, config); err != nil {
+		return err
+	}
+	_, err := w.clearConditions(ctx, name, func(condition.Condition) bool { return true })
+	return err
+}
+
+func (w *Worker) deleteStoredOffsets(ctx context.Context, name string, config map[string]string) error {
 	if w.kindOf(config) == "sink" {
 		if err := w.alterTargetOffsets(ctx, name, config, nil); err != nil {
 			return err

@@ -94,8 +94,7 @@ func (w *Worker) openOffsets(ctx context.Context, config map[string]string) (*so
 		return nil, fmt.Errorf("offsets in the producer's cluster: %w", err)
 	}
 	// Earlier releases ran such a source without these ACLs, so this is not an error.
-	s.warning = fmt.Sprintf("The source sends its records again at each restart. Create the compacted topic %s in the producer's cluster, "+
-		"allow the producer's user to read it, and restart the task: %v", other.topic, err)
+	s.warning = fmt.Sprintf("The source sends its records again at each restart, since it cannot read its offsets from topic %s: %v.", other.topic, err)
 	return s, nil
 }
 

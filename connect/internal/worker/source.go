@@ -3,12 +3,12 @@ package worker
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -33,14 +33,9 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 		return err
 	}
 	defer stores.close()
-	item := workItem{info.Connector, info.Number}
-	if w.stats.get(item).note.Store(&stores.warning); stores.warning != "" {
-		info.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.warning))
-	}
-	compaction, stop := w.watchCompaction(ctx, values, info.Log, func(warning string) {
-		w.stats.get(item).note.Store(new(strings.TrimSpace(stores.warning + " " + warning)))
-		w.reportActive(item)
-	})
+	found := conditions.Set{Conditions: info.Conditions}
+	found.Update(stores.warning != "", plugin.TaskCondition{Code: conditions.OffsetsUnreadable, Text: stores.warning})
+	compaction, stop := w.watchCompaction(ctx, values, found)
 	defer stop()
 	info.Position = func(partition map[string]any) map[string]any { return stores.offset(info.Connector, partition) }
 	interval := w.interval(values)

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/internal/httpapi/rest"
-	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
 // Status is the status of a connector and its tasks.
@@ -18,6 +19,8 @@ type Status struct {
 	Kind      string
 	Connector state.Status
 	Tasks     []state.Status // by task number
+
+	Conditions []condition.Condition // sorted; also those of tasks that are stopped or gone
 }
 
 // Status returns the status of a connector. A connector or task that no worker has started is UNASSIGNED.
@@ -45,6 +48,12 @@ func (w *Worker) Status(name string) (Status, error) {
 			s.Tasks = append(s.Tasks, task)
 		}
 	})
+	s.Conditions = w.storedConditions(name)
+	for n, task := range s.Tasks {
+		if task.Backlog != nil && task.Backlog.Note != "" {
+			s.Conditions = append(s.Conditions, condition.Condition{ID: condition.ID{Code: conditions.Note}, Severity: condition.Advice, Text: task.Backlog.Note, Task: n})
+		}
+	}
 	return s, nil
 }
 
@@ -67,10 +76,10 @@ func (w *Worker) ResetTopics(ctx context.Context, name string) error {
 	}
 	var records []state.Record
 	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ResetTopics(name) })
-	if err := kafka.Produce(ctx, w.cl, toKafka(w.settings.Get("status.storage.topic"), records)...); err != nil {
+	if err := w.writeStatus(ctx, records...); err != nil {
 		return fmt.Errorf("reset the active topics of %s: %w", name, err)
 	}
-	return w.state.statusTable.Refresh(ctx)
+	return nil
 }
 
 // metadataTimeout limits the metadata request of ClusterID.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -52,7 +53,23 @@ func task(t *testing.T, c *plugin.Connector, values map[string]string, at positi
 	return plugin.Task{
 		Connector: "plugintest", Config: config, Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Position: at.get, Progress: func(string, int64, int64) {}, Backlog: func(int64, string) {},
+		Conditions: declaredConditions{&conditions.Memory{Types: c.Conditions}, t},
 	}
+}
+
+// declaredConditions fails the test if a task raises a code that its connector does not declare.
+type declaredConditions struct {
+	*conditions.Memory
+
+	t *testing.T
+}
+
+// Raise implements plugin.Conditions.
+func (d declaredConditions) Raise(c plugin.TaskCondition) {
+	if !slices.ContainsFunc(slices.Concat(d.Types, conditions.Common()), func(t plugin.ConditionType) bool { return t.Code == c.Code }) {
+		d.t.Errorf("the task raises the condition %q, which Connector.Conditions lacks", c.Code)
+	}
+	d.Memory.Raise(c)
 }
 
 // tasks returns the task configuration of a connector that is limited to one task.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
@@ -16,6 +17,8 @@ type Connector struct {
 	Tasks    map[int]Status
 	Topics   []string // that it has used, sorted
 	NoWorker bool     // the statuses are left over from workers that have died
+
+	Conditions []condition.Condition
 }
 
 // Status is the status of a connector or task, in the format of Connect's status topic. Only Weir writes the fields after Trace.
@@ -42,7 +45,22 @@ func (c *Connector) HasRunningTask() bool {
 }
 
 // Findings returns what is wrong with the connector or its tasks.
-func (c *Connector) Findings() []Finding {
+func (c *Connector) Findings() []Finding { return append(c.stateFindings(), c.conditionFindings()...) }
+
+// conditionFindings are warnings, since records still flow.
+func (c *Connector) conditionFindings() (found []Finding) {
+	condition.Sort(c.Conditions)
+	for _, x := range c.Conditions {
+		kind, lead := Note, "Advice"
+		if x.Severity == condition.DataDiffers {
+			kind, lead = DataDiffers, "Data differs"
+		}
+		found = append(found, Finding{Kind: kind, Severity: Warning, Text: fmt.Sprintf("%s (%s): %s", lead, x.Code, x.Text), Advice: x.Remedy})
+	}
+	return found
+}
+
+func (c *Connector) stateFindings() []Finding {
 	name := quote(c.Name)
 	problem := func(kind Kind, advice, format string, args ...any) []Finding {
 		return []Finding{{Kind: kind, Severity: Problem, Text: fmt.Sprintf(format, args...), Advice: advice}}
@@ -122,7 +140,7 @@ func connector(f *Facts) (found []Finding, complete bool) {
 		return found, true
 	}
 	explained := slices.ContainsFunc(found, func(x Finding) bool {
-		return x.Severity == Warning && x.Kind != Note && x.Kind != MissingSource
+		return x.Severity == Warning && x.Kind != Note && x.Kind != DataDiffers && x.Kind != MissingSource
 	})
 	switch {
 	case explained, f.Group != nil && len(found) > 0:

@@ -4,8 +4,30 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/kafka/condition"
+
 	"github.com/weirstream/weir/internal/admin/inspect"
 )
+
+func TestConditionsAreFindingsInAnyState(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string]string{"RUNNING": "data_differs note no_input", "STOPPED": "paused data_differs note"} {
+		all := parseStatuses(map[string][]byte{
+			"status-connector-a":                              []byte(`{"state":"` + state + `"}`),
+			condition.Key("a", condition.ID{Code: "a"}):       []byte(`{"code":"a","severity":"advice"}`),
+			condition.Key("a", condition.ID{Code: "b"}):       []byte(`{"code":"b","severity":"data_differs"}`),
+			condition.Key("a", condition.ID{Code: "cleared"}): nil,
+			condition.Key("gone", condition.ID{Code: "a"}):    []byte(`{"code":"a"}`),
+		})
+		var kinds []string
+		for _, x := range Explain(&Facts{Name: "connect-a", Connector: all["a"]}) {
+			kinds = append(kinds, string(x.Kind))
+		}
+		if got := strings.Join(kinds, " "); got != want {
+			t.Errorf("%s: got %s, want %s", state, got, want)
+		}
+	}
+}
 
 func TestConnectorFindings(t *testing.T) {
 	t.Parallel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
 // ReadConnectors returns the connectors of all Connect clusters that keep their statuses in this Kafka cluster, by name. It needs
@@ -85,7 +86,9 @@ func parseStatuses(values map[string][]byte) map[string]*Connector {
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		s, ok := parse(values[key])
-		if rest, isTopic := strings.CutPrefix(key, "status-topic-"); ok && isTopic {
+		if name, _, isCondition := condition.ParseKey(key); isCondition {
+			all[name].addCondition(values[key])
+		} else if rest, isTopic := strings.CutPrefix(key, "status-topic-"); ok && isTopic {
 			if topic, name, _ := strings.Cut(rest, ":connector-"); all[name] != nil {
 				all[name].Topics = append(all[name].Topics, topic)
 			}
@@ -95,6 +98,14 @@ func parseStatuses(values map[string][]byte) map[string]*Connector {
 		}
 	}
 	return all
+}
+
+// addCondition ignores a tombstone. c is nil for a connector that was deleted.
+func (c *Connector) addCondition(value []byte) {
+	var found condition.Condition
+	if c != nil && json.Unmarshal(value, &found) == nil {
+		c.Conditions = append(c.Conditions, found)
+	}
 }
 
 // addTask adds a status unless it is left over. c is nil for a connector that was deleted.

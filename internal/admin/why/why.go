@@ -93,6 +93,7 @@ const (
 	NoReports       Kind = "no_reports"
 	Unread          Kind = "unread"
 	Flowing         Kind = "flowing"
+	DataDiffers     Kind = "data_differs"
 	Note            Kind = "note" // of a connector, which also has the kinds of package stall
 )
 

@@ -147,3 +147,9 @@ groups:
         annotations:
           summary: 'Connector {{ $labels.connector }} has failed'
           description: 'Find the cause with: weir connect show {{ $labels.connector }}'
+      - alert: ConnectorDataDiffers
+        expr: max by (connector, code) (kafka_connect_connector_conditions{severity="data_differs"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'A copy of connector {{ $labels.connector }} differs from its source: {{ $labels.code }}'
+          description: 'See the tables and the remedy with: weir connect show {{ $labels.connector }}'

@@ -35,7 +35,7 @@ func Command(shared *cli.CLI) *cobra.Command {
 		connectState(c, "pause", "Pause connectors and their tasks", http.MethodPut),
 		connectState(c, "resume", "Resume paused or stopped connectors", http.MethodPut),
 		connectState(c, "stop", "Stop a connector, so that its offsets can be changed", http.MethodPut),
-		connectRestart(c), connectDelete(c), connectOffsets(c), connectPlugins(c), connectValidate(c),
+		connectRestart(c), connectDismiss(c), connectDelete(c), connectOffsets(c), connectPlugins(c), connectValidate(c),
 	}
 	for _, cmd := range clientCmds {
 		cmd.Flags().StringVar(&c.worker, "url", defaultURL, "REST API of a Weir or Kafka Connect worker")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
 // connectorStatus is a worker's status response for a connector.
@@ -34,6 +35,7 @@ type connectorStatus struct {
 		Progress *taskProgress `json:"progress,omitempty"`
 		Backlog  *taskBacklog  `json:"backlog,omitempty"`
 	} `json:"tasks"`
+	Conditions []condition.Condition `json:"conditions,omitempty"`
 }
 
 // taskBacklog is the data that the source system retains for a task. Only Weir's workers report it.
@@ -42,11 +44,16 @@ type taskBacklog struct {
 	Note  string `json:"note,omitempty"`
 }
 
-func (b *taskBacklog) String() string {
-	if b == nil {
+// text describes the backlog. Its note repeats the conditions, if the worker has those.
+func (b *taskBacklog) text(withNote bool) string {
+	switch {
+	case b == nil, !withNote && b.Bytes == 0:
 		return ""
+	case withNote && b.Note != "":
+		return b.Note
+	default:
+		return fmt.Sprintf("backlog of %.1f MiB in the source's log", float64(b.Bytes)/(1<<20))
 	}
-	return cmp.Or(b.Note, fmt.Sprintf("backlog of %.1f MiB in the source's log", float64(b.Bytes)/(1<<20)))
 }
 
 // taskProgress is a task's progress in a long operation, such as a snapshot. Only Weir's workers report it.
@@ -93,11 +100,11 @@ func (s *connectorStatus) reason() string {
 		}
 	}
 	for _, t := range s.Tasks {
-		if reason == "" && t.Backlog != nil && t.Backlog.Note != "" {
+		if reason == "" && len(s.Conditions) == 0 && t.Backlog != nil && t.Backlog.Note != "" { // of an earlier release
 			reason = fmt.Sprintf("task %d: %s", t.ID, firstLine(t.Backlog.Note))
 		}
 	}
-	return reason
+	return cmp.Or(reason, countConditions(s.Conditions))
 }
 
 func connectList(c *commands) *cobra.Command {
@@ -123,7 +130,10 @@ func connectList(c *commands) *cobra.Command {
 				row := []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running(), list[i].reason()}
 				rows = append(rows, row[:len(header)])
 			}
-			return c.Print(list, header, rows)
+			if err := c.Print(list, header, rows); err != nil {
+				return err
+			}
+			return c.appendConditions(list...)
 		},
 	}
 }
@@ -148,9 +158,13 @@ func connectShow(c *commands) *cobra.Command {
 				if t.State == "RUNNING" { // a line for each warning
 					reason = strings.ReplaceAll(t.Trace, "\n", "; ")
 				}
-				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(reason, t.Progress.String(), t.Backlog.String())})
+				backlog := t.Backlog.text(len(shown.Status.Conditions) == 0)
+				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(reason, t.Progress.String(), backlog)})
 			}
-			return c.Print(shown, []string{"WHAT", "STATE", "WORKER", "DETAILS"}, rows)
+			if err := c.Print(shown, []string{"WHAT", "STATE", "WORKER", "DETAILS"}, rows); err != nil {
+				return err
+			}
+			return c.appendConditions(shown.Status)
 		},
 	}
 }

@@ -7,7 +7,8 @@ import { RequestError, request, serviceURL, url } from "../../kit/index.js";
  *   backlog?: {bytes: number, note?: string}, stalls?: {text: string, advice?: string, partial?: boolean}[]}} Unit
  *   the state of a connector or of one of its tasks
  */
-/** @typedef {{name: string, type: string, config: Config, connector: Unit, tasks: Unit[]}} Connector */
+/** @typedef {{code: string, table?: string, severity: string, text: string, remedy?: string}} Condition */
+/** @typedef {{name: string, type: string, config: Config, connector: Unit, tasks: Unit[], conditions?: Condition[]}} Connector */
 /**
  * @typedef {{name: string, type: string, required?: boolean, default_value?: string | null, importance?: string, documentation?: string,
  *   group?: string | null}} Definition

@@ -23,7 +23,7 @@ const failuresOf = (c) => unitsOf(c).filter((u) => u.state === "FAILED");
  */
 function warningsOf(c, units = unitsOf(c)) {
   const causes = units.flatMap(({ state, stalls, trace, backlog }) => {
-    const text = trace || backlog?.note;
+    const text = trace || (c.conditions ? "" : backlog?.note); // the note repeats the conditions
     return state === "RUNNING" && text ? (stalls ?? [{ text, partial: c.tasks.length > 0 }]) : [];
   });
   return [...new Map(causes.map((cause) => [cause.text, cause])).values()];
@@ -36,8 +36,28 @@ function warningsOf(c, units = unitsOf(c)) {
 export function OverallState({ connector: c, units = unitsOf(c) }) {
   const unusual = units.find((u) => u.state === "FAILED") ?? units.find((u) => u.state !== "RUNNING");
   const warnings = warningsOf(c, units);
-  if (unusual || !warnings.length) return html`<${State} state=${unusual?.state ?? "RUNNING"} />`;
-  return warnings.every((w) => w.partial) ? html`<${Badge} tone="warn">has warnings<//>` : html`<${Badge} tone="bad">no output<//>`;
+  const conditions = units.some((u) => u.backlog?.note) ? (c.conditions ?? []) : [];
+  if (unusual || warnings.length + conditions.length === 0) return html`<${State} state=${unusual?.state ?? "RUNNING"} />`;
+  if (!warnings.every((w) => w.partial)) return html`<${Badge} tone="bad">no output<//>`;
+  return conditions.some(differs) ? html`<${Badge} tone="bad">data differs<//>` : html`<${Badge} tone="warn">has warnings<//>`;
+}
+
+/** @param {import("./api.js").Condition} condition */
+const differs = (condition) => condition.severity === "data_differs";
+
+/** @param {Connector} c @param {import("./api.js").Condition} condition */
+function findingOf(c, condition) {
+  const { code, table, text, remedy } = condition;
+  const dismiss = html`
+    <${Action} label="Dismiss…" command=${weirService("connect", "dismiss", [c.name, code], ...(table ? ["--table", table] : []))}
+      run=${() => request(connectorURL(c.name, `/conditions${search({ code, table })}`), { method: "DELETE" })}>
+      <p>The tasks of ${c.name} restart, and report it again if they still find its cause.</p>
+    <//>`;
+  return {
+    ...severities[differs(condition) ? "problem" : "warning"],
+    text: html`<code>${code}</code>: ${text}`,
+    advice: html`${remedy} ${code !== "note" && dismiss}`,
+  };
 }
 
 /** @param {Unit} unit */
@@ -96,7 +116,10 @@ function Status({ connector: c }) {
   const repair = html`
     <a class="button" href=${href(["connectors", c.name], { tab: "doctor" })}>Ask the doctor</a>
     ${!site.read_only && html`<a class="button" href=${href(["connectors", c.name], { tab: "config" })}>Edit the configuration</a>`}`;
-  const warnings = warningsOf(c).map(({ text, advice, partial }) => ({ ...severities[partial ? "warning" : "problem"], text, advice }));
+  const warnings = [
+    ...warningsOf(c).map(({ text, advice, partial }) => ({ ...severities[partial ? "warning" : "problem"], text, advice })),
+    ...(c.conditions ?? []).map((condition) => findingOf(c, condition)),
+  ];
   return html`
     ${warnings.length > 0 && html`<${Panel} title="Needs attention" actions=${repair} flush><${Findings} items=${warnings} /><//>`}
     ${failuresOf(c).map(

@@ -1,0 +1,56 @@
+package conditions
+
+import "github.com/weirstream/weir/connect/plugin"
+
+// The codes that the worker and the transforms raise, for any connector.
+const (
+	RecordsExpired    = "records_expired"
+	TopicStartsLate   = "topic_starts_late"
+	TruncationDropped = "truncation_dropped"
+	CompactedDeltas   = "compacted_deltas"
+	OffsetsUnreadable = "offsets_unreadable"
+	Note              = "note"
+	TooMany           = "too_many_conditions"
+)
+
+// Common returns their types.
+func Common() []plugin.ConditionType {
+	const rebuild = "empty the copy, take a new snapshot of the table, and then dismiss this condition."
+	return []plugin.ConditionType{
+		{
+			Code: RecordsExpired, Severity: plugin.DataDiffers, Doc: "Retention has deleted records of a topic before the sink read them.",
+			Remedy: "Raise the topic's retention.ms or retention.bytes. If it has the changes of a table, " + rebuild,
+		},
+		{
+			Code: TopicStartsLate, Severity: plugin.Advice, Doc: "A sink has begun to read a topic from which retention had already deleted records.",
+			Remedy: "If the target must have those records, send them again, as with a new snapshot. Then dismiss this condition.",
+		},
+		{
+			Code: TruncationDropped, Severity: plugin.DataDiffers, Doc: "A transform has dropped the truncation of a table, so its copy keeps the old rows.",
+			Remedy: "Let a sink read the change events without the transform, or use DELETE in the source. To repair the copy, " + rebuild,
+		},
+		{
+			Code: CompactedDeltas, Severity: plugin.Advice, Doc: "A source writes records that omit unchanged values to a compacted topic.",
+			Remedy: "Set cleanup.policy=delete, or make the source send whole values. Then take a new snapshot.",
+		},
+		{
+			Code: OffsetsUnreadable, Severity: plugin.Advice, Doc: "A source that produces to another cluster may not read its offsets there.",
+			Remedy: "Create that compacted topic in the producer's cluster, allow the producer's user to read it, and restart the task.",
+		},
+		{Code: Note, Severity: plugin.Advice, Doc: "A connector has passed a note to Task.Backlog."},
+		{
+			Code: TooMany, Severity: plugin.DataDiffers, Doc: "A connector has more conditions than the worker keeps, and some say that data differs.",
+			Remedy: "The worker's log has the others. Fix or dismiss those that are shown, and then this one.",
+		},
+	}
+}
+
+// Remark is a [plugin.RemarkError] with which a transform also raises a condition.
+type Remark struct {
+	plugin.RemarkError
+
+	Condition plugin.TaskCondition
+}
+
+// Unwrap returns the plain remark.
+func (r Remark) Unwrap() error { return r.RemarkError }

@@ -1,0 +1,77 @@
+// Package condition defines the conditions of a connector as its workers publish them, in the status topic and the REST API.
+package condition
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The severities; see plugin.Severity.
+const (
+	Advice      = "advice"
+	DataDiffers = "data_differs"
+)
+
+// Condition is a plugin.TaskCondition with what the worker adds.
+type Condition struct {
+	ID
+	Severity string `json:"severity"`
+	Text     string `json:"text"`
+	Remedy   string `json:"remedy,omitempty"`
+	Task     int    `json:"task"` // that has raised it
+}
+
+// ID identifies a condition within its connector.
+type ID struct {
+	Code   string `json:"code"`
+	Table  string `json:"table,omitempty"`
+	Column string `json:"column,omitempty"`
+}
+
+// String returns the text and the remedy.
+func (c Condition) String() string { return strings.TrimSpace(c.Text + " " + c.Remedy) }
+
+// Sort puts the conditions that say that data differs first.
+func Sort(all []Condition) {
+	slices.SortFunc(all, func(a, b Condition) int {
+		return cmp.Or(strings.Compare(b.Severity, a.Severity), strings.Compare(a.Table, b.Table), strings.Compare(a.Code, b.Code),
+			strings.Compare(a.Column, b.Column), cmp.Compare(a.Task, b.Task))
+	})
+}
+
+// Summary returns sorted conditions as one line, for clients that know only the note of a task.
+func Summary(all []Condition) string {
+	const maxShown = 50
+	var texts []string
+	for i, c := range all[:min(len(all), maxShown)] {
+		if i+1 < min(len(all), maxShown) && all[i+1].Remedy == c.Remedy {
+			c.Remedy = "" // it follows the next text
+		}
+		texts = append(texts, c.String())
+	}
+	if len(all) > maxShown {
+		texts = append(texts, fmt.Sprintf("weir connect show lists %d more.", len(all)-maxShown))
+	}
+	return strings.Join(texts, " ")
+}
+
+// keyPrefix begins the keys in the status topic. Kafka Connect and earlier releases skip them.
+const keyPrefix = "status-condition-"
+
+// Key returns the key of a condition's record in the status topic.
+func Key(connector string, id ID) string {
+	parts, _ := json.Marshal([]string{connector, id.Code, id.Table, id.Column}) //nolint:errchkjson // strings always marshal
+	return keyPrefix + string(parts)
+}
+
+// ParseKey is the inverse of [Key]. ok is false for any other key.
+func ParseKey(key string) (connector string, id ID, ok bool) {
+	var parts []string
+	if rest, found := strings.CutPrefix(key, keyPrefix); !found || json.Unmarshal([]byte(rest), &parts) != nil || len(parts) != 4 {
+		return "", ID{}, false
+	}
+	return parts[0], ID{parts[1], parts[2], parts[3]}, true
+}
