@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // reporter is a source that hands the conditions of each run to the test.
@@ -98,4 +101,70 @@ func TestAdviceLeavesRoomForDifferences(t *testing.T) {
 	if got := codesOf(c); strings.Count(got, "risk") != 500 || strings.Count(got, "lost") != 500 || !strings.Contains(got, "too_many_conditions") {
 		t.Errorf("got %d conditions", len(c.All()))
 	}
+}
+
+func deleteRecords(t *testing.T, broker string, below int64) {
+	t.Helper()
+	if _, err := kafka.Check(admin(t, broker).DeleteRecords(t.Context(), kadm.Offsets{"numbers": {0: {Topic: "numbers", At: below}}})); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRetentionThatOvertakesASinkIsReportedOnce(t *testing.T) {
+	for name, more := range map[string]map[string]string{"offsets in the target": nil, "offsets in the group": {"exactly.once": "false"}} {
+		t.Run(name, func(t *testing.T) {
+			at, db := startBroker(t), newTarget(t, more)
+			produce(t, at, "numbers", "0", "1")
+			deleteRecords(t, at, 1)
+			u := startWorker(t, at, nil)
+			u.want(201, "PUT", "/connectors/c/config", db.config)
+			u.waitForStatus("c", `"code":"topic_starts_late","table":"numbers","severity":"advice"`)
+			db.waitForRows(u, "1")
+			u.stop()
+			produce(t, at, "numbers", "2", "3")
+			deleteRecords(t, at, 4)
+			u = startWorker(t, at, nil)
+			u.waitForStatus("c", `"code":"records_expired","table":"numbers","severity":"data_differs"`, "offsets 2 to 3 of partition 0")
+			u.want(200, "DELETE", "/connectors/c/conditions", nil)
+			u.stop()
+			produce(t, at, "numbers", "4")
+			u = startWorker(t, at, nil)
+			if db.waitForRows(u, "1 4"); strings.Contains(u.waitForStatus("c"), `"code"`) {
+				t.Errorf("the dismissed gap is back: %s", u.waitForStatus("c"))
+			}
+		})
+	}
+}
+
+// gatedSink takes a batch when the test receives it.
+type gatedSink chan int64
+
+func (s gatedSink) Write(ctx context.Context, records []*plugin.Record) error {
+	for range 2 {
+		select {
+		case s <- records[0].Offset:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (gatedSink) Close() error { return nil }
+
+func TestRetentionOvertakesARunningSink(t *testing.T) {
+	at, sink := startBroker(t), make(gatedSink)
+	for range 20 {
+		produce(t, at, "numbers", incompressible(5000))
+	}
+	u := startWorker(t, at, nil, plugin.Connector{Class: "Gated", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return sink, nil }})
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Gated", "topics": "numbers", "consumer.override.max.partition.fetch.bytes": "1024"})
+	<-sink
+	deleteRecords(t, at, 19)
+	for offset := range sink {
+		if offset == 19 {
+			break
+		}
+	}
+	u.waitForStatus("c", "records_expired", "to 18 of partition 0")
 }

@@ -80,6 +80,7 @@ func TestARecreatedTopicIsReadFromItsStart(t *testing.T) {
 			db.waitForRows(u, "1 2")
 			recreate(t, at, topic, "3", "4", "5") // while the sink runs
 			db.waitForRows(u, "1 2 3 4 5")
+			u.waitForStatus("c", `"code":"topic_recreated"`)
 			u.stop()
 			recreate(t, at, topic, "6") // while it is stopped
 			u = startWorker(t, at, nil)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -124,7 +125,7 @@ func TestExtractNewRecordState(t *testing.T) {
 		for range 2 { // the second time from the cache
 			r := *c.record
 			next, err := x(&r)
-			if err != nil {
+			if _, raised := errors.AsType[conditions.Remark](err); raised != (c.name == "truncate") || err != nil && !raised {
 				t.Errorf("%s %q: %v", c.name, c.settings, err)
 			} else if got := show(t, next); got != c.want {
 				t.Errorf("%s %q:\n got %s\nwant %s", c.name, c.settings, got, c.want)

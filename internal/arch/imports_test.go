@@ -77,7 +77,7 @@ func purePackages() (paths []string) {
 			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
 		"streams/": `processor serde internal/assign internal/capability internal/fill internal/graph internal/grid internal/host internal/op/custom/timerqueue internal/watermark
 			internal/runtime/commit internal/runtime/global internal/runtime/job internal/runtime/sorter internal/runtime/staleness internal/runtime/task internal/runtime/taskdb`,
-		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
+		"connect/":                           "internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `admin/extension admin/placement backup/chain jsontext kafka/rendezvous kafka/topicname logcopy/batch mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,

@@ -17,10 +17,11 @@ const custenborderClass = "com.github.jcustenborder.kafka.connect.redis.RedisSin
 // Sink writes topics into Redis.
 func Sink() plugin.Connector {
 	return plugin.Connector{
-		Class:   "com.redis.kafka.connect.RedisSinkConnector",
-		Aliases: []string{"com.redis.kafka.connect.RedisEnterpriseSinkConnector", custenborderClass, "redis"},
-		Doc:     "Writes records into Redis as strings, hashes, sets, sorted sets or streams, each exactly once.",
-		Keys:    keys(),
+		Class:      "com.redis.kafka.connect.RedisSinkConnector",
+		Aliases:    []string{"com.redis.kafka.connect.RedisEnterpriseSinkConnector", custenborderClass, "redis"},
+		Doc:        "Writes records into Redis as strings, hashes, sets, sorted sets or streams, each exactly once.",
+		Keys:       keys(),
+		Conditions: conditionTypes(),
 		Tasks: func(_ context.Context, c plugin.Config, maxTasks int) ([]map[string]string, error) {
 			return slices.Repeat([]map[string]string{c.All()}, maxTasks), nil
 		},
@@ -56,4 +57,10 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 		})
 	}
 	return warnings
+}
+
+const oddKeyspace = "keyspace_misread"
+
+func conditionTypes() []plugin.ConditionType {
+	return []plugin.ConditionType{{Code: oddKeyspace, Severity: plugin.Advice, Doc: "The keyspace is set in a way that means something else in another Redis sink."}}
 }

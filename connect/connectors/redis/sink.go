@@ -8,6 +8,7 @@ import (
 
 	redigo "github.com/gomodule/redigo/redis"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -34,9 +35,8 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	if note := keyspaceNote(t.Config); note != "" && t.Backlog != nil {
-		t.Backlog(0, note)
-	}
+	note := keyspaceNote(t.Config)
+	conditions.Of(&t, conditionTypes()).Update(note != "", plugin.TaskCondition{Code: oddKeyspace, Text: note})
 	return &sink{
 		offsets: newOffsets(cl, t), mapping: m,
 		replicas: t.Config.Int("redis.wait.replicas"), replicaTimeoutMillis: t.Config.Int("redis.wait.timeout"),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/connect/connectors/s3/internal/bucket"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // encodingObject lies beside the ledgers, under a name that no topic can have. It says how FieldPartitioner encodes the
@@ -18,8 +19,17 @@ const (
 	minimalEncoding = "minimal" // of a connector that started before encodingObject existed; it leaves "=" and "?" as they are
 )
 
-// loadEncoding applies the connector's encoding. status may be nil.
-func (s *sink) loadEncoding(ctx context.Context, status func(bytes int64, note string)) error {
+const unencodedPaths = "paths_not_encoded"
+
+func conditionTypes() []plugin.ConditionType {
+	return []plugin.ConditionType{{
+		Code: unencodedPaths, Severity: plugin.Advice, Remedy: "To encode them, export again to another topics.dir.",
+		Doc: "A connector from an earlier release keeps directory names that readers of Hive partitions may reject.",
+	}}
+}
+
+// loadEncoding applies the connector's encoding.
+func (s *sink) loadEncoding(ctx context.Context, found plugin.Conditions) error {
 	encoding, err := s.readOrChooseEncoding(ctx)
 	if err != nil || encoding == hiveEncoding {
 		return err
@@ -30,10 +40,9 @@ func (s *sink) loadEncoding(ctx context.Context, status func(bytes int64, note s
 	}
 	reported := false
 	s.names.KeepReserved(func(field string) {
-		if !reported && status != nil {
-			status(0, fmt.Sprintf("the directories for the field %s have characters such as = or ? without percent-encoding, because "+
-				"the connector keeps the paths of an earlier version of Weir; readers of Hive partitions may reject them. "+
-				"To encode them, export again to another topics.dir", field))
+		if !reported {
+			found.Raise(plugin.TaskCondition{Code: unencodedPaths, Text: fmt.Sprintf("The directories for the field %s have characters such as = or ? without percent-encoding, because "+
+				"the connector keeps the paths of an earlier version of Weir; readers of Hive partitions may reject them.", field)})
 		}
 		reported = true
 	})

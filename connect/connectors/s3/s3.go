@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/s3/internal/bucket"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -20,12 +21,13 @@ const checkTimeout = 15 * time.Second
 // Sink writes topics to a bucket.
 func Sink() plugin.Connector {
 	return plugin.Connector{
-		Class:   "io.confluent.connect.s3.S3SinkConnector",
-		Aliases: []string{"s3", "weir.S3Sink"},
-		Doc:     "Writes records to an S3 bucket as JSON lines, Parquet or bytes, each to exactly one object.",
-		Keys:    keys(),
-		Check:   check,
-		Sink:    open,
+		Class:      "io.confluent.connect.s3.S3SinkConnector",
+		Aliases:    []string{"s3", "weir.S3Sink"},
+		Doc:        "Writes records to an S3 bucket as JSON lines, Parquet or bytes, each to exactly one object.",
+		Keys:       keys(),
+		Conditions: conditionTypes(),
+		Check:      check,
+		Sink:       open,
 		Tasks: func(_ context.Context, c plugin.Config, maxTasks int) ([]map[string]string, error) {
 			return slices.Repeat([]map[string]string{c.All()}, maxTasks), nil
 		},
@@ -41,7 +43,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
-	if err := s.loadEncoding(ctx, t.Backlog); err != nil { // before the probe, which would make a new connector look old
+	if err := s.loadEncoding(ctx, conditions.Of(&t, conditionTypes())); err != nil { // before the probe, which would make a new connector look old
 		return nil, errors.Join(err, b.Close())
 	}
 	if err := b.Probe(ctx, s.ledgerDir+"probe"); err != nil {

@@ -6,6 +6,7 @@ import "github.com/weirstream/weir/connect/plugin"
 const (
 	RecordsExpired    = "records_expired"
 	TopicStartsLate   = "topic_starts_late"
+	TopicRecreated    = "topic_recreated"
 	TruncationDropped = "truncation_dropped"
 	CompactedDeltas   = "compacted_deltas"
 	OffsetsUnreadable = "offsets_unreadable"
@@ -26,6 +27,10 @@ func Common() []plugin.ConditionType {
 			Remedy: "If the target must have those records, send them again, as with a new snapshot. Then dismiss this condition.",
 		},
 		{
+			Code: TopicRecreated, Severity: plugin.Advice, Doc: "A sink reads a topic from its start again, because it was re-created or truncated.",
+			Remedy: "If the sink had not read all of the old records, send them again, as with a new snapshot. Then dismiss this condition.",
+		},
+		{
 			Code: TruncationDropped, Severity: plugin.DataDiffers, Doc: "A transform has dropped the truncation of a table, so its copy keeps the old rows.",
 			Remedy: "Let a sink read the change events without the transform, or use DELETE in the source. To repair the copy, " + rebuild,
 		},
@@ -44,6 +49,9 @@ func Common() []plugin.ConditionType {
 		},
 	}
 }
+
+// IsAboutThePast reports whether a code is advice that a task cannot find again, so that a restart must not clear it.
+func IsAboutThePast(code string) bool { return code == TopicStartsLate || code == TopicRecreated }
 
 // Remark is a [plugin.RemarkError] with which a transform also raises a condition.
 type Remark struct {

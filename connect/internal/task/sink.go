@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
@@ -54,6 +55,10 @@ type Sink struct {
 	AwaitStart bool
 	// Logs is used for a [plugin.Keeper] that does not implement [LogStore] itself.
 	Logs LogStore
+	// State remembers the gaps that were reported. If it is nil, none are.
+	State sinkstate.Store
+	// OnlyCompacts reports whether a topic is known to be compacted without a retention. It is needed with State.
+	OnlyCompacts func(ctx context.Context, topic string) bool
 
 	cl       *kgo.Client
 	joined   chan struct{}      // closed once cl is set; its callbacks may run earlier
@@ -75,17 +80,15 @@ type Sink struct {
 	owned   map[plugin.Place]bool
 
 	mu            sync.Mutex // the client calls adjustOffsets while the task is polling
-	next          map[plugin.Place]int64
+	positions     *sinkposition.Machine
 	logs          map[string]kafka.LogID  // by topic
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
-	groupLags     map[plugin.Place]bool   // the group's offset was behind the target's at the assignment
-	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
 
 	ahead      *sinkBatch      // decoded while the batch before it is written; nil if there is none
 	spare      []plugin.Record // of a finished batch, for reuse
 	blockLimit time.Duration   // replaces maxBlock in tests
 
-	targetChecked time.Time     // when the keeper's offsets were last compared with next
+	targetChecked time.Time     // when the keeper's offsets were last compared with positions
 	checkInterval time.Duration // replaces targetCheckInterval in tests
 }
 
@@ -174,8 +177,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	defer stopPolling(nil)
 	s.mu.Lock()
 	s.stopPolling, s.guard, s.logs = stopPolling, &kafka.MemberGuard{}, map[string]kafka.LogID{}
-	s.next, s.outdated, s.committedLogs = map[plugin.Place]int64{}, map[plugin.Place]int64{}, map[plugin.Place]string{}
-	s.groupLags = map[plugin.Place]bool{}
+	s.positions, s.committedLogs = sinkposition.New(s.mode()), map[plugin.Place]string{}
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
 		return err
@@ -433,12 +435,8 @@ func (s *Sink) spans(items []item) []plugin.Span {
 			at = slices.IndexFunc(spans, func(s plugin.Span) bool { return s.Place == tp })
 		}
 		if at < 0 {
-			from, read := s.next[tp]
-			if !read {
-				from = items[i].from.Offset
-			}
 			at = len(spans)
-			spans = append(spans, plugin.Span{Place: tp, From: from})
+			spans = append(spans, plugin.Span{Place: tp, From: s.positions.From(tp, items[i].from.Offset)})
 		}
 		spans[at].Next = items[i].from.Offset + 1
 	}
@@ -455,7 +453,7 @@ func (s *Sink) advance(items []item) {
 	for i := range items {
 		items[i].written = true
 		if tp := partitionOf(items[i].from); i == len(items)-1 || partitionOf(items[i+1].from) != tp {
-			s.next[tp] = items[i].from.Offset + 1
+			s.positions.Wrote(tp, items[i].from.Offset+1)
 		}
 	}
 	s.sent.RecordSuccesses(countSinceRejection(items))

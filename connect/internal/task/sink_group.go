@@ -99,6 +99,12 @@ func (s *Sink) lost(_ context.Context, _ *kgo.Client, partitions map[string][]in
 	}
 }
 
+func (s *Sink) owns(tp plugin.Place) bool {
+	s.ownedMu.Lock()
+	defer s.ownedMu.Unlock()
+	return s.owned[tp]
+}
+
 // setOwned reports whether any of the partitions was owned before.
 func (s *Sink) setOwned(partitions map[string][]int32, owned bool) (before bool) {
 	s.ownedMu.Lock()
@@ -127,7 +133,7 @@ func (s *Sink) rewind(items []item) {
 	first := map[string]map[int32]kgo.EpochOffset{}
 	s.mu.Lock()
 	for _, it := range slices.Backward(items) {
-		delete(s.next, partitionOf(it.from)) // or the rewind would look like a truncation
+		s.positions.Rewound(partitionOf(it.from), it.from.Offset)
 		if first[it.from.Topic] == nil {
 			first[it.from.Topic] = map[int32]kgo.EpochOffset{}
 		}

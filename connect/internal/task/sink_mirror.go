@@ -4,33 +4,34 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// classify is [classifyOffset] for a log that may be a mirror's copy. For beyondCopy, it also returns the end of the copy.
-func (l partitionLog) classify(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
+// classify is [classifyOffset] for a log that may be a mirror's copy. For BeyondCopy, it also returns the end of the copy.
+func (l partitionLog) classify(tp plugin.Place, offset int64, stored string) (v sinkposition.Validity, copyEnd int64) {
 	relation, end := l.lineage.Relate(kafka.ParseLogID(stored), tp.Partition, offset)
 	switch {
 	case relation == kafka.Unpromoted:
-		return unpromoted, 0
+		return sinkposition.Unpromoted, 0
 	case relation == kafka.BeyondCopy:
-		return beyondCopy, end
+		return sinkposition.BeyondCopy, end
 	case relation == kafka.Copied && offset > l.end: // the copy was truncated after its promotion
-		return beyondEnd, 0
+		return sinkposition.BeyondEnd, 0
 	case relation == kafka.Copied:
-		return copied, 0
+		return sinkposition.Copied, 0
 	}
 	return classifyOffset(offset, stored, l.id, l.end), 0
 }
 
 // classifyCommitted is classify for a group offset. A mirror does not translate offsets, so one with another topic id of its
 // source cluster belongs to a topic that was deleted there.
-func (l partitionLog) classifyCommitted(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
+func (l partitionLog) classifyCommitted(tp plugin.Place, offset int64, stored string) (v sinkposition.Validity, copyEnd int64) {
 	v, copyEnd = l.classify(tp, offset, stored)
 	for _, s := range l.lineage.Origin.Sources {
-		if v == otherCluster && s.Cluster == kafka.ParseLogID(stored).Cluster {
-			return recreated, 0
+		if v == sinkposition.OtherCluster && s.Cluster == kafka.ParseLogID(stored).Cluster {
+			return sinkposition.Recreated, 0
 		}
 	}
 	return v, copyEnd

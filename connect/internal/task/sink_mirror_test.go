@@ -3,6 +3,7 @@ package task
 import (
 	"testing"
 
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/kafka"
@@ -23,17 +24,17 @@ func TestClassifyOffsetInACopy(t *testing.T) {
 		state             extension.OriginState
 		offset            int64
 		stored            string
-		inTarget, inGroup offsetValidity
+		inTarget, inGroup sinkposition.Validity
 	}{
-		{"copied", extension.Promoted, 5, "a/first", copied, copied},
-		{"not copied, and the log has grown", extension.Promoted, 6, "a/first", beyondCopy, beyondCopy},
-		{"written after the first move", extension.Promoted, 6, "b/second", copied, copied},
-		{"truncated after the promotion", extension.Promoted, 22, "b/second", beyondEnd, beyondEnd},
-		{"written after the promotion", extension.Promoted, 20, "a/third", sameLog, sameLog},
-		{"marked in the source", extension.Promoted, 3, truncatedLog, beyondEnd, beyondEnd},
-		{"re-created in the source", extension.Promoted, 3, "b/deleted", otherCluster, recreated},
-		{"translated by another tool", extension.Promoted, 3, "c/other", otherCluster, otherCluster},
-		{"still mirrored", extension.Mirrored, 30, "b/second", unpromoted, unpromoted},
+		{"copied", extension.Promoted, 5, "a/first", sinkposition.Copied, sinkposition.Copied},
+		{"not copied, and the log has grown", extension.Promoted, 6, "a/first", sinkposition.BeyondCopy, sinkposition.BeyondCopy},
+		{"written after the first move", extension.Promoted, 6, "b/second", sinkposition.Copied, sinkposition.Copied},
+		{"truncated after the promotion", extension.Promoted, 22, "b/second", sinkposition.BeyondEnd, sinkposition.BeyondEnd},
+		{"written after the promotion", extension.Promoted, 20, "a/third", sinkposition.SameLog, sinkposition.SameLog},
+		{"marked in the source", extension.Promoted, 3, truncatedLog, sinkposition.BeyondEnd, sinkposition.BeyondEnd},
+		{"re-created in the source", extension.Promoted, 3, "b/deleted", sinkposition.OtherCluster, sinkposition.Recreated},
+		{"translated by another tool", extension.Promoted, 3, "c/other", sinkposition.OtherCluster, sinkposition.OtherCluster},
+		{"still mirrored", extension.Mirrored, 30, "b/second", sinkposition.Unpromoted, sinkposition.Unpromoted},
 	} {
 		inTarget, _ := returnedLog(c.state).classify(plugin.Place{}, c.offset, c.stored)
 		inGroup, _ := returnedLog(c.state).classifyCommitted(plugin.Place{}, c.offset, c.stored)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -28,17 +29,17 @@ func TestClassifyOffset(t *testing.T) {
 		name   string
 		offset int64
 		stored string
-		want   offsetValidity
+		want   sinkposition.Validity
 	}{
-		{"the same log", 10, "a/b/t", sameLog},
-		{"no id", 10, "", sameLog},
-		{"no id, beyond the end", 11, "", beyondEnd},
-		{"a broker that had no topic ids", 5, "a/b/", sameLog},
-		{"truncated", 11, "a/b/t", beyondEnd},
-		{"truncated, and grown again", 5, truncatedLog, beyondEnd},
-		{"re-created", 5, "a/b/old", recreated},
-		{"re-created, and shorter", 50, "a/b/old", recreated},
-		{"another cluster", 5, "c/t", otherCluster},
+		{"the same log", 10, "a/b/t", sinkposition.SameLog},
+		{"no id", 10, "", sinkposition.SameLog},
+		{"no id, beyond the end", 11, "", sinkposition.BeyondEnd},
+		{"a broker that had no topic ids", 5, "a/b/", sinkposition.SameLog},
+		{"truncated", 11, "a/b/t", sinkposition.BeyondEnd},
+		{"truncated, and grown again", 5, truncatedLog, sinkposition.BeyondEnd},
+		{"re-created", 5, "a/b/old", sinkposition.Recreated},
+		{"re-created, and shorter", 50, "a/b/old", sinkposition.Recreated},
+		{"another cluster", 5, "c/t", sinkposition.OtherCluster},
 	} {
 		if got := classifyOffset(c.offset, c.stored, current, end); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
@@ -109,7 +110,8 @@ func TestLogTruncationFailsSinkWithOffsetsInTarget(t *testing.T) {
 	tp := plugin.Place{Topic: "in"}
 	for _, fetched := range []kgo.FetchPartition{{Records: []*kgo.Record{{Offset: 4}}}, {Err: &kgo.ErrDataLoss{ResetTo: 4}}} {
 		b, fetches := &fakeKeeper{}, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "in", Partitions: []kgo.FetchPartition{fetched}}}}}
-		s := &Sink{cl: cl, keeper: b, store: b, next: map[plugin.Place]int64{tp: 5}, logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
+		s := &Sink{cl: cl, keeper: b, store: b, positions: sinkposition.New(sinkposition.Keeping), logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
+		s.positions.Wrote(tp, 5)
 		if err := s.verify(t.Context(), fetches); !errors.Is(err, errRejoin) || b.logs != nil {
 			t.Errorf("a topic that was re-created: %v, stored %v", err, b.logs)
 		}
@@ -123,7 +125,7 @@ func TestLogTruncationFailsSinkWithOffsetsInTarget(t *testing.T) {
 // A commit that is in flight while its topic is re-created is applied to the new topic.
 func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 	t.Parallel()
-	s := &Sink{Policy: Policy{Logger: slog.New(slog.DiscardHandler)}, committedLogs: map[plugin.Place]string{}}
+	s := &Sink{Policy: Policy{Logger: slog.New(slog.DiscardHandler)}, committedLogs: map[plugin.Place]string{}, positions: sinkposition.New(sinkposition.AtLeastOnce)}
 	stored := []string{logMetadata + "c/old", logMetadata + "c/new", logMetadata + "mirrored/old", "a member id"}
 	topic := kmsg.OffsetFetchResponseGroupTopic{Topic: "in"}
 	committed := offsets{"in": {}}
@@ -136,7 +138,10 @@ func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range int32(len(stored)) {
-		s.resumeCommitted(plugin.Place{Topic: "in", Partition: i}, partitionLog{id: kafka.LogID{Cluster: "c", Topic: "new"}, end: 9}, committed)
+		logs := map[plugin.Place]partitionLog{{Topic: "in", Partition: i}: {id: kafka.LogID{Cluster: "c", Topic: "new"}, end: 9}}
+		if err := s.resume(t.Context(), logs, committed); err != nil {
+			t.Fatal(err)
+		}
 		if fromStart := committed["in"][i] == kgo.NewOffset().AtStart(); fromStart != (i == 0) {
 			t.Errorf("with the metadata %q the partition is read from %v", stored[i], committed["in"][i])
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -80,7 +81,7 @@ func TestSinkToleranceDoesNotDependOnBatches(t *testing.T) {
 	for name, bad := range map[string]string{"converter": "{", "target": "true"} {
 		t.Run(name, func(t *testing.T) {
 			wantTolerance(t, func(p Policy) func([]bool) error {
-				s := &Sink{Pipeline: jsonPipeline(t), Policy: p, sink: pickySink{}, next: map[plugin.Place]int64{}}
+				s := &Sink{Pipeline: jsonPipeline(t), Policy: p, sink: pickySink{}, positions: sinkposition.New(sinkposition.AtLeastOnce)}
 				return func(failing []bool) error {
 					b := &sinkBatch{items: make([]item, len(failing)), records: make([]plugin.Record, len(failing))}
 					for i, fails := range failing {

@@ -66,12 +66,12 @@ func (c *compactionWatch) check(ctx context.Context) {
 	c.mu.Lock()
 	advice := maps.Clone(c.advice)
 	c.mu.Unlock()
-	compacted, err := c.worker.findCompacted(ctx, c.values, slices.Collect(maps.Keys(advice)))
+	policies, err := c.worker.cleanupPolicies(ctx, c.values, slices.Collect(maps.Keys(advice)))
 	if err != nil { // the task itself reports a cluster that does not answer
 		return
 	}
 	for topic, whole := range advice {
-		c.conditions.Update(slices.Contains(compacted, topic), plugin.TaskCondition{
+		c.conditions.Update(strings.Contains(policies[topic], "compact"), plugin.TaskCondition{
 			Code: conditions.CompactedDeltas, Table: topic,
 			Text:   "Copies may differ from their source: the topic " + topic + " has cleanup.policy=compact, which removes values that later records do not repeat.",
 			Remedy: "Set cleanup.policy=delete, or " + whole + ". Then take a new snapshot.",
@@ -79,9 +79,9 @@ func (c *compactionWatch) check(ctx context.Context) {
 	}
 }
 
-// findCompacted returns those of a connector's topics that are compacted. It omits one that does not exist, or whose configs the
+// cleanupPolicies returns the cleanup.policy of a connector's topics. It omits one that does not exist, or whose configs the
 // connector may not read; package kadm would drop the results of the other topics too.
-func (w *Worker) findCompacted(ctx context.Context, values map[string]string, topics []string) (compacted []string, err error) {
+func (w *Worker) cleanupPolicies(ctx context.Context, values map[string]string, topics []string) (map[string]string, error) {
 	cl, done, err := w.admin(ctx, values)
 	if err != nil {
 		return nil, err
@@ -97,12 +97,13 @@ func (w *Worker) findCompacted(ctx context.Context, values map[string]string, to
 	if err != nil {
 		return nil, err
 	}
+	policies := map[string]string{}
 	for _, r := range resp.Resources {
 		for _, c := range r.Configs {
-			if c.Name == "cleanup.policy" && c.Value != nil && strings.Contains(*c.Value, "compact") {
-				compacted = append(compacted, r.ResourceName)
+			if c.Name == "cleanup.policy" && c.Value != nil {
+				policies[r.ResourceName] = *c.Value
 			}
 		}
 	}
-	return compacted, nil
+	return policies, nil
 }

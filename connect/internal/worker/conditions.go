@@ -148,11 +148,10 @@ func (w *Worker) clearConditions(ctx context.Context, name string, match func(co
 	return cleared, w.writeStatus(ctx, tombstones...)
 }
 
-// clearAdvice must precede the request that restarts the tasks, which raise again what still applies. They cannot find again that they
-// have skipped records.
+// clearAdvice must precede the request that restarts the tasks, which raise again what still applies.
 func (w *Worker) clearAdvice(ctx context.Context, name string, restarts func(task int) bool) error {
 	_, err := w.clearConditions(ctx, name, func(c condition.Condition) bool {
-		return c.Severity == condition.Advice && c.Code != conditions.TopicStartsLate && restarts(c.Task)
+		return c.Severity == condition.Advice && !conditions.IsAboutThePast(c.Code) && restarts(c.Task)
 	})
 	return err
 }

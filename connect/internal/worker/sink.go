@@ -45,7 +45,11 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	s.DLQOptions = opts
 	store := sinkState{w, info.Connector, s.Group, cluster}
 	s.Open = func(ctx context.Context) (plugin.Sink, error) { return store.open(ctx, connector, info) }
-	s.Logs = sinkLogs{w, info.Connector}
+	s.Logs, s.State = sinkLogs{w, info.Connector}, store
+	s.OnlyCompacts = func(ctx context.Context, topic string) bool {
+		policies, _ := w.cleanupPolicies(ctx, values, []string{topic}) // if it is unknown, records may be missing
+		return policies[topic] == "compact"
+	}
 	for _, topic := range topics {
 		if regex == "" {
 			w.trackTopic(topic, info)

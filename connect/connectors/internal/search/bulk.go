@@ -73,8 +73,8 @@ func (s *sink) settle(actions []action, results []result) (again []action, reaso
 		case retried[document]:
 			again = append(again, *a)
 		case conflict && a.target.timeSeries:
-			s.note(a.target, "dimensions", "time series "+a.target.name+" has skipped records because it has documents with the same "+
-				"dimensions and @timestamp; unless they were redelivered, add a dimension that tells them apart")
+			s.raise(a.target, sameDimensions, "", "Time series "+a.target.name+" has skipped records because it has documents with the same "+
+				"dimensions and @timestamp.")
 		case r.Error == nil, conflict && s.dataStream: // in a data stream, this very record is already there
 		case conflict && a.version != noVersion:
 			if err := s.resolveConflict(a, r.Error); err != nil {

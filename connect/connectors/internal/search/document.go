@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // maxIDBytes is the server's limit. It rejects a whole bulk request for one longer id.
@@ -75,7 +76,7 @@ func (s *settings) appendDocument(out []byte, r *plugin.Record, t *target) (_ []
 	case out[start] != '{':
 		return nil, errNotObject
 	case s.dataStream:
-		document, err := s.withTimestamp(out[start:], r.Time)
+		document, err := s.withTimestamp(out[start:], v, r.Time)
 		return append(out[:start], document...), err
 	}
 	return out, nil
@@ -90,19 +91,49 @@ func appendCompact(out, text []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-func (s *settings) withTimestamp(document []byte, recordTime time.Time) ([]byte, error) {
+func (s *settings) withTimestamp(document []byte, v plugin.Value, recordTime time.Time) ([]byte, error) {
 	const field = "@timestamp"
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(document, &fields); err != nil {
 		return nil, err
 	}
 	has := func(name string) bool { return fields[name] != nil && string(fields[name]) != "null" }
+	from := field
 	if i := slices.IndexFunc(s.timestampFields, has); i >= 0 {
-		fields[field] = fields[s.timestampFields[i]]
-	} else if !has(field) {
+		from = s.timestampFields[i]
+	}
+	switch at, typed := timeOf(v, from); {
+	case typed:
+		fields[field] = strconv.AppendInt(nil, at.UnixMilli(), 10)
+	case has(from):
+		fields[field] = fields[from]
+	default:
 		fields[field] = strconv.AppendInt(nil, recordTime.UnixMilli(), 10)
 	}
 	return json.Marshal(fields)
+}
+
+// timeOf returns the time in a field, if its schema says what the field's number counts.
+func timeOf(v plugin.Value, field string) (_ time.Time, ok bool) {
+	row, isStruct := v.Data.(plugin.Struct)
+	if !isStruct || v.Schema.Index(field) < 0 {
+		return time.Time{}, false
+	}
+	i := v.Schema.Index(field)
+	counts, unit := retype.TimeType(v.Schema.Fields[i].Schema)
+	if counts != "timestamp" || unit == 0 {
+		return time.Time{}, false
+	}
+	switch x := row[i].(type) {
+	case time.Time:
+		return x, true
+	case int32:
+		return retype.FromEpoch(int64(x), unit), true
+	case int64:
+		return retype.FromEpoch(x, unit), true
+	default:
+		return time.Time{}, false
+	}
 }
 
 // appendValue differs from the JsonConverter where the server would misread that: a date is in milliseconds instead

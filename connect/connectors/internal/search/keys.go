@@ -14,9 +14,10 @@ import (
 // Sink returns the connector.
 func Sink() plugin.Connector {
 	return plugin.Connector{
-		Class:   "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
-		Aliases: []string{"weir.SearchSink", "search"},
-		Doc:     "Writes records to OpenSearch as documents, with versions that make redelivery harmless.",
+		Class:      "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+		Aliases:    []string{"weir.SearchSink", "search"},
+		Doc:        "Writes records to OpenSearch as documents, with versions that make redelivery harmless.",
+		Conditions: conditionTypes(),
 		Keys: slices.Concat(
 			httpclient.Grouped("Connection", connectionKeys()...), httpclient.Grouped("Documents", documentKeys()...),
 			httpclient.Grouped("Indexes", indexKeys()...), httpclient.TLSKeys("elastic.https."), httpclient.ProxyKeys("proxy.", "username"),

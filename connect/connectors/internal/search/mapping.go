@@ -91,8 +91,8 @@ func (s *sink) extendMapping(ctx context.Context, t *target, schema *plugin.Sche
 	}
 	stored, want := newest(indexes).Mappings, s.mapping(schema)
 	if names := stored.ambiguousDates(want, ""); len(names) > 0 {
-		s.note(t, "dates", fmt.Sprintf("in index %s, these fields read dates of late 1969 and times before 00:00:10 as years: %.300s; "+
-			"if they have such values, write to a new index, or to one with the format %s", t.name, strings.Join(names, ", "), dateFormat))
+		s.raise(t, ambiguousDates, "", fmt.Sprintf("In index %s, these fields read dates of late 1969 and times before 00:00:10 as years: %.300s.",
+			t.name, strings.Join(names, ", ")))
 	}
 	if err := s.checkTypes(ctx, t, stored, schema, ""); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *sink) extendMapping(ctx context.Context, t *target, schema *plugin.Sche
 	err := s.cluster.call(ctx, http.MethodPut, path, added, nil)
 	// The documents may still be accepted, and a failed task would meet the same refusal after each restart.
 	if isRefusal(err) && len(stored.Properties) > 0 {
-		s.note(t, "refused", fmt.Sprintf("index %s has refused the mapping of new fields, so the server guesses their types: %v", t.name, err))
+		s.raise(t, refusedMapping, "", fmt.Sprintf("The index %s has refused the mapping of new fields, so the server guesses their types: %v.", t.name, err))
 		return nil
 	}
 	return err

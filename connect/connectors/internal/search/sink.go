@@ -5,7 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -36,7 +36,7 @@ type sink struct {
 	recent          recentWrites
 	targets         map[string]*target // by topic
 	idLog, idSuffix string             // cache of originID
-	notes           *notes.Notes
+	conditions      conditions.Set
 	claims          sinkstate.Claims  // of indexes, by their topics
 	state           sinkstate.Store   // nil outside of a worker
 	units           map[string]string // by their keys in state
@@ -74,8 +74,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	return &sink{
 		settings: settings, cluster: cl, log: t.Log, targets: map[string]*target{}, recent: newRecentWrites(), units: map[string]string{},
-		notes:  notes.New(t.Log, "the indexes may differ from the records", t.Backlog),
-		claims: sinkstate.Claims{Subscribed: sinkstate.Subscription(t.Config.List("topics"), t.Config.String("topics.regex"))},
+		conditions: conditions.Of(&t, conditionTypes()),
+		claims:     sinkstate.Claims{Subscribed: sinkstate.Subscription(t.Config.List("topics"), t.Config.String("topics.regex"))},
 		numbers: numbering{
 			cluster: cl, index: t.Config.String("external.version.index"),
 			current: map[plugin.Place]numberedLog{}, replays: map[plugin.Place]replayHistory{},
@@ -170,11 +170,6 @@ func (s *sink) reject(a *action, err error, skip bool) {
 		return
 	}
 	s.failed = append(s.failed, plugin.BadRecord(a.index, err))
-}
-
-// note puts a text about an index in the task's status, where it stays until the task restarts.
-func (s *sink) note(t *target, kind, text string) {
-	s.notes.Set(notes.Key{Table: t.name, Kind: kind}, text)
 }
 
 // Close implements [plugin.Sink].

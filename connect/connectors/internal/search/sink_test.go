@@ -296,7 +296,7 @@ func TestSupersededRecordsAreLogged(t *testing.T) {
 		want     string
 	}{
 		"a newer record in another partition":  {3000, written, ""},
-		"an older record in another partition": {1000, written, "(?s)may differ.*in index t.*external.version.source=timestamp.* count=1 .*partition=1 .*offset=1"},
+		"an older record in another partition": {1000, written, "(?s)data_differs.*In index t.*external.version.source=timestamp.* count=1 .*partition=1 .*offset=1"},
 		"a later version":                      {3000, items("200", "409 conflict current version [1152922604118474761]"), "WARN.*later versions"},
 	} {
 		var log strings.Builder
@@ -357,7 +357,7 @@ func TestMappingFollowsSchemas(t *testing.T) {
 		"templates":      {sum, `"dynamic_templates":[{}],` + hasN, "", ""},
 		"rollover":       {sum, hasN + `}},"s":{"mappings":{`, "write_index_only=true " + addSum + " -> 200", ""},
 		"no privilege":   {sum, hasN, addSum + " -> 403", "guesses"},
-		"default format": {day, `"properties":{"n":{},"day":{"type":"date"}}`, "", "as years: day;"},
+		"default format": {day, `"properties":{"n":{},"day":{"type":"date"}}`, "", "as years: day. If"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			records := recordsOf("abab")

@@ -106,12 +106,12 @@ func (s *sink) claim(ctx context.Context, t *target, r *plugin.Record) error {
 	if err != nil || other == "" {
 		return err
 	}
-	problem := fmt.Sprintf("%s is the index of both %s and %s; name an index for topic %[3]s in topic.to.external.resource.mapping, "+
-		"which may be the same one", t.name, other, r.Topic)
+	problem := fmt.Sprintf("%s is the index of both %s and %s", t.name, other, r.Topic)
 	if t.keyed {
-		return errors.New("documents would replace each other: " + problem)
+		return fmt.Errorf("documents would replace each other: %s; name an index for topic %s in topic.to.external.resource.mapping, "+
+			"which may be the same one", problem, r.Topic)
 	}
-	s.note(t, "shared", problem)
+	s.raise(t, sharedIndex, "", problem+".")
 	return nil
 }
 

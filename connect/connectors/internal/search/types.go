@@ -12,7 +12,7 @@ import (
 // A field keeps its mapping when the source's column is widened. The documents are still as they were sent, so the task goes on, and
 // its status says what searches get wrong.
 
-// checkTypes gives a note for each field of a schema that no longer fits its stored mapping. path is that of the schema.
+// checkTypes raises a condition for each field of a schema that no longer fits its stored mapping. path is that of the schema.
 func (s *sink) checkTypes(ctx context.Context, t *target, stored storedMapping, schema *plugin.Schema, path string) error {
 	if schema.Kind == plugin.List {
 		return s.checkTypes(ctx, t, stored, schema.Elem, path)
@@ -27,8 +27,8 @@ func (s *sink) checkTypes(ctx context.Context, t *target, stored storedMapping, 
 		return nil
 	}
 	if want, _ := s.mapping(schema)["type"].(string); isNarrower(stored.Type, want) {
-		s.note(t, "type of "+path, fmt.Sprintf("field %s of index %s is mapped as %s, but the records have the type %s, so large values fail "+
-			"and fractions are not searched; write to a new index", path, t.name, stored.Type, want))
+		s.raise(t, narrowMapping, path, fmt.Sprintf("The field %s of index %s is mapped as %s, but the records have the type %s, so large values fail "+
+			"and fractions are not searched.", path, t.name, stored.Type, want))
 	}
 	if strings.HasPrefix(schema.Name, "io.debezium.time.") && schema.Kind != plugin.String {
 		return s.checkUnit(ctx, t, path, schema.Name, stored.Type == "")
@@ -59,8 +59,7 @@ func (s *sink) checkUnit(ctx context.Context, t *target, path, unit string, isNe
 		}
 	}
 	if s.units[key] = first; first != unit {
-		s.note(t, key, fmt.Sprintf("field %s of index %s has numbers of both %s and %s; write to a new index, and take a snapshot "+
-			"of the source table", path, t.name, first, unit))
+		s.raise(t, mixedUnits, path, fmt.Sprintf("The field %s of index %s has numbers of both %s and %s.", path, t.name, first, unit))
 	}
 	return err
 }

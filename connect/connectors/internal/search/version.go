@@ -89,8 +89,7 @@ func (s *sink) addNumber(ctx context.Context, a *action) (err error) {
 	}
 	if a.version |= number << offsetBits; err == nil && s.recent.replacesNewer(a) {
 		s.reordered.add(a)
-		s.note(a.target, "reordered", "in index "+a.target.name+", records have replaced newer ones of the same key from another partition "+
-			"or topic; set external.version.source=timestamp and reset the connector's offsets")
+		s.raise(a.target, replacedByOlder, "", "In index "+a.target.name+", records have replaced newer ones of the same key from another partition or topic.")
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -172,8 +173,10 @@ func TestEveryTruncatedPartitionIsMarked(t *testing.T) {
 	first, second := plugin.Place{Topic: "unlisted"}, plugin.Place{Topic: "unlisted", Partition: 1}
 	s := &Sink{
 		cl: cl, deduplicator: &lazySink{}, store: store, logs: map[string]kafka.LogID{first.Topic: id},
-		next: map[plugin.Place]int64{first: 5, second: 5},
+		positions: sinkposition.New(sinkposition.Deduplicating),
 	}
+	s.positions.Wrote(first, 5)
+	s.positions.Wrote(second, 5)
 	lost := &kgo.ErrDataLoss{ConsumedTo: 5, ResetTo: 3}
 	err = s.verify(t.Context(), kgo.Fetches{{Topics: []kgo.FetchTopic{
 		{Topic: first.Topic, Partitions: []kgo.FetchPartition{{Err: lost}, {Partition: 1, Err: lost}}},

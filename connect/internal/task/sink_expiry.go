@@ -1,0 +1,43 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/internal/sinkposition"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// reportGap raises a condition for records that retention has deleted unread. The sink's offset stays before them until the partition
+// gets another record, so the gap is stored. A later task would otherwise report it again after the user has dealt with it.
+func (s *Sink) reportGap(ctx context.Context, tp plugin.Place, whole sinkposition.Gap) error {
+	if whole.To == 0 || s.State == nil {
+		return nil
+	}
+	key, log := fmt.Sprintf("expired offsets of %s-%d", tp.Topic, tp.Partition), s.logs[tp.Topic].String()+" "
+	stored, err := s.State.Get(ctx, key)
+	if err != nil {
+		return fmt.Errorf("read the sink's state: %w", err)
+	}
+	var reported sinkposition.Gap
+	if offsets, sameLog := strings.CutPrefix(stored, log); sameLog {
+		_, _ = fmt.Sscan(offsets, &reported.From, &reported.To) // if it is damaged, the gap is reported again
+	}
+	gap := whole.After(reported)
+	if gap.To == 0 || s.OnlyCompacts(ctx, tp.Topic) { // compaction keeps the last record of each key
+		return nil
+	}
+	c := plugin.TaskCondition{Code: conditions.RecordsExpired, Table: tp.Topic, Text: fmt.Sprintf(
+		"Records of topic %s were deleted before the sink read them, such as offsets %d to %d of partition %d.", tp.Topic, gap.From, gap.To-1, tp.Partition)}
+	if gap.From == sinkposition.None {
+		c.Code, c.Text = conditions.TopicStartsLate, fmt.Sprintf(
+			"Retention had deleted records of topic %s before the sink began to read it, such as those below offset %d of partition %d.", tp.Topic, gap.To, tp.Partition)
+	}
+	s.raise(c)
+	if err := s.State.Set(ctx, key, log+fmt.Sprint(whole.From, whole.To)); err != nil {
+		return fmt.Errorf("store the sink's state: %w", err)
+	}
+	return nil
+}
