@@ -56,7 +56,8 @@ function findingOf(c, condition) {
   return {
     ...severities[differs(condition) ? "problem" : "warning"],
     text: html`<code>${code}</code>: ${text}`,
-    advice: html`${remedy} ${code !== "note" && dismiss}`,
+    advice: remedy,
+    links: code !== "note" && dismiss,
   };
 }
 
