@@ -7,6 +7,9 @@ import (
 // OffsetsTable stores the offsets of each sink in its target database.
 const OffsetsTable = "weir_offsets"
 
+// PositionsTable stores the order in which the source has changed the rows that a sink has written.
+const PositionsTable = "weir_positions"
+
 // Table names a table. Schema is empty for the connection's current schema.
 type Table struct{ Schema, Name string }
 

@@ -53,6 +53,8 @@ func TestConvert(t *testing.T) {
 		{pg, named("data.VariableScaleDecimal"), plugin.Struct{int32(1), []byte{0xff}}, "numeric", "-0.1"},
 		{pg, named("data.VariableScaleDecimal"), plugin.Struct{int32(math.MinInt32), []byte{1}}, "numeric", "malformed"},
 		{pg, named("data.Json"), `{"a":"\"","b":null}`, "hstore", `"a"=>"\"","b"=>NULL`},
+		{my, &plugin.Schema{Kind: plugin.List, Elem: named("time.Date")}, []any{int32(20516), nil}, "json", "[2026-03-04 00:00:00 +0000 UTC <nil>]"},
+		{my, &plugin.Schema{Kind: plugin.List, Elem: named("time.MicroTimestamp")}, []any{int64(math.MaxInt64)}, "json", "[infinity]"},
 		{pg, named("data.Json"), `[]`, "hstore", "want a JSON object"},
 		{pg, named("data.Json"), `{"a":1}`, "hstore", "holds text"},
 		{pg, geometry, plugin.Struct{[]byte{1, 1, 0, 0, 0, 9}, int32(4326)}, "geometry", "0101000020e610000009"},

@@ -28,6 +28,9 @@ type Event struct {
 	Row      plugin.Value
 	Source   plugin.Value // the envelope's source field
 	Envelope bool         // false for a record that is the row itself
+	IsRead   bool         // the row is from a snapshot
+
+	value plugin.Value // the envelope
 }
 
 // Reader reads records. It is not safe for concurrent use.
@@ -50,9 +53,10 @@ func (x *Reader) Read(r *plugin.Record) (Event, error) {
 	case !isEnvelope(v):
 		return Event{Row: v}, nil
 	}
-	e := Event{Source: field(v, "source"), Envelope: true}
+	e := Event{Source: field(v, "source"), Envelope: true, value: v}
 	switch op := field(v, "op").Data; op {
 	case "c", "r", "u":
+		e.IsRead = op == "r"
 		if e.Row = field(v, "after"); !HasFields(e.Row) {
 			return e, fmt.Errorf("the change event has op=%v, but no row in its field after", op)
 		}
@@ -136,3 +140,34 @@ func HasFields(v plugin.Value) bool {
 func (e *Event) IsCaptured() bool {
 	return e.Envelope || e.Row.Schema != nil && strings.HasSuffix(e.Row.Schema.Name, ".Value")
 }
+
+// AppendTable appends the full name of the source's table: the connector's topic prefix, the database, the schema and the table.
+func (e *Event) AppendTable(out []byte) []byte {
+	start := len(out)
+	for _, name := range [...]string{"name", "db", "schema", "table"} {
+		if part, _ := field(e.Source, name).Data.(string); part != "" {
+			if len(out) > start {
+				out = append(out, '/')
+			}
+			out = append(out, part...)
+		}
+	}
+	return out
+}
+
+// Created returns when the source connector created the event, in nanoseconds since 1970, or 0 if that is not known. Older versions of
+// Debezium have only milliseconds; their events also get their position in the database's log.
+func (e *Event) Created() (nanos, log int64) {
+	if nanos, ok := Integer(field(e.value, "ts_ns").Data); ok {
+		return nanos, 0
+	}
+	millis, _ := Integer(field(e.value, "ts_ms").Data)
+	log, ok := Integer(field(e.Source, "lsn").Data)
+	if !ok {
+		log, _ = Integer(field(e.Source, "pos").Data)
+	}
+	return millis * 1e6, log
+}
+
+// IsFromBinlog reports whether the event comes from MySQL or MariaDB, whose log lacks the changes that foreign keys have caused.
+func (e *Event) IsFromBinlog() bool { return has(e.Source, "server_id") }

@@ -48,7 +48,13 @@ func (t Types) Convert(s *plugin.Schema, data any, column string) (any, error) {
 func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
 	list, _ := data.([]any)
 	elem, isArray := strings.CutSuffix(column, "[]")
-	if s.Elem == nil || s.Elem.Name == "" && !isTime(s.Elem) || !isArray && s.Elem.Name != decimalName {
+	switch {
+	case s.Elem == nil:
+		return data, nil
+	case !isArray && countsTime(s.Elem):
+		t.Database, elem = database.PostgreSQL, "timestamp" // the list becomes JSON, which can have "infinity" in any database
+	case !isArray && s.Elem.Kind == plugin.List:
+	case s.Elem.Name == "" && !isTime(s.Elem), !isArray && s.Elem.Name != decimalName:
 		return data, nil
 	}
 	converted := make([]any, len(list))
@@ -60,6 +66,9 @@ func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
 	}
 	return converted, nil
 }
+
+// countsTime reports whether a field holds one of Debezium's dates, times or timestamps as a number.
+func countsTime(s *plugin.Schema) bool { return IsTimeAsNumber(s, "") && !isDuration(s) }
 
 // variableScale reads the fields scale and value of a VariableScaleDecimal.
 func variableScale(data any) (plugin.Decimal, bool) {

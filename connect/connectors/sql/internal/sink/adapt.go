@@ -86,20 +86,17 @@ func (m *mapping) sinceEpoch(data any) any {
 	return time.Unix(n/perSecond, n%perSecond*int64(m.timestampUnit)).UTC()
 }
 
-const hexNote = "gets text without a schema that is read as base64, but could also be hexadecimal; " +
-	"if the source has binary.handling.mode=hex, set it to bytes, and take a snapshot"
-
-// decodeBytes decodes a field without a schema for a binary column. The status has a note for as long as all of its values could be
+// decodeBytes decodes a field without a schema for a binary column. The column has a condition for as long as all of its values could be
 // hexadecimal.
 func (s *sink) decodeBytes(t *table, name string, data any) (any, error) {
 	decoded, err := changeevent.Bytes(data)
 	switch text, _ := data.(string); {
 	case err != nil || t.isBase64[name] || !changeevent.IsBase64(text):
 	case changeevent.IsHex(text):
-		s.note(t.Table, name, hexNote)
+		s.raise(hexOrBase64, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
 	default:
 		t.isBase64[name] = true
-		s.notes.Set(noteKey(t.Table, name, hexNote), "")
+		s.resolve(hexOrBase64, t.Table, name)
 	}
 	return decoded, err
 }

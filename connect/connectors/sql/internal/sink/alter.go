@@ -61,7 +61,7 @@ func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) er
 		}
 		p.rounds = schema
 	}
-	s.noteRows(t.Table, p.column.Name, "has less precision than the values, and rounds them; a wider type would keep them")
+	s.raise(valuesRounded, t.Table, p.column.Name, "has less precision than the values, and rounds them")
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (s *sink) respellValue(ctx context.Context, t *table, r *record, p *param) 
 		}
 	}
 	if p.respells = schema; p.column.IsInteger() {
-		s.noteRows(t.Table, p.column.Name, "stores text such as 007 as a number; a text type would keep it")
+		s.raise(textAsNumber, t.Table, p.column.Name, "stores text such as 007 as a number")
 	}
 	return nil
 }

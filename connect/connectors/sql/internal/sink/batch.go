@@ -17,6 +17,13 @@ type batch struct {
 	changes []*change
 	tables  []*table // the descriptions that the values were checked against
 	omitted map[tableColumn]*omissions
+
+	index     int          // of the record that is being planned
+	captured  bool         // it has a change from change capture
+	overtaken map[int]bool // the records that earlier attempts have found to be obsolete
+	orders    map[database.Table]*tableOrder
+	unmixed   map[*tableOrder]bool // a truncation removes their rows of unknown sources
+	positions []*change            // of [positionsTable]
 }
 
 // recordError is an error that a record causes before it reaches a table.
@@ -24,6 +31,14 @@ type recordError struct{ error }
 
 // Unwrap returns the underlying error.
 func (e recordError) Unwrap() error { return e.error }
+
+// ignoreRecordFault returns err unless a record has caused it, which does not matter for one that is skipped.
+func ignoreRecordFault(err error) error {
+	if errors.As(err, new(recordError)) || errors.As(err, new(migrationError)) {
+		return nil
+	}
+	return err
+}
 
 // migrationError is the error of a record that does not fit its table because the source has changed. It stops the task, unless it wraps
 // a [recordError].
@@ -43,10 +58,14 @@ const maxAttempts = 32
 // write writes records in one transaction, and calls beforeCommit inside it. The outcome, success or failure, is
 // accepted only after verifying that the tables still match their cached descriptions.
 func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit func(*sql.Tx) error) error {
+	overtaken := map[int]bool{}
 	for range maxAttempts {
-		var b batch
+		b := batch{overtaken: overtaken, unmixed: map[*tableOrder]bool{}}
 		err := s.plan(ctx, &b, records)
-		if err = cmp.Or(s.saveTypes(ctx), s.saveSeen(ctx), s.saveNotes(ctx), err); err == nil {
+		if err == nil {
+			err = s.orderRows(ctx, &b)
+		}
+		if err = cmp.Or(s.saveTypes(ctx), s.saveSeen(ctx), s.saveSources(ctx, &b), err); err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
 		s.endKeys(err == nil)
@@ -57,8 +76,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
+			s.commitOrders(&b)
 			s.checkOmissions(ctx, &b)
-			_ = s.saveNotes(ctx) // the rows are committed, so the write must not fail; the next one tries again
 			return nil
 		}
 		if errors.Is(err, errAltered) {
@@ -69,7 +88,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		case stale != nil && plugin.BadRecords(err) != nil:
 			return stale
 		default:
-			return s.redact(err)
+			return s.explainForeignKey(&b, len(records), err)
 		}
 	}
 	return errAltered
@@ -79,7 +98,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) error {
 	var bad []error
 	for i, r := range records {
-		name, row, err := s.read(ctx, r)
+		b.index = i
+		name, row, err := s.read(ctx, b, r)
 		if row != nil {
 			err = s.add(ctx, b, name, row, len(records)-i)
 		}
@@ -106,18 +126,33 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if t != nil && !slices.Contains(b.tables, t) {
 		b.tables = append(b.tables, t)
 	}
-	if t == nil || err != nil {
+	if t != nil && err == nil {
+		b.captured, err = b.captured || r.captured, s.checkEffects(ctx, t, r)
+	}
+	switch {
+	case err == nil && r.kind == truncate:
+		return s.addTruncation(ctx, b, t, r)
+	case t == nil && err == nil && r.placed.store: // a deletion, which older records must not undo
+		s.addEarlyDeletion(b, r)
+		return nil
+	case t == nil || err != nil:
 		return err
 	}
+	return s.addToTable(ctx, b, t, r, remaining)
+}
+
+func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, remaining int) error {
 	if r.mismatchedKey != "" {
-		s.note(t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. It is taken from the value, "+
-			"as before, so a tombstone does not find it. "+
-			"A new connector would take it from the key; to do the same, drop the field with ReplaceField")
+		s.raise(keyFromValue, t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. "+
+			"It is taken from the value, as before, so a tombstone does not find it")
 	}
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
 		return err
 	}
 	missing, err := s.adapt(t, r)
+	if err == nil {
+		err = s.addKeyChange(ctx, b, t, r)
+	}
 	if err == nil {
 		err = s.appendRow(ctx, b, t, r, remaining)
 	}
@@ -138,17 +173,20 @@ func (s *sink) appendRow(ctx context.Context, b *batch, t *table, r *record, rem
 		return err
 	}
 	if n := len(b.changes); n > 0 && b.changes[n-1].statement == st {
-		return s.addRow(ctx, b.changes[n-1], r)
+		err = s.addRow(ctx, b.changes[n-1], r)
+	} else {
+		c := &change{statement: st}
+		if n == 0 { // most batches are one change
+			c.values = make([]any, 0, remaining*len(st.params))
+		}
+		if err = s.addRow(ctx, c, r); err == nil {
+			b.changes = append(b.changes, c)
+		}
 	}
-	c := &change{statement: st}
-	if len(b.changes) == 0 { // most batches are one change
-		c.values = make([]any, 0, remaining*len(st.params))
+	if err == nil && r.placed.check && r.kind != truncate {
+		s.addPosition(b, b.changes[len(b.changes)-1], r)
 	}
-	if err := s.addRow(ctx, c, r); err != nil {
-		return err
-	}
-	b.changes = append(b.changes, c)
-	return nil
+	return err
 }
 
 // commit executes a batch in one transaction.
@@ -173,12 +211,17 @@ func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	tx, err := conn.BeginTx(ctx, nil)
+	tx, err := s.db.begin(ctx, conn, s.asReplica)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // no-op after a commit
-	switch c, err := s.db.run(ctx, &transaction{tx, conn, map[string]*sql.Stmt{}, bulk}, b.changes); {
+	open := &transaction{tx, conn, map[string]*sql.Stmt{}, bulk}
+	c, err := s.db.run(ctx, open, b.changes)
+	if err == nil && len(b.positions) > 0 {
+		c, err = s.db.run(ctx, open, b.positions)
+	}
+	switch {
 	case errors.Is(err, errBulk):
 		return err
 	case err != nil:
@@ -210,6 +253,8 @@ func (s *sink) classify(err error, c *change) error {
 		return plugin.BadRecord(-1, err)
 	case c == nil:
 		return err
+	case c.kind == stage:
+		return fmt.Errorf("%w; the sink's user needs the privilege to create temporary tables", err)
 	}
 	privileges := map[string]string{
 		insert: "INSERT", upsert: "SELECT, INSERT, UPDATE", update: "SELECT, UPDATE", remove: "SELECT, DELETE", truncate: "DELETE",

@@ -32,7 +32,7 @@ type param struct {
 	field  int
 	column *coerce.Column
 	isEnum bool
-	caveat *caveat // nil if there is none, or its note was given
+	caveat *caveat // nil if there is none, or its condition was raised
 
 	// The column is known to round, respell or shorten values of these schemas, and may.
 	rounds, respells, shortens *plugin.Schema
@@ -201,8 +201,7 @@ func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) err
 func (s *sink) compose(st *statement, all, key, cleared []field) {
 	name := database.Quoted(s.db, st.table.Table)
 	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
-		s.note(st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted; "+
-			"give the user BYPASSRLS, or a policy for all rows")
+		s.raise(rowSecurity, st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted")
 	}
 	switch st.kind {
 	case truncate:
@@ -283,7 +282,7 @@ func (s *sink) updatable(t *table, all, key []field) []field {
 	return slices.DeleteFunc(s.writable(t, all), func(f field) bool {
 		isKey := slices.Contains(key, f)
 		if f.Identity && !isKey {
-			s.note(t.Table, f.Name, "is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
+			s.raise(identityNotUpdated, t.Table, f.Name, "is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
 		}
 		return isKey || f.Identity
 	})

@@ -27,6 +27,10 @@ type eventSink struct {
 	log  strings.Builder
 	note string // in the status
 	plugin.Sink
+
+	// These outlast a task once [eventSink.resume] has set them.
+	state      *memoryState
+	conditions plugin.Conditions
 }
 
 func newEventSink(t *testing.T, statements ...string) *eventSink {
@@ -53,7 +57,8 @@ func (e *eventSink) start(settings ...string) *eventSink {
 	log := slog.New(slog.NewTextHandler(&e.log, nil))
 	e.note = ""
 	s, err := openSink(e.t.Context(), plugin.Task{
-		Connector: "c", Config: e.config(settings...), Log: log, Backlog: func(_ int64, note string) { e.note = note },
+		Connector: "c", Config: e.config(settings...), Log: log, Conditions: e.conditions,
+		Backlog: func(_ int64, note string) { e.note = note },
 	})
 	if err != nil {
 		e.t.Fatal(err)
@@ -82,7 +87,7 @@ func (e *eventSink) dump() string {
 		return all
 	}
 	var tables []string
-	for _, name := range query("SELECT name FROM sqlite_master WHERE type = 'table' AND name <> 'weir_offsets' ORDER BY 1") {
+	for _, name := range query("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'weir_%' ORDER BY 1") {
 		columns := query("SELECT name FROM pragma_table_info('" + name + "')")
 		line := `coalesce("` + strings.Join(columns, `", '-') || ' ' || coalesce("`) + `", '-')`
 		rows := query(`SELECT '' || ` + line + ` FROM "` + strings.ReplaceAll(name, `"`, `""`) + `" ORDER BY 1`)

@@ -87,15 +87,15 @@ func bytesLiteral(db database.Kind, value []byte) string {
 	return fmt.Sprintf("X'%x'", value)
 }
 
-// noteUnfilled is called for a new column whose field does not say what the older rows have. It adds a note if the table has rows, and
-// is kept equal to another by key.
-func (s *sink) noteUnfilled(ctx context.Context, t database.Table, r *record, i int) {
+// reportUnfilled is called for a new column whose field does not say what the older rows have. It raises a condition if the table has
+// rows, and is kept equal to another by key.
+func (s *sink) reportUnfilled(ctx context.Context, t database.Table, r *record, i int) {
 	first, known := r.firstType(i)
 	if (r.kind == insert || r.clears) && !r.captured || known && first.Kind == "" { // the older rows had the field, and it was null
 		return
 	}
 	// The statement that adds the column reports what is wrong with the table.
 	if found, _ := queryText(ctx, s.db, "SELECT 1 FROM "+database.Quoted(s.db, t)+" LIMIT 1"); found != "" || r.first != nil && r.first.changed {
-		s.noteRows(t, r.names[i], "was added without a default, so the older rows have null; if the source's rows have values, take a snapshot")
+		s.raise(columnNotFilled, t, r.names[i], "was added without a default, so the older rows have null")
 	}
 }

@@ -68,7 +68,7 @@ func TestColumnWithoutASchemaGetsANote(t *testing.T) {
 			for batch := range slices.Chunk(records, batchSize) {
 				e.mustWrite(batch...)
 			}
-			if strings.HasPrefix(e.note, "column b of table t was added without a default") != noted {
+			if strings.HasPrefix(e.note, "The column b of table t was added without a default") != noted {
 				t.Errorf("after %s, in batches of %d, the note is %q", first, batchSize, e.note)
 			}
 		}

@@ -105,12 +105,11 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 	}
 	statements, err := s.createStatements(ctx, name, r)
 	if err == nil {
-		err = s.clearKeyOrder(ctx, name)
+		err = s.resolveRows(ctx, name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.forgetNotes(name)
 	err = s.execDDL(ctx, "CREATE", name, statements...)
 	for i := range r.names {
 		r.setFirstType(i, err == nil)
@@ -229,7 +228,7 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 		}
 		definition += " DEFAULT " + literal
 	} else if schema == nil || !schema.Optional {
-		s.noteUnfilled(ctx, name, r, i)
+		s.reportUnfilled(ctx, name, r, i)
 	}
 	return s.execDDL(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
 }

@@ -8,13 +8,12 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // When the source widens a key column, the bytes of a row's key change, and its later records go to another partition. A sink that is
 // behind can then read a row's newer record before an older one. So it remembers the keys that it has written since the change, and
-// skips their older records. Where it cannot, the status says so.
+// skips their older records. Where it cannot, it raises a condition. Records with an envelope do not need this; see order.go.
 
 const (
 	keyTypesKey    = "key types of " // followed by a table and a topic; the value is a [keyTypes] as JSON
@@ -178,12 +177,12 @@ func (s *sink) loadKeyTypes(ctx context.Context, at tableTopic) (*keyTypes, erro
 		clear(s.keyTypes)
 	}
 	s.keyTypes[at] = k
-	s.noteKeyOrder(at, k)
+	s.reportKeyOrder(at, k)
 	return k, nil
 }
 
 func (s *sink) saveKeyTypes(ctx context.Context, at tableTopic, k *keyTypes) error {
-	s.noteKeyOrder(at, k)
+	s.reportKeyOrder(at, k)
 	err := s.saveState(ctx, at.stateKey(keyTypesKey), k)
 	if err != nil {
 		delete(s.keyTypes, at)
@@ -191,16 +190,14 @@ func (s *sink) saveKeyTypes(ctx context.Context, at tableTopic, k *keyTypes) err
 	return err
 }
 
-func (s *sink) noteKeyOrder(at tableTopic, k *keyTypes) {
-	text := ""
+func (s *sink) reportKeyOrder(at tableTopic, k *keyTypes) {
 	if k.Unordered {
-		text = fmt.Sprintf("table %s may have outdated rows, because the type of the key changed while the sink was behind on several "+
-			"partitions; let it catch up, drop the table, and take a snapshot of the source table", at.table)
+		s.raise(rowsOutOfOrder, at.table, "", "may have outdated rows, because the type of the key changed while the sink was behind on "+
+			"several partitions")
 	}
-	s.notes.Set(notes.Key{Table: at.table.String(), Kind: keyTypesKey + at.topic}, text)
 }
 
-// clearKeyOrder removes the note about a table that is created again.
+// clearKeyOrder forgets that a table may have outdated rows, once it has none.
 func (s *sink) clearKeyOrder(ctx context.Context, name database.Table) error {
 	for at, k := range s.keyTypes {
 		if at.table == name && k.Unordered {

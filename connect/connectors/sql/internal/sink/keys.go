@@ -15,11 +15,12 @@ const debeziumClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
 // Connector writes topics into tables.
 func Connector() plugin.Connector {
 	return plugin.Connector{
-		Class:   "io.confluent.connect.jdbc.JdbcSinkConnector",
-		Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink", "sql-sink"},
-		Doc:     "Writes records into tables of PostgreSQL, MySQL, MariaDB or SQLite: inserts, upserts, updates and deletes, each exactly once.",
-		Keys:    sinkKeys(),
-		Check:   checkSink, Move: moveOffsets, Sink: openSink,
+		Class:      "io.confluent.connect.jdbc.JdbcSinkConnector",
+		Aliases:    []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink", "sql-sink"},
+		Doc:        "Writes records into tables of PostgreSQL, MySQL, MariaDB or SQLite: inserts, upserts, updates and deletes, each exactly once.",
+		Keys:       sinkKeys(),
+		Conditions: conditionTypes(),
+		Check:      checkSink, Move: moveOffsets, Sink: openSink,
 	}
 }
 
@@ -79,7 +80,12 @@ func writeKeys() []plugin.Key {
 			Name: "delete.enabled", Type: plugin.Flag, Default: "false",
 			Doc: "Whether a record without a value, or Debezium's delete event, deletes the row with its key.",
 		},
-		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes all rows of its table."},
+		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes the rows of its table."},
+		{
+			Name: replicaKey, Type: plugin.Flag, Default: "false",
+			Doc: "Whether the sink writes without checking foreign keys or running their cascades, and in PostgreSQL without running triggers. " +
+				"Use it for a copy that has the schema of its source.",
+		},
 		{
 			Name: "exactly.once", Type: plugin.Flag, Default: "true",
 			Doc: "Whether offsets are stored in the table " + offsetsTable + " of the database, in the same transaction as the records, " +
@@ -213,6 +219,11 @@ func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return append(problems, plugin.Problem{Key: "connection.url", Text: err.Error()})
 	}
 	defer func() { _ = db.Close() }()
+	if c.Flag(replicaKey) {
+		if err := db.checkReplica(ctx); err != nil {
+			return append(problems, plugin.Problem{Key: replicaKey, Text: err.Error()})
+		}
+	}
 	if c.Flag("exactly.once") {
 		if err := createOffsets(ctx, db); err != nil {
 			return append(problems, plugin.Problem{Key: "exactly.once", Text: err.Error()})

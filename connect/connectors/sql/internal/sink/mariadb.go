@@ -103,7 +103,7 @@ func (m mariadb) run(ctx context.Context, tx *transaction, changes []*change) (*
 	for _, c := range changes {
 		maxRows := 1
 		switch width := max(len(c.params), 1); c.kind {
-		case insert, upsert:
+		case insert, upsert, stage:
 			maxRows = min(maxInserts, m.MaxParams()/width)
 		case remove:
 			maxRows = maxDeletes

@@ -27,9 +27,6 @@ const (
 	keptMissingKey = "topics that kept missing fields"
 )
 
-const missingNote = "keeps its value when a record lacks the field. If each record is a whole row, set " + missingKey + "=" + clearMissing +
-	" and reset the connector's offsets; if records have only the changed fields, set " + missingKey + "=" + keepMissing
-
 // seenFields has the fields that the records of a topic have had for a table.
 type seenFields struct {
 	names   []string
@@ -102,7 +99,7 @@ func hasID(v plugin.Value) bool {
 	return found
 }
 
-// clearedFields returns the columns that a row clears, or gives a note for those that it leaves. all has the row's fields.
+// clearedFields returns the columns that a row clears, or raises a condition for those that it leaves. all has the row's fields.
 func (s *sink) clearedFields(t *table, r *record, all []field) (cleared []field) {
 	for _, name := range r.lacked {
 		c := s.column(t, name)
@@ -112,7 +109,7 @@ func (s *sink) clearedFields(t *table, r *record, all []field) (cleared []field)
 		case r.clears:
 			cleared = append(cleared, field{Column: c})
 		default:
-			s.note(t.Table, c.Name, missingNote)
+			s.raise(missingFieldKept, t.Table, c.Name, "keeps its value when a record lacks the field")
 		}
 	}
 	return cleared

@@ -147,16 +147,52 @@ func (s *sink) claimTable(ctx context.Context, t database.Table, from *plugin.Re
 		target = strings.ToLower(target)
 	}
 	other, err := s.claims.Claim(ctx, target+" by "+s.names.format, name, from.Origin.SourceTopic)
+	switch {
+	case err != nil:
+		return err
+	case other != "":
+		return s.shareTable(t, from, other, name, true)
+	case isCaptured(from, e) && e.Op != changeevent.Tombstone && from.Origin.SourceTopic != "":
+		return s.claimForSource(ctx, t, target, from, e)
+	}
+	return nil
+}
+
+// claimForSource detects that the table's name leaves out what distinguishes two captured tables, such as their schemas. That may be
+// meant to merge shards, so the task stops only if the format has left it out, and earlier releases have not merged the topics.
+func (s *sink) claimForSource(ctx context.Context, t database.Table, target string, from *plugin.Record, e *changeevent.Event) error {
+	name := from.Origin.SourceTopic
+	if e.Envelope {
+		name = string(e.AppendTable(nil))
+	}
+	other, err := s.claims.Claim(ctx, target+" from its source", name, from.Origin.SourceTopic)
 	if err != nil || other == "" {
 		return err
 	}
-	problem := fmt.Sprintf("is the table of both %s and %s; name a table for topic %s in topics.to.tables.mapping, "+
-		"which may be the same one", other, name, from.Topic)
-	if (s.keys.mode == noKey || s.keys.mode == kafkaKey || s.mode == insert && !s.deletes) && !s.truncates {
-		s.note(t, "", problem)
+	merged, key := false, mergedKey+target
+	if err := s.loadState(ctx, key, &merged); err != nil {
+		return err
+	}
+	if !merged && slices.Contains(s.history.resumed, from.Origin.SourceTopic) {
+		if merged, err = true, s.saveState(ctx, key, true); err != nil {
+			return err
+		}
+	}
+	return s.shareTable(t, from, other, name, !merged && len(s.names.sourceFields) > 0 && from.Topic == from.Origin.SourceTopic)
+}
+
+// mergedKey is followed by a table. The value is true if an earlier release has written several source tables into it.
+const mergedKey = "merges sources into "
+
+// shareTable stops the task if it may and rows could replace each other, and otherwise raises a condition.
+func (s *sink) shareTable(t database.Table, from *plugin.Record, first, second string, mayStop bool) error {
+	problem := "is the table of both " + first + " and " + second
+	if !mayStop || (s.keys.mode == noKey || s.keys.mode == kafkaKey || s.mode == insert && !s.deletes) && !s.truncates {
+		s.raise(tableShared, t, "", problem+", which comes as topic "+from.Topic)
 		return nil
 	}
-	return migrationError{fmt.Errorf("rows would replace each other: table %s %s", t, problem)}
+	return migrationError{fmt.Errorf("rows would replace each other: table %s %s; name a table for topic %s in topics.to.tables.mapping, "+
+		"which may be the same one", t, problem, from.Topic)}
 }
 
 // foldUnquoted folds a qualified name, except for the parts that the user wrote in quotes.

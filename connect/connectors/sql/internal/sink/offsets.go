@@ -66,6 +66,7 @@ type offsetSink struct {
 
 // Kept implements plugin.Keeper.
 func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	k.assigned.add(partitions)
 	rows, err := k.db.QueryContext(ctx,
 		"SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.Placeholder(1),
 		k.connector)
@@ -157,6 +158,11 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 	defer func() { _ = db.Close() }()
 	if err := createOffsets(ctx, db); err != nil {
 		return err
+	}
+	if next == nil {
+		if err := deletePositions(ctx, db, name); err != nil {
+			return err
+		}
 	}
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {

@@ -40,11 +40,15 @@ type record struct {
 	mismatchedKey string      // a key column whose data differs between the record's key and value
 	captured      bool        // it comes from change capture
 	partial       bool        // unchanged long values are left out
-	omitted       []string    // those of their columns that have no note yet
+	omitted       []string    // those of their columns that have no condition yet
 	lacked        []string    // fields that earlier records have had
 	clears        bool        // the columns of those are cleared
 	topic         string      // as it was read
 	first         *firstTypes // nil unless the types are tracked
+
+	placed     placement
+	fromBinlog bool
+	movedKey   plugin.Value // the old or new key of a row whose key has changed
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -56,14 +60,13 @@ func (r *record) set(name string, s *plugin.Schema, data any) {
 }
 
 // read converts a record to a row and returns its table. The row is nil on error, and for a record that changes nothing.
-func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table, r *record, err error) {
+func (s *sink) read(ctx context.Context, b *batch, from *plugin.Record) (t database.Table, r *record, err error) {
 	e, err := s.event(from)
 	if err != nil {
 		return t, nil, recordError{err}
 	}
 	if reason := s.skipReason(&e); reason != "" {
-		s.noteSkipped(from.Topic, &e, reason)
-		return t, nil, nil
+		return t, nil, s.reportSkipped(ctx, from, &e, reason, len(b.changes) > 0)
 	}
 	if r, err = s.row(from, &e); err != nil {
 		return t, nil, s.explainRowError(ctx, from, &e, err)
@@ -71,7 +74,7 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	if t, err = s.tableOf(ctx, from, &e); err != nil {
 		return t, nil, err
 	}
-	if superseded, err := s.isSuperseded(ctx, t, from, r); superseded || err != nil {
+	if outdated, err := s.isOutdated(ctx, b, t, from, &e, r); outdated || err != nil {
 		return t, nil, err
 	}
 	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
@@ -85,10 +88,26 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	return t, r, nil
 }
 
+// isOutdated reports whether a newer change from another partition has made a record obsolete.
+func (s *sink) isOutdated(
+	ctx context.Context, b *batch, t database.Table, from *plugin.Record, e *changeevent.Event, r *record,
+) (bool, error) {
+	if r.captured {
+		r.fromBinlog, r.movedKey = e.IsFromBinlog(), movedKey(from, e)
+	}
+	if truncated, err := s.place(ctx, b, t, from, e, r); truncated || err != nil || b.overtaken[b.index] {
+		return true, err
+	}
+	if r.placed.exact {
+		return false, nil
+	}
+	return s.isSuperseded(ctx, t, from, r)
+}
+
 // tableOf returns the name of an event's table.
 func (s *sink) tableOf(ctx context.Context, from *plugin.Record, e *changeevent.Event) (database.Table, error) {
 	topic := from.Topic
-	s.route = s.names.appendKey(s.route[:0], topic, e)
+	s.route = s.names.appendKey(append(append(s.route[:0], from.Origin.SourceTopic...), 0), topic, e)
 	t, known := s.routes[string(s.route)]
 	if known {
 		return t, nil
@@ -150,7 +169,7 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 // row converts an event that is not skipped to a row, which is valid until the next call.
 func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if e.Op == changeevent.Truncate {
-		return &record{kind: truncate}, nil
+		return &record{kind: truncate, captured: true}, nil
 	}
 	r := &s.current
 	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], topic: from.Origin.SourceTopic}

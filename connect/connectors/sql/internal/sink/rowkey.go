@@ -29,11 +29,13 @@ func (s *sink) checkKey(t *table, r *record) error {
 		columns = append(columns, name)
 	}
 	if t.isUnique(columns) || r.kind != upsert && t.ownsKey(columns) {
+		s.resolve(keyNotUnique, t.Table, "")
 		return nil
 	}
 	exist := !slices.ContainsFunc(columns, func(name string) bool { return s.column(t, name) == nil })
 	if exist && !r.captured && s.mode != upsert { // the user may mean to update all rows with a value
-		s.note(t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, so a record updates or deletes every row that matches")
+		s.raise(keyNotUnique, t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, "+
+			"so a record updates or deletes every row that matches")
 		return nil
 	}
 	return migrationError{fmt.Errorf("table %s has %s, but the records have %s; drop the table or change its key "+

@@ -9,8 +9,8 @@ import (
 	"log/slog"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
@@ -23,7 +23,8 @@ const (
 	update = "update"
 
 	remove   = "delete"
-	truncate = "truncate" // deletes all rows
+	truncate = "truncate"                         // deletes all rows
+	stage    = "list the keys of a truncation of" // in a temporary table
 	// ensure inserts a row only if its key does not exist.
 	ensure = "insert missing row into"
 )
@@ -38,9 +39,11 @@ type sink struct {
 	create      bool
 	evolve      bool
 	exactlyOnce bool // offsets are stored in the same database as the rows
+	asReplica   bool
+	tolerates   bool // the worker skips records that fail
 
 	history  history
-	routes   map[string]database.Table // keyed by [naming.appendKey]
+	routes   map[string]database.Table // keyed by the topic that was read and [naming.appendKey]
 	route    []byte                    // buffer for the routes key
 	current  record                    // buffer for the row being planned
 	tables   map[database.Table]*table
@@ -48,12 +51,16 @@ type sink struct {
 	firsts   map[tableTopic]*firstTypes
 	keyTypes map[tableTopic]*keyTypes
 
+	assigned       assignment
+	orders         map[database.Table]*tableOrder
+	positions      *statement // stores a position; nil until a table needs that
+	lacksPositions bool       // the user may not store them
+
 	seen        map[tableTopic]*seenFields
 	keptMissing []string // topics; see [sink.restoreKeptMissing]
 
-	notes   *notes.Notes
-	warned  map[warningKey]bool
-	lasting lastingNotes
+	conditions conditions.Set
+	warned     map[warningKey]bool
 }
 
 func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -70,9 +77,10 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
 	basic := enumValue(c, "schema.evolution") == "basic"
 	s := &sink{
-		mapping: m, db: db, log: t.Log, connector: t.Connector, notes: notes.New(t.Log, "the tables may differ from the records", t.Backlog),
+		mapping: m, db: db, log: t.Log, connector: t.Connector, conditions: conditions.Of(&t, conditionTypes()),
 		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
+		asReplica: c.Flag(replicaKey), tolerates: enumValue(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
 		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*keyTypes{}, seen: map[tableTopic]*seenFields{},
 	}
@@ -80,15 +88,20 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if s.exactlyOnce {
 		opened, err = newOffsetSink(ctx, s)
 	}
+	if err == nil && s.asReplica {
+		err = db.checkReplica(ctx)
+	}
 	if err == nil {
 		err = s.readHistory(ctx, c)
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+	var ignored []plugin.TaskCondition
 	for _, p := range m.names.unsupported {
-		s.notes.Set(notes.Key{Kind: p.Key + p.Text}, p.Key+" has no effect: "+p.Text)
+		ignored = append(ignored, plugin.TaskCondition{Column: p.Key, Text: p.Key + " has no effect: " + p.Text + "."})
 	}
+	s.conditions.Replace(settingIgnored, ignored...)
 	return opened, nil
 }
 
@@ -101,7 +114,10 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 	if err := s.restoreKeptMissing(ctx); err != nil {
 		return err
 	}
-	return s.restoreNotes(ctx)
+	if err := s.convertReleasedNotes(ctx); err != nil {
+		return err
+	}
+	return s.resolveEmptyTables(ctx)
 }
 
 // Write implements plugin.Sink.

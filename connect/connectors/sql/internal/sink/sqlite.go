@@ -22,11 +22,11 @@ func (sqlite) describe(ctx context.Context, db *database.DB, t *table) error {
 		WHERE l."unique" AND NOT l.partial ORDER BY l.name`, t.Name)
 }
 
-// version is the definition of the table and its indexes. For a view, whose types are those of other tables, it is the version
-// of the whole schema.
+// version is the definition of the table, its indexes and its triggers. For a view, whose types are those of other tables, it is the
+// version of the whole schema.
 func (sqlite) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
 	return queryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql ||
-			coalesce((SELECT group_concat(i.sql) FROM sqlite_master i WHERE i.type = 'index' AND i.tbl_name = t.name), '') END
+			coalesce((SELECT group_concat(i.sql) FROM sqlite_master i WHERE i.type <> 'table' AND i.tbl_name = t.name), '') END
 		FROM sqlite_master t WHERE name = ? COLLATE NOCASE AND type IN ('table', 'view')`, t.Name)
 }
 

@@ -24,6 +24,7 @@ type table struct {
 	uniqueKeys     [][]string                // the columns of each unique index
 	hidesKeys      bool                      // it is a view, or the user may not see its indexes
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
+	effects        *effects                  // nil until a captured change has arrived
 	bulk           bulkState                 // for PostgreSQL
 
 	// These are set for MariaDB and MySQL.
@@ -74,6 +75,7 @@ func (s *sink) describe(ctx context.Context, name database.Table) (*table, error
 	if stored != name {
 		s.warnOnce(t, stored.Name, "the table name is too long and is truncated to 63 bytes")
 	}
+	s.resolveByDefinition(t)
 	s.tables[name] = t
 	return t, nil
 }

@@ -11,8 +11,8 @@ import (
 
 // PostgreSQL leaves a long value out of an update that did not change it. An existing row keeps the value, but a new row lacks it.
 
-const lacksValueNote = "may lack long values: a record omits one that did not change, and a new row, also one whose key changed, " +
-	"does not get it. Set REPLICA IDENTITY FULL on the source table, and take a snapshot"
+const lacksLongValues = "may lack long values: a record omits one that did not change, and a new row, also one whose key changed, " +
+	"does not get it"
 
 const unchangedAdvice = "the table lacks the row, and the record lacks a long value that did not change. Copy the row into the table, " +
 	"or set errors.tolerance=all; REPLICA IDENTITY FULL on the source table prevents this"
@@ -27,9 +27,11 @@ func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
 	for _, i := range slices.Backward(unchanged) {
 		c := s.column(t, r.names[i])
 		switch {
-		case r.kind == insert, r.kind == upsert && c.HasDefault: // a default cannot be told from the value
-			s.noteRows(t.Table, c.Name, lacksValueNote)
-		case !s.warned[warningKey{t.Table, c.Name, lacksValueNote}]:
+		case r.kind == insert:
+			s.raise(longValueMissing, t.Table, c.Name, lacksLongValues)
+		case r.kind == upsert && c.HasDefault: // a default cannot be told from the value
+			s.raise(longValueUncertain, t.Table, c.Name, lacksLongValues)
+		case !s.warned[warningKey{t.Table, c.Name, longValueMissing}]:
 			r.omitted = append(r.omitted, c.Name)
 		}
 		if _, isText := r.values[i].(string); r.kind == insert && isText && isTextColumn(c) {
@@ -101,7 +103,7 @@ func (s *sink) addOmissions(b *batch, r *record) {
 	}
 }
 
-// checkOmissions gives a note if an upsert of a written batch has inserted a row without a long value. That value is never null in the
+// checkOmissions raises a condition if an upsert of a written batch has inserted a row without a long value. That value is never null in the
 // source, so a null shows it.
 func (s *sink) checkOmissions(ctx context.Context, b *batch) {
 	const maxKeys = 256 // in one query
@@ -115,9 +117,11 @@ func (s *sink) checkOmissions(ctx context.Context, b *batch) {
 				" IS NULL AND ("+strings.Join(conditions, " OR ")+") LIMIT 1", values...)
 			if err != nil { // the rows are committed, so the write must not fail
 				s.log.Debug("cannot check for missing long values", slog.String("table", at.table.String())) // the error may quote keys
+				s.raise(longValueUncertain, at.table.Table, at.column, lacksLongValues)
+				break
 			}
-			if err != nil || found != "" {
-				s.noteRows(at.table.Table, at.column, lacksValueNote)
+			if found != "" {
+				s.raise(longValueMissing, at.table.Table, at.column, lacksLongValues)
 				break
 			}
 		}

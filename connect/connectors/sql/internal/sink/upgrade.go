@@ -106,10 +106,10 @@ func (s *sink) resolveTable(ctx context.Context, topic string, current database.
 		return current, fmt.Errorf("check whether the connector wrote the table %s: %w", legacy, err)
 	}
 	if !keep {
+		s.resolve(legacyTableName, legacy, "")
 		return current, nil
 	}
-	s.note(legacy, "", "is written as before, but a new connector would write "+current.String()+"; "+
-		"to switch, stop the connector and rename the table")
+	s.raise(legacyTableName, legacy, "", "is written as before, but a new connector would write "+current.String())
 	return legacy, nil
 }
 

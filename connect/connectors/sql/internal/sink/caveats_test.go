@@ -19,7 +19,8 @@ func TestStatusNotes(t *testing.T) {
 		values        []string // the fields of each record
 		want          string
 	}{
-		"truncate":           {values: []string{`"op":"t","source":{"table":"t"}`}, want: "stay in its table: a truncate event needs"},
+		"truncate":           {values: []string{`"id":1`, `"op":"t","source":{"table":"t"}`}, want: "stay in its table: a truncate event needs"},
+		"truncate, no rows":  {values: []string{`"op":"t","source":{"table":"t"}`}},
 		"schema change":      {values: []string{`"ddl":"x","source":{"table":"t"}`}},
 		"unchanged, old row": {values: []string{`"id":1,"v":"long"`, `"id":1,` + unchanged}},
 		"unchanged, new row": {values: []string{`"id":1,"v":"long"`, `"id":1,` + unchanged, `"id":2,` + unchanged}, want: "v of table t may lack"},

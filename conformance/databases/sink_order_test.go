@@ -1,0 +1,139 @@
+package databases
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// events makes the change events of a MySQL connector, in the order of its calls. Each table has a topic of its name.
+type events struct{ clock int64 }
+
+func (e *events) next(table string, partition int32, op string, fields ...any) *plugin.Record {
+	e.clock++
+	row, part := object(fields...), map[bool]string{true: "before", false: "after"}[op == "d"]
+	source := object("table", kind(plugin.String), table, "server_id", kind(plugin.Int64), int64(1))
+	r := &plugin.Record{
+		Topic: table, Partition: partition, Offset: e.clock, Time: time.UnixMilli(1000), Origin: plugin.Origin{SourceTopic: table},
+		Value: object("op", kind(plugin.String), op, part, row.Schema, row.Data, "source", source.Schema, source.Data, "ts_ns", kind(plugin.Int64), e.clock),
+	}
+	if op != "t" {
+		r.Key = object(fields[:len(fields)-3]...) // all but the last field
+	}
+	return r
+}
+
+func (e *events) row(table string, partition int32, op string, id, v int) *plugin.Record {
+	return e.next(table, partition, op, "id", kind(plugin.Int64), int64(id), "v", kind(plugin.Int64), int64(v))
+}
+
+// apply writes records without changing their topics and offsets.
+func (s *sink) apply(records ...*plugin.Record) {
+	s.d.t.Helper()
+	if err := s.sink.Write(s.d.t.Context(), records); err != nil {
+		s.d.t.Fatal(err)
+	}
+}
+
+func TestTruncationSparesNewerRowsAndOtherTables(t *testing.T) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+		var e events
+		row := func(table string, partition int32, id int) *plugin.Record {
+			return e.next(table, partition, "c", "id", kind(plugin.Int64), int64(id), "Name", kind(plugin.String), "it's",
+				"raw", kind(plugin.Bytes), []byte{0, 0xff}, "at", &plugin.Schema{Kind: plugin.Int64, Name: "io.debezium.time.MicroTimestamp"}, int64(1),
+				"v", kind(plugin.String), table)
+		}
+		settings := debeziumSink(map[string]string{"collection.name.format": "t"})
+		older, other, late := row("a", 1, -1), row("b", 0, -2), row("a", 2, -3)
+		emptied := e.next("a", 0, "t")
+		records := []*plugin.Record{older, other}
+		for id := range 2 * bulkRows {
+			records = append(records, row("a", 1, id))
+		}
+		s, note := db.notingSink(settings)
+		s.apply(records...)
+		s.apply(row("b", 0, -4), row("a", 1, -5), emptied, late)
+		equal(t, db.rows("SELECT v, count(*) AS n FROM t GROUP BY v ORDER BY v"), fmt.Sprint("v=a n=", 2*bulkRows+1), "v=b n=2")
+		wantNote(t, note, "")
+	})
+}
+
+func TestOlderChangeFromAnotherPartitionIsSkipped(t *testing.T) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+		var e events
+		var older, newer []*plugin.Record
+		for id := range 6 * bulkRows {
+			older, newer = append(older, e.row("t", 0, []string{"u", "d"}[id%2], id, 1)), append(newer, e.row("t", 1, "c", id, 2))
+		}
+		db.sink(debeziumSink(nil)).apply(newer...)
+		db.sink(debeziumSink(nil)).apply(append([]*plugin.Record{e.row("t", 1, "u", 0, 2)}, older...)...)
+		equal(t, db.rows("SELECT v, count(*) AS n FROM t GROUP BY v"), fmt.Sprint("v=2 n=", 6*bulkRows))
+	})
+}
+
+func TestCopyWithForeignKeys(t *testing.T)    { copyWithForeignKeys(t, "false") }
+func TestReplicaWithForeignKeys(t *testing.T) { copyWithForeignKeys(t, "true") }
+
+func copyWithForeignKeys(t *testing.T, replica string) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+		var e events
+		db.run("CREATE TABLE p (id int PRIMARY KEY, v int)",
+			"CREATE TABLE c (id int PRIMARY KEY, v int, FOREIGN KEY (v) REFERENCES p (id) ON UPDATE CASCADE ON DELETE CASCADE)")
+		s, note := db.notingSink(debeziumSink(map[string]string{"write.as.replica": replica}))
+		parent, child := e.row("p", 0, "c", 1, 0), e.row("c", 0, "c", 5, 1)
+		err := s.sink.Write(t.Context(), []*plugin.Record{child})
+		if (err == nil) != (replica == "true") || err != nil && (plugin.BadRecords(err) != nil || !strings.Contains(err.Error(), "write.as.replica")) {
+			t.Errorf("a child before its parent: %v", err)
+		}
+		deleted, created := e.row("p", 0, "d", 1, 0), e.row("p", 0, "c", 7, 0)
+		deleted.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: created.Key}}
+		created.Headers = []plugin.Header{{Name: "__debezium.oldkey", Value: deleted.Key}}
+		s.apply(parent, child, deleted, created)
+		equal(t, db.rows("SELECT id FROM p"), "id=7")
+		if replica == "true" && db.kind != "mariadb" {
+			equal(t, db.rows("SELECT v FROM c"), "v=1")
+		} else {
+			equal(t, db.rows("SELECT v FROM c"), "v=7")
+		}
+		wantNote(t, note, "table p is the parent of foreign keys that cascade to c")
+	})
+}
+
+func TestReplicaRunsNoTriggers(t *testing.T) {
+	db := open(t, "postgresql")
+	db.run("CREATE TABLE t (id int PRIMARY KEY, v int)", "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.v = 0; RETURN NEW; END'",
+		"CREATE TRIGGER stamp BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION stamp()")
+	var e events
+	s, note := db.notingSink(debeziumSink(nil))
+	s.apply(e.row("t", 0, "c", 1, 1))
+	wantNote(t, note, "table t has triggers")
+
+	s, note = db.notingSink(debeziumSink(map[string]string{"write.as.replica": "true"}))
+	s.apply(e.row("t", 0, "u", 1, 2))
+	equal(t, db.rows("SELECT v FROM t"), "v=2")
+	wantNote(t, note, "")
+	db.run("ALTER TABLE t ENABLE ALWAYS TRIGGER stamp")
+	s.apply(e.row("t", 0, "u", 1, 3))
+	wantNote(t, note, "table t has triggers")
+}
+
+func TestSinkWithFewPrivileges(t *testing.T) {
+	db := open(t, "postgresql")
+	user := db.name + "_writer"
+	db.run("CREATE ROLE "+user+" LOGIN", "REVOKE CREATE ON SCHEMA public FROM PUBLIC", "CREATE TABLE t (id int PRIMARY KEY, v int)", "GRANT ALL ON t TO "+user)
+	db.url = strings.Replace(db.url, "user="+db.server.Admin, "user="+user, 1)
+	_, err := db.trySink(debeziumSink(map[string]string{"exactly.once": "false", "write.as.replica": "true"}))
+	if err == nil || !strings.Contains(err.Error(), `GRANT SET ON PARAMETER session_replication_role TO "`+user) {
+		t.Errorf("as a replica: %v", err)
+	}
+	var e events
+	s, note := db.notingSink(debeziumSink(map[string]string{"exactly.once": "false"}))
+	emptied := e.next("t", 0, "t")
+	s.apply(e.row("t", 1, "c", 1, 1))
+	wantNote(t, note, "cannot use the table weir_positions")
+	s.apply(emptied)
+	wantNote(t, note, "table t has lost rows")
+}

@@ -1,0 +1,180 @@
+package sink
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Whatever can make a table differ from its source is a condition. Other differences between a table and its records are only logged.
+
+// warningKey identifies a warning by its text, or a condition by its code.
+type warningKey struct {
+	table      database.Table
+	name, text string
+}
+
+// isNew reports whether a warning is given for the first time in this run of the task.
+func (s *sink) isNew(key warningKey) bool {
+	if s.warned[key] {
+		return false
+	}
+	s.warned[key] = true
+	return true
+}
+
+// warnOnce logs a warning about a table or column.
+func (s *sink) warnOnce(t *table, name, text string) {
+	if s.isNew(warningKey{t.Table, name, text}) {
+		s.log.Warn("the table differs from the records", slog.String("table", t.String()), slog.String("name", name), slog.String("reason", text))
+	}
+}
+
+// conditionTable returns the name of a table in a condition, which [database.ParseTable] can read.
+func conditionTable(t database.Table) string {
+	if database.ParseTable(t.String()) == t {
+		return t.String()
+	}
+	return database.QuotedName(t)
+}
+
+// raise raises a condition whose subject is a column, or the table if column is "". It is cheap after the first call.
+func (s *sink) raise(code string, t database.Table, column, predicate string) {
+	if !s.isNew(warningKey{t, column, code}) {
+		return
+	}
+	subject := "The table "
+	if column != "" {
+		subject = "The column " + column + " of table "
+	}
+	s.conditions.Raise(plugin.TaskCondition{
+		Code: code, Table: conditionTable(t), Column: column, Text: subject + t.String() + " " + predicate + ".",
+	})
+}
+
+// resolve clears a condition.
+func (s *sink) resolve(code string, t database.Table, column string) {
+	delete(s.warned, warningKey{t, column, code})
+	s.conditions.Clear(plugin.TaskCondition{Code: code, Table: conditionTable(t), Column: column})
+}
+
+// resolveByDefinition clears the conditions whose cause a table's definition no longer has.
+func (s *sink) resolveByDefinition(t *table) {
+	for _, c := range s.conditions.All() {
+		column := database.Find(t.columns, c.Column)
+		if c.Table == conditionTable(t.Table) &&
+			(c.Code == rowSecurity && !t.rowSecurity || c.Code == identityNotUpdated && (column == nil || !column.Identity)) {
+			s.resolve(c.Code, t.Table, c.Column)
+		}
+	}
+}
+
+func isAboutRows(code string) bool {
+	return slices.ContainsFunc(rowConditions(), func(t plugin.ConditionType) bool { return t.Code == code })
+}
+
+// resolveRows clears the conditions about the rows of a table that has none left.
+func (s *sink) resolveRows(ctx context.Context, name database.Table) error {
+	s.conditions.ClearFunc(func(c plugin.TaskCondition) bool { return c.Table == conditionTable(name) && isAboutRows(c.Code) })
+	// The new rows can raise them again.
+	maps.DeleteFunc(s.warned, func(key warningKey, _ bool) bool { return key.table == name && isAboutRows(key.text) })
+	if t := s.tables[name]; t != nil {
+		t.statements = nil
+	}
+	return s.clearKeyOrder(ctx, name)
+}
+
+// resolveEmptyTables is resolveRows for the tables that were dropped or emptied while the task did not run.
+func (s *sink) resolveEmptyTables(ctx context.Context) error {
+	checked := map[string]bool{}
+	for _, c := range s.conditions.All() {
+		if !isAboutRows(c.Code) || checked[c.Table] {
+			continue
+		}
+		checked[c.Table] = true
+		if name := database.ParseTable(c.Table); s.lacksRows(ctx, name) {
+			if err := s.resolveRows(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// lacksRows reports whether a table is known to be missing or empty.
+func (s *sink) lacksRows(ctx context.Context, name database.Table) bool {
+	if columns, err := s.db.Columns(ctx, s.db, s.storedTable(name)); err != nil || len(columns) == 0 {
+		return err == nil
+	}
+	found, err := queryText(ctx, s.db, "SELECT count(*) FROM (SELECT 1 AS one FROM "+database.Quoted(s.db, name)+" LIMIT 1) head")
+	return err == nil && found == "0"
+}
+
+// reportSkipped reports that an event is skipped. pending reports whether earlier rows are planned but not written.
+func (s *sink) reportSkipped(ctx context.Context, from *plugin.Record, e *changeevent.Event, reason string, pending bool) error {
+	if reason != skipsTruncate && reason != skipsDelete {
+		if s.isNew(warningKey{name: from.Topic, text: reason}) {
+			s.log.Warn("records of this kind are skipped", slog.String("topic", from.Topic), slog.String("reason", reason))
+		}
+		return nil
+	}
+	if e.Op == changeevent.Tombstone && len(s.names.sourceFields) > 0 { // only the delete event before it names the table
+		return nil
+	}
+	t, err := s.tableOf(ctx, from, e)
+	if err != nil {
+		return ignoreRecordFault(err)
+	}
+	code := rowsNotDeleted
+	if reason == skipsTruncate {
+		if code = rowsNotTruncated; !pending && s.partitionsOf(from) == 1 && s.lacksRows(ctx, t) {
+			return nil
+		}
+	}
+	if s.isNew(warningKey{t, "", code}) {
+		s.conditions.Raise(plugin.TaskCondition{
+			Code: code, Table: conditionTable(t),
+			Text: "The rows that were removed from the source of topic " + from.Topic + " stay in its table: " + reason + ".",
+		})
+	}
+	return nil
+}
+
+// releasedNotesKey is where release a50876c4 has its notes about written rows in the connector's state.
+const releasedNotesKey = "notes about written rows"
+
+// convertReleasedNotes turns those notes into conditions, once.
+func (s *sink) convertReleasedNotes(ctx context.Context) error {
+	var notes []struct {
+		Table database.Table `json:"table"`
+		Text  string         `json:"text"`
+	}
+	if err := s.loadState(ctx, releasedNotesKey, &notes); err != nil || len(notes) == 0 {
+		return err
+	}
+	codes := map[string]string{
+		skipsTruncate: rowsNotTruncated, skipsDelete: rowsNotDeleted, " has less precision ": valuesRounded, " stores text such ": textAsNumber,
+		" may lack long values": longValueUncertain, " was added without ": columnNotFilled, " has the collation ": keyCollation,
+		" takes bytes, ": base64AsBytes, " looks like the base64 ": base64AsText,
+	}
+	for _, n := range notes {
+		text, _, _ := strings.Cut(n.Text, "; ") // the remedy follows
+		text, _, _ = strings.Cut(text, ". Set ")
+		c := plugin.TaskCondition{Table: conditionTable(n.Table), Text: "The " + text + "."}
+		if rest, found := strings.CutPrefix(text, "column "); found {
+			c.Column, _, _ = strings.Cut(rest, " of table ")
+		}
+		for words, code := range codes {
+			if c.Code = code; strings.Contains(text, words) {
+				s.conditions.Raise(c)
+			}
+		}
+	}
+	return s.saveState(ctx, releasedNotesKey, notes[:0])
+}

@@ -1,0 +1,339 @@
+package sink
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Kafka orders the changes of a table only within a partition. That is enough while each row stays in its partition, but a truncation
+// concerns all of them, and a row moves when partitions are added, when its key changes its type, or when it goes to another source table
+// with the same target. So for as long as a change can be overtaken, the sink stores the position of each row's latest change with the
+// rows (positions.go). It skips an older change from another partition, and a truncation spares the newer rows (truncate.go).
+//
+// A table with one partition stores nothing. With several partitions of one topic and without truncations, the sink stores positions only
+// until all partitions have passed the last point at which rows may have moved.
+
+// position is when a change left its source connector. That is the order that one partition would have had. The position in the
+// database's log would not do: it restarts after a failover, and says nothing about the rows of a snapshot.
+type position struct {
+	sent         int64 // the record's timestamp, in milliseconds
+	created, log int64 // see [changeevent.Event.Created]; 0 without an envelope
+}
+
+func (p position) before(q position) bool {
+	switch {
+	case p.created == 0 && q.created != 0: // a tombstone, which has nothing to add to its delete event
+		return p.sent <= q.sent
+	case q.created == 0:
+		return p.sent < q.sent
+	}
+	return cmp.Or(cmp.Compare(p.created, q.created), cmp.Compare(p.log, q.log)) < 0
+}
+
+func later(p, q position) position {
+	if p.before(q) || p == (position{}) {
+		return q
+	}
+	return p
+}
+
+// input is a partition from which a table gets records.
+type input struct {
+	plugin.Place
+	name string
+
+	offset   int64
+	at       position // of the last record; zero until this task has read one
+	deleted  bool     // that was a delete event, so a tombstone may follow
+	unstored position // of the last record whose position was not stored
+}
+
+// sourcesKey is followed by a table. The value is [tableSources] as JSON.
+const sourcesKey = "sources of "
+
+// tableSources says where the rows of a table come from.
+type tableSources struct {
+	Partitions map[string]int32 `json:"partitions"` // their number, by topic
+
+	// These are known only with truncate.enabled. Rows without a stored position are from the first table, unless Mixed is set: then
+	// the target had rows before.
+	Tables []string `json:"tables,omitempty"`
+	Mixed  bool     `json:"mixed,omitempty"`
+}
+
+// tableOrder is the progress of a table's inputs. A batch works on a copy, which replaces it at the commit.
+type tableOrder struct {
+	name database.Table
+	tableSources
+	unsaved bool
+
+	inputs []input
+	last   int // the index of the latest record's input
+
+	moved     position // no row has changed its partition after this, provided that all inputs have been read
+	doubtful  position // rows may have moved before this while no positions were stored
+	keySchema *plugin.Schema
+	keyTypes  string
+
+	opened    bool                // the positions table has been read
+	newest    position            // the greatest of each field among the stored positions
+	truncated map[string]position // by source table
+	unpruned  int                 // positions that were stored since the last pruning
+
+	rows []placedRow // of the batch
+}
+
+// assignment has the number of partitions of each topic, as far as the task was told. The consumer's goroutine adds to it.
+type assignment struct {
+	mu     sync.Mutex
+	counts map[string]int32
+}
+
+func (a *assignment) add(partitions []plugin.Place) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	counts := map[string]int32{}
+	maps.Copy(counts, a.counts)
+	for _, p := range partitions {
+		counts[p.Topic] = max(counts[p.Topic], p.Partition+1)
+	}
+	a.counts = counts
+}
+
+// get returns a map that does not change.
+func (a *assignment) get() map[string]int32 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.counts
+}
+
+// partitionsOf returns how many partitions a record's topic is known to have.
+func (s *sink) partitionsOf(from *plugin.Record) int32 {
+	return max(s.assigned.get()[from.Origin.SourceTopic], from.Partition+1)
+}
+
+// isOrdered reports whether the order of a record among those of other partitions matters, and can be known.
+func (s *sink) isOrdered(from *plugin.Record, r *record) bool {
+	return (r.captured || s.events != nil) && !from.Origin.Replay && !from.Time.IsZero() &&
+		(s.truncates || s.mode != insert && s.keys.mode != kafkaKey)
+}
+
+// orderOf returns the batch's copy of a table's order.
+func (s *sink) orderOf(ctx context.Context, b *batch, name database.Table, from *plugin.Record) (*tableOrder, error) {
+	if o := b.orders[name]; o != nil {
+		return o, nil
+	}
+	committed := s.orders[name]
+	if committed == nil {
+		committed = &tableOrder{name: name, tableSources: tableSources{Partitions: map[string]int32{}}, truncated: map[string]position{}}
+		if err := s.loadSources(ctx, committed, from); err != nil {
+			return nil, err
+		}
+	}
+	o := new(*committed)
+	o.inputs, o.Tables = slices.Clone(o.inputs), slices.Clone(o.Tables)
+	o.Partitions, o.truncated = maps.Clone(o.Partitions), maps.Clone(o.truncated)
+	assigned := s.assigned.get()
+	for topic, before := range o.Partitions {
+		// The producer may have used the new number before the task heard of it. A multiple moves rows only to new partitions.
+		if n := assigned[topic]; n > before && n%before != 0 {
+			for i := range o.inputs {
+				o.doubtful = later(o.doubtful, o.inputs[i].unstored)
+			}
+		}
+		o.addInputs(topic, assigned[topic])
+	}
+	if b.orders == nil {
+		b.orders = map[database.Table]*tableOrder{}
+	}
+	b.orders[name] = o
+	return o, nil
+}
+
+// loadSources finds the inputs of a table: those of earlier runs, and the topics that the configuration merges into it.
+func (s *sink) loadSources(ctx context.Context, o *tableOrder, from *plugin.Record) error {
+	var stored tableSources
+	if err := s.loadState(ctx, sourcesKey+database.QuotedName(o.name), &stored); err != nil {
+		return err
+	}
+	for topic, n := range stored.Partitions {
+		if s.history.subscribed == nil || s.history.subscribed.MatchString(topic) {
+			o.addInputs(topic, n)
+		}
+	}
+	if o.unsaved = !s.truncates && len(stored.Tables) > 0; s.truncates {
+		o.Tables, o.Mixed = stored.Tables, stored.Mixed
+	}
+	mayMerge := len(s.names.mapped) > 0 || !strings.Contains(s.names.format, "${topic}")
+	if !mayMerge || len(s.names.sourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
+		return nil
+	}
+	for topic, n := range s.assigned.get() {
+		if t, _ := s.names.table(topic, &changeevent.Event{}); t == o.name && topic != s.retryTopic {
+			o.addInputs(topic, n)
+		}
+	}
+	return nil
+}
+
+func (o *tableOrder) addInputs(topic string, count int32) {
+	for p := o.Partitions[topic]; p < count; p++ {
+		o.inputs = append(o.inputs, input{Place: plugin.Place{Topic: topic, Partition: p}, name: topic + ":" + strconv.Itoa(int(p))})
+		o.Partitions[topic], o.unsaved = p+1, true
+	}
+}
+
+func (s *sink) inputOf(o *tableOrder, from *plugin.Record) *input {
+	place := plugin.Place{Topic: from.Origin.SourceTopic, Partition: max(from.Partition, 0)}
+	if len(o.inputs) == 0 || o.inputs[o.last].Place != place {
+		o.addInputs(place.Topic, max(s.partitionsOf(from), 1))
+		o.last = slices.IndexFunc(o.inputs, func(in input) bool { return in.Place == place })
+	}
+	return &o.inputs[o.last]
+}
+
+// advance returns the position of a record, and makes it that of its input. exact is false if it is known to lack an envelope.
+func (o *tableOrder) advance(in *input, from *plugin.Record, e *changeevent.Event) (at position, exact bool) {
+	at.sent = from.Time.UnixMilli()
+	at.created, at.log = e.Created()
+	switch {
+	case in.at == position{}: // the partition may be new
+		o.moved, exact = later(o.moved, at), e.Op == changeevent.Tombstone
+	case in.at.created == 0 && at.created != 0: // that was a tombstone, whose position is less exact
+		o.moved = later(o.moved, at)
+	case from.Offset <= in.offset: // a redelivery
+	case e.Op == changeevent.Tombstone && in.deleted, at.before(in.at): // in the second case, a clock was set back
+		at = in.at
+	}
+	in.offset, in.at, in.deleted = from.Offset, at, e.Op == changeevent.Delete
+	o.trackKeyTypes(from.Key.Schema)
+	return at, exact || at.created != 0
+}
+
+// trackKeyTypes notices that keys have other types than before, and thus other partitions. Either types may be the newer ones.
+func (o *tableOrder) trackKeyTypes(schema *plugin.Schema) {
+	if schema == nil || schema == o.keySchema {
+		return
+	}
+	types := describeTypes(schema)
+	for i := 0; i < len(o.inputs) && types != o.keyTypes; i++ {
+		o.moved = later(o.moved, o.inputs[i].at)
+	}
+	o.keySchema, o.keyTypes = schema, types
+}
+
+// isMerged reports whether several source tables are written into the table.
+func (o *tableOrder) isMerged() bool { return len(o.Tables) > 1 || len(o.Partitions) > 1 }
+
+// needsPositions reports whether a change that is applied now could be followed by an older one that affects its row.
+func (s *sink) needsPositions(o *tableOrder) bool {
+	return o.isMerged() || len(o.inputs) > 1 && (s.truncates || slices.ContainsFunc(o.inputs, func(in input) bool {
+		return !o.moved.before(in.at)
+	}))
+}
+
+// placement is the place of a record in the order of its table.
+type placement struct {
+	order  *tableOrder // nil if the record is not ordered
+	input  string
+	source string // the source table; only with truncate.enabled
+	at     position
+	exact  bool // keyorder.go is not needed
+	check  bool // a newer change of the row may have been applied
+	store  bool
+}
+
+// place sets r.placed. It reports whether the record is older than a truncation that has been applied.
+func (s *sink) place(
+	ctx context.Context, b *batch, name database.Table, from *plugin.Record, e *changeevent.Event, r *record,
+) (truncated bool, err error) {
+	if !s.isOrdered(from, r) {
+		return false, nil
+	}
+	o, err := s.orderOf(ctx, b, name, from)
+	if err != nil {
+		return false, err
+	}
+	in, p := s.inputOf(o, from), &r.placed
+	p.order, p.input = o, in.name
+	p.at, p.exact = o.advance(in, from, e)
+	if s.truncates {
+		p.source = s.sourceOf(ctx, o, e)
+	}
+	if err := s.chooseStorage(ctx, e, r); err != nil {
+		return false, err
+	}
+	if !p.store && r.kind != truncate {
+		in.unstored = p.at
+	}
+	if p.at.before(o.doubtful) {
+		s.raise(rowsOutOfOrder, name, "", "may have outdated rows, because partitions were added while the sink was behind on several")
+	}
+	return s.truncates && e.Envelope && p.at.before(o.truncated[p.source]), nil
+}
+
+// chooseStorage decides whether the position of a placed record is compared and stored.
+func (s *sink) chooseStorage(ctx context.Context, e *changeevent.Event, r *record) error {
+	p, o := &r.placed, r.placed.order
+	if !s.needsPositions(o) && (r.movedKey.IsNull() || len(o.inputs) == 1) { // see [sink.hasPassedKey]
+		return nil
+	}
+	err := s.openPositions(ctx, o)
+	p.check = s.positions != nil
+	p.exact = p.exact && p.check
+	// The changes before a snapshot end with the row that it has read, so their order does not matter to it.
+	p.store = p.check && (s.truncates || !e.IsRead || o.isMerged())
+	return err
+}
+
+// sourceOf returns the source table of an event, or "" if it does not name one.
+func (s *sink) sourceOf(ctx context.Context, o *tableOrder, e *changeevent.Event) string {
+	if !e.Envelope {
+		return ""
+	}
+	s.route = e.AppendTable(s.route[:0])
+	for _, known := range o.Tables {
+		if known == string(s.route) {
+			return known
+		}
+	}
+	if len(o.Tables) == 0 {
+		o.Mixed = !s.lacksRows(ctx, o.name)
+	}
+	o.Tables, o.unsaved = append(o.Tables, string(s.route)), true
+	return string(s.route)
+}
+
+// saveSources stores the sources that a batch has added. It is called before the batch is written.
+func (s *sink) saveSources(ctx context.Context, b *batch) error {
+	for name, o := range b.orders {
+		if o.unsaved {
+			if err := s.saveState(ctx, sourcesKey+database.QuotedName(name), o.tableSources); err != nil {
+				return err
+			}
+			o.unsaved = false
+		}
+	}
+	return nil
+}
+
+// commitOrders makes the orders of a written batch the current ones.
+func (s *sink) commitOrders(b *batch) {
+	if len(s.orders) >= maxCached {
+		clear(s.orders)
+	}
+	for name, o := range b.orders {
+		if o.rows, s.orders[name] = nil, o; b.unmixed[o] {
+			o.Mixed, o.unsaved = false, true
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package sink
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// changeLog has the partitions that a source would write. Each source table has a topic of its name.
+type changeLog struct {
+	partitions map[plugin.Place][]*plugin.Record
+	clock      int64
+	keyKind    plugin.Kind
+}
+
+func newChangeLog() *changeLog {
+	return &changeLog{partitions: map[plugin.Place][]*plugin.Record{}, keyKind: plugin.Int32}
+}
+
+// add appends an event, and a tombstone after a deletion. All records have the same timestamp, as when the source has a backlog.
+func (l *changeLog) add(table string, partition int, op string, id int, v string) *plugin.Record {
+	l.clock++
+	number := plugin.Value{Schema: &plugin.Schema{Kind: l.keyKind}, Data: int64(id)}
+	row, part := structOf("x.Value", "id", number, "v", v), map[bool]string{true: "before", false: "after"}[op == "d"]
+	place := plugin.Place{Topic: "db." + table, Partition: int32(partition)}
+	r := &plugin.Record{
+		Topic: place.Topic, Partition: place.Partition, Offset: int64(len(l.partitions[place])), Time: time.UnixMilli(1000),
+		Origin: plugin.Origin{Place: place, SourceTopic: place.Topic},
+		Value: structOf("x.Envelope", "op", op, part, row, "source", structOf("", "table", table),
+			"ts_ns", plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int64}, Data: l.clock}),
+	}
+	if op != "t" {
+		r.Key = structOf("x.Key", "id", number)
+	}
+	l.partitions[place] = append(l.partitions[place], r)
+	return r
+}
+
+// resume starts a task with the conditions and the state of the earlier ones, and assigns it all partitions.
+func (e *eventSink) resume(l *changeLog, settings ...string) {
+	e.t.Helper()
+	if e.state == nil {
+		e.state, e.conditions = &memoryState{values: map[string]string{}}, &conditions.Memory{Types: conditionTypes()}
+	}
+	useState(e.t, e.start(settings...).Sink, e.state)
+	if _, err := e.Sink.(plugin.Keeper).Kept(e.t.Context(), slices.Collect(maps.Keys(l.partitions))); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+// codes returns the codes of the conditions of a sink that was resumed.
+func (e *eventSink) codes() string {
+	var codes []string
+	for _, c := range e.conditions.All() {
+		codes = append(codes, c.Code)
+	}
+	return strings.Join(codes, " ")
+}
+
+// randomChanges returns the rows that the source has in the end.
+func randomChanges(random *rand.Rand, l *changeLog, tables []string, truncates bool) map[int]string {
+	rows, partitions := map[int]string{}, 1+random.IntN(2) // a row's value begins with its table
+	home := func(id int) int { return (id*7 + int(l.keyKind)) % partitions }
+	for step := range 60 {
+		id, table := random.IntN(8), tables[random.IntN(len(tables))]
+		switch n := random.IntN(30); {
+		case n == 0:
+			partitions++
+		case n == 1:
+			l.keyKind = plugin.Int64
+		case n < 4 && truncates:
+			l.add(table, random.IntN(partitions), "t", 0, "")
+			maps.DeleteFunc(rows, func(_ int, v string) bool { return v[:1] == table })
+		default:
+			if old, exists := rows[id]; exists && (n < 10 || old[:1] != table) {
+				deletion := l.add(old[:1], home(id), "d", id, "")
+				tombstone := l.add(old[:1], home(id), "d", id, "")
+				tombstone.Value, tombstone.Key = plugin.Value{}, deletion.Key
+				delete(rows, id)
+			}
+			if n >= 10 {
+				rows[id] = fmt.Sprint(table, step)
+				l.add(table, home(id), "u", id, rows[id])
+			}
+		}
+	}
+	for _, table := range tables { // the task is also assigned a partition without records
+		last := plugin.Place{Topic: "db." + table, Partition: int32(partitions - 1)}
+		l.partitions[last] = slices.Clip(l.partitions[last])
+	}
+	return rows
+}
+
+func TestCopyIsEqualInAnyOrderOfPartitions(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(24) {
+		random, l := rand.New(rand.NewPCG(seed, 0)), newChangeLog()
+		tables, truncates := []string{"a", "b"}[:1+seed%2], seed%4 < 2
+		rows := randomChanges(random, l, tables, truncates)
+		e := newEventSink(t)
+		e.url += "?synchronous=off"
+		settings := []string{"topics.to.tables.mapping=db.a:t,db.b:t", fmt.Sprint("truncate.enabled=", truncates)}
+		e.resume(l, settings...)
+		places := slices.SortedFunc(maps.Keys(l.partitions), func(a, b plugin.Place) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+		var batch []*plugin.Record
+		for len(places) > 0 {
+			i := random.IntN(len(places))
+			unread := l.partitions[places[i]]
+			n := min(1+random.IntN(12), len(unread))
+			if batch, l.partitions[places[i]] = append(batch, unread[:n]...), unread[n:]; n == len(unread) {
+				places = slices.Delete(places, i, i+1)
+			}
+			if random.IntN(2) == 0 || len(places) == 0 {
+				e.mustWrite(batch...)
+				if batch = nil; random.IntN(3) == 0 {
+					e.resume(l, settings...)
+				}
+			}
+		}
+		var want []string
+		for _, id := range slices.Sorted(maps.Keys(rows)) {
+			want = append(want, fmt.Sprint(id, " ", rows[id]))
+		}
+		if got := strings.TrimPrefix(e.dump(), "t(id,v): "); got != strings.Join(want, "; ") || e.codes() != "" {
+			t.Errorf("seed %d: got %s with the conditions %q, want %s", seed, got, e.codes(), want)
+		}
+	}
+}
+
+func TestPositionsAreStoredOnlyWhileRowsCanMove(t *testing.T) {
+	t.Parallel()
+	count := func(e *eventSink, query string) (n int) {
+		if err := e.db.QueryRow(query).Scan(&n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	l, e := newChangeLog(), newEventSink(t)
+	first := []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "t", 0, "")}
+	e.resume(l, "truncate.enabled=true")
+	if e.mustWrite(first...); count(e, "SELECT count(*) FROM sqlite_master WHERE name = 'weir_positions'") != 0 {
+		t.Error("one partition needs no positions")
+	}
+	var records []*plugin.Record
+	for id := range 20 {
+		records = append(records, l.add("a", id%2, "c", id, "x"))
+		records[id].Time = time.Unix(int64(id+1)*3600, 0)
+	}
+	e.resume(l)
+	if e.mustWrite(records...); count(e, "SELECT count(*) FROM weir_positions") != 0 {
+		t.Error("positions stay after all partitions have passed them")
+	}
+}
+
+func TestTruncationThatCannotBeExact(t *testing.T) {
+	t.Parallel()
+	t.Run("without a key", func(t *testing.T) {
+		l, e := newChangeLog(), newEventSink(t)
+		settings := []string{"truncate.enabled=true", "insert.mode=insert", "primary.key.mode=none", "delete.enabled=false"}
+		emptied, newer, again := l.add("a", 0, "t", 0, ""), l.add("a", 1, "c", 1, "x"), l.add("a", 0, "t", 0, "")
+		for _, step := range []struct {
+			record *plugin.Record
+			want   string
+		}{{newer, ""}, {emptied, truncationInexact}, {again, ""}} {
+			e.resume(l, settings...)
+			if e.mustWrite(step.record); e.codes() != step.want {
+				t.Errorf("got the conditions %q, want %q", e.codes(), step.want)
+			}
+		}
+	})
+	t.Run("merged rows of an earlier release", func(t *testing.T) {
+		l, e := newChangeLog(), newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)", "INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+		a, newer, b := l.add("a", 0, "t", 0, ""), l.add("a", 0, "c", 3, "a"), l.add("b", 0, "t", 0, "")
+		e.resume(l, "truncate.enabled=true", "table.name.format=t")
+		if e.mustWrite(a, newer); e.dump() != "t(id,v): 1 a; 2 b; 3 a" || e.codes() != truncationInexact {
+			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
+		}
+		if e.mustWrite(b); e.dump() != "t(id,v): 3 a" || e.codes() != "" {
+			t.Errorf("after both truncations, got %s with the conditions %q", e.dump(), e.codes())
+		}
+	})
+}
+
+func TestTablesOfTwoSchemasShareATableOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		setting, route, ddl string
+		stops               bool
+		codes               string
+	}{
+		"by the format":  {setting: "table.name.format=${source.table}", stops: true},
+		"by a transform": {route: "users", codes: tableShared},
+		"on request":     {setting: "topics.to.tables.mapping=db.auth:users,db.public:users"},
+		"as before": {
+			setting: "table.name.format=${source.table}", codes: tableShared,
+			ddl: "CREATE TABLE weir_offsets (connector, topic, topic_partition, next_offset); INSERT INTO weir_offsets VALUES ('c', 'db.auth', 0, 1)",
+		},
+	} {
+		l, e := newChangeLog(), newEventSink(t, c.ddl)
+		e.resume(l, c.setting)
+		var err error
+		for id, schema := range []string{"public", "auth"} {
+			r := l.add(schema, 0, "c", id, "x")
+			source := structOf("", "schema", schema, "table", "users")
+			r.Value.Schema.Fields[2].Schema, r.Value.Data.(plugin.Struct)[2] = source.Schema, source.Data
+			if c.route != "" {
+				r.Topic = c.route
+			}
+			err = e.Write(t.Context(), []*plugin.Record{r})
+		}
+		if (err != nil) != c.stops || c.stops && !strings.Contains(err.Error(), "of both public/users and auth/users") || e.codes() != c.codes {
+			t.Errorf("%s: got %v and the conditions %q", name, err, e.codes())
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package sink
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+const family = `CREATE TABLE db_p (id INTEGER PRIMARY KEY, v TEXT);
+	CREATE TABLE db_c (id INTEGER PRIMARY KEY, v INTEGER REFERENCES db_p ON UPDATE CASCADE ON DELETE CASCADE)`
+
+func TestChildBeforeItsParent(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{"": "stops", "errors.tolerance=all": "fails", replicaKey + "=true": "db_c(id,v): 1 7"} {
+		l, e := newChangeLog(), newEventSink(t, family)
+		e.resume(l, setting)
+		err := e.Write(t.Context(), []*plugin.Record{l.add("c", 0, "c", 1, "7")})
+		got := e.dump()
+		if err != nil && strings.Contains(err.Error(), replicaKey+"=true") {
+			got = map[bool]string{true: "stops", false: "fails"}[plugin.BadRecords(err) == nil]
+		}
+		if got != want {
+			t.Errorf("%s: got %s and %v, want %s", setting, got, err, want)
+		}
+	}
+}
+
+func TestChangedKeyKeepsItsChildren(t *testing.T) {
+	t.Parallel()
+	for _, createFirst := range []bool{false, true} {
+		l, e := newChangeLog(), newEventSink(t, family)
+		e.resume(l)
+		e.mustWrite(l.add("p", 0, "c", 1, "x"), l.add("c", 0, "c", 5, "1"))
+		first, second := l.add("p", 0, "d", 1, "x"), l.add("p", 1, "c", 7, "x")
+		first.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: convert.Infer(convert.Text(second.Key))}}
+		second.Headers = []plugin.Header{{Name: "__debezium.oldkey", Value: convert.Infer(convert.Text(first.Key))}}
+		if createFirst {
+			first, second = second, first
+		}
+		if e.mustWrite(first, second); e.dump() != "db_c(id,v): 5 7 / db_p(id,v): 7 x" || e.codes() != targetCascades {
+			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
+		}
+	}
+}
+
+func TestLateKeyChangeBringsNoRowBack(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, family)
+	old, moved := l.add("p", 0, "c", 1, "x"), l.add("p", 0, "d", 1, "x")
+	created, deleted := l.add("p", 1, "c", 7, "x"), l.add("p", 1, "d", 7, "x")
+	moved.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: created.Key}}
+	created.Headers = []plugin.Header{{Name: "__debezium.oldkey", Value: moved.Key}}
+	e.resume(l)
+	e.mustWrite(created, deleted)
+	if e.mustWrite(old, moved); e.dump() != "" {
+		t.Errorf("got %s", e.dump())
+	}
+}
+
+func TestTriggerIsReportedWhileItExists(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, family)
+	e.resume(l, replicaKey+"=true")
+	for _, step := range [][2]string{
+		{"", ""}, {"CREATE TRIGGER stamp AFTER UPDATE ON db_p BEGIN SELECT 1; END", targetTriggers}, {"DROP TRIGGER stamp", ""},
+	} {
+		if _, err := e.db.Exec(step[0]); err != nil {
+			t.Fatal(err)
+		}
+		if e.mustWrite(l.add("p", 0, "u", 1, "x")); e.codes() != step[1] {
+			t.Errorf("after %q the conditions are %q", step[0], e.codes())
+		}
+	}
+}

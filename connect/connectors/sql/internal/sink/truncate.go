@@ -1,0 +1,205 @@
+package sink
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+)
+
+// A truncation removes the rows that its source table had then. Other partitions may have brought newer rows already, and other source
+// tables may share the target. The stored positions say which rows those are; see order.go.
+
+// keysTable is a temporary table for the keys that a truncation spares or removes, which may be too many for a statement.
+const keysTable = "weir_truncation"
+
+// addTruncation adds the truncation r to a batch.
+func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record) error {
+	p := &r.placed
+	o := p.order
+	if o == nil {
+		return s.deleteAll(ctx, b, t, r)
+	}
+	o.truncated[p.source] = p.at
+	if p.store {
+		mark := rowPosition{id: rowID([]byte(truncationMark + p.source)), input: p.input, source: p.source, at: p.at, key: truncationMark}
+		o.rows = append(o.rows, placedRow{mark, b.index, true})
+	}
+	if t == nil { // older records must not create it
+		return nil
+	}
+	all := o.ownsUnstoredRows(p.source)
+	keys, exact, err := s.truncationKeys(ctx, p, all)
+	switch {
+	case err != nil:
+		return err
+	case o.isMerged() && (!exact || !p.store): // better to leave rows than to delete those of another table
+		exact = false
+	case len(keys) > 0:
+		err = s.deleteByKeys(b, t, keys, all)
+	case all:
+		err = s.deleteAll(ctx, b, t, r)
+	}
+	if all && o.Mixed && exact {
+		b.unmixed[o] = true
+		s.resolve(truncationInexact, t.Table, "")
+	}
+	s.reportTruncation(t, p, exact && (all || !o.Mixed))
+	return err
+}
+
+func (s *sink) reportTruncation(t *table, p *placement, exact bool) {
+	lostNewer := slices.ContainsFunc(p.order.inputs, func(in input) bool { return in.name != p.input && p.at.before(in.unstored) })
+	switch {
+	case !exact && p.order.isMerged():
+		s.raise(truncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
+			"source tables, and the sink cannot tell them apart")
+	case !exact || lostNewer && len(p.order.Tables) == 1:
+		s.raise(truncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, and came through another "+
+			"partition. The sink prevents that only for a table with a key, and if it can use "+positionsTable)
+	}
+}
+
+func (s *sink) deleteAll(ctx context.Context, b *batch, t *table, r *record) error {
+	if t == nil {
+		return nil
+	}
+	if err := s.resolveRows(ctx, t.Table); err != nil {
+		return err
+	}
+	return s.appendRow(ctx, b, t, r, 1)
+}
+
+// ownsUnstoredRows reports whether the truncation of a source table removes the rows that have no stored position. If their source is not
+// known, that must wait until all sources have been truncated.
+func (o *tableOrder) ownsUnstoredRows(source string) bool {
+	if !o.Mixed {
+		return source == o.Tables[0]
+	}
+	return len(o.truncated) >= max(len(o.Tables), len(o.Partitions))
+}
+
+// truncationKeys returns the stored keys that a truncation spares, or else those that it removes. exact is false if some of those rows
+// have no key.
+func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (keys []string, exact bool, err error) {
+	if !p.store {
+		return nil, true, nil
+	}
+	// The query may return too many rows, but then each has been replaced by the batch or fails the test below.
+	h := s.db.Placeholder
+	condition, params := "source = "+h(3), []any{p.source}
+	if spared {
+		condition = "(source <> " + h(3) + " OR created >= " + h(4) + " OR sent >= " + h(5) + ")"
+		params = append(params, p.at.created, p.at.sent)
+	}
+	stored, err := s.readPositions(ctx, p.order, "row_key <> '' AND "+condition, params...)
+	latest := make(map[string]rowPosition, len(stored))
+	for _, row := range stored {
+		latest[row.id] = row
+	}
+	for _, row := range p.order.rows {
+		latest[row.id] = row.rowPosition
+	}
+	exact = true
+	for _, row := range latest {
+		switch removed := row.source == p.source && !p.at.before(row.at); {
+		case removed == spared, row.key == "", row.key == truncationMark:
+		case row.key == keylessMark:
+			exact = false
+		default:
+			keys = append(keys, row.key)
+		}
+	}
+	return keys, exact, err
+}
+
+// deleteByKeys plans to delete the rows that have some keys, or all others if those are spared.
+func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) error {
+	columns, values, err := decodeKeys(keys)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", positionsTable, err)
+	}
+	name, list := database.Quoted(s.db, t.Table), database.QuotedList(s.db, columns)
+	empty := " AS SELECT " + list + " FROM " + name + " WHERE 1 = 0"
+	setup := []string{"CREATE TEMPORARY TABLE " + keysTable + empty, "CREATE INDEX " + keysTable + "_key ON " + keysTable + " (" + list + ")"}
+	drop := "DROP TABLE " + keysTable
+	if s.db.Kind.IsMySQL() { // a rollback leaves a temporary table, and other statements would commit
+		drop = "DROP TEMPORARY TABLE IF EXISTS " + keysTable
+		setup = []string{drop, "CREATE TEMPORARY TABLE " + keysTable + " (INDEX (" + list + "))" + empty}
+	}
+	placeholders, terms := make([]string, len(columns)), make([]string, len(columns))
+	for i, column := range columns {
+		placeholders[i], terms[i] = s.db.Placeholder(i+1), keysTable+"."+s.db.Quote(column)+" = "+name+"."+s.db.Quote(column)
+	}
+	fill := single(t, stage, "", values[:len(columns)]...)
+	fill.head, fill.row = "INSERT INTO "+keysTable+" VALUES ", "("+strings.Join(placeholders, ", ")+")"
+	fill.text, fill.rows, fill.values = fill.head+fill.row, len(values)/len(columns), values
+	test := "EXISTS"
+	if spared {
+		test = "NOT EXISTS"
+	}
+	b.changes = append(b.changes, single(t, stage, setup[0]), single(t, stage, setup[1]), fill,
+		single(t, truncate, "DELETE FROM "+name+" WHERE "+test+" (SELECT 1 FROM "+keysTable+" WHERE "+strings.Join(terms, " AND ")+")"),
+		single(t, stage, drop))
+	return nil
+}
+
+// encodeKey returns a JSON object with the encoded parameter of each key column, or "" for nil.
+func encodeKey(key map[string]string) string {
+	if key == nil {
+		return ""
+	}
+	text, _ := json.Marshal(key) //nolint:errchkjson // strings always marshal
+	return string(text)
+}
+
+// decodeKeys returns the columns of keys, and their parameters row after row.
+func decodeKeys(keys []string) (columns []string, values []any, err error) {
+	for _, text := range keys {
+		var key map[string]string
+		if err := json.Unmarshal([]byte(text), &key); err != nil || len(key) == 0 {
+			return nil, nil, fmt.Errorf("the key %.100q is malformed", text)
+		}
+		if columns == nil {
+			columns = slices.Sorted(maps.Keys(key))
+		}
+		for _, column := range columns {
+			value, err := decodeParam(key[column])
+			if err != nil {
+				return nil, nil, err
+			}
+			values = append(values, value)
+		}
+	}
+	return columns, values, nil
+}
+
+// encodeParam returns the type of a parameter and its text, as in "int64:7".
+func encodeParam(value any) string {
+	return string(coerce.AppendText(fmt.Appendf(nil, "%T:", value), value))
+}
+
+func decodeParam(encoded string) (any, error) {
+	switch kind, text, _ := strings.Cut(encoded, ":"); kind {
+	case "string":
+		return text, nil
+	case "int64":
+		return strconv.ParseInt(text, 10, 64)
+	case "uint64":
+		return strconv.ParseUint(text, 10, 64)
+	case "float64":
+		return strconv.ParseFloat(text, 64)
+	case "bool":
+		return strconv.ParseBool(text)
+	case "[]uint8":
+		return hex.DecodeString(strings.TrimPrefix(text, `\x`))
+	}
+	return nil, fmt.Errorf("the keys of the table have different columns; delete its rows from %s", positionsTable)
+}
