@@ -30,9 +30,6 @@ type DB struct {
 // account is the user of a connection, and the database and schema that its URL names.
 type account struct{ user, database, schema string }
 
-// User returns the name of the connection's user.
-func (d *DB) User() string { return d.user }
-
 // Explain adds advice to an error. privileges are those that the statement needs on the table.
 func (d *DB) Explain(err error, privileges string, t Table) error {
 	if err == nil {

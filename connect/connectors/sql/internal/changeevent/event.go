@@ -10,6 +10,9 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+// SinkClass is the connector class that reads change events.
+const SinkClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
+
 // Op is the operation that a record applies to a table.
 type Op int8
 

@@ -20,7 +20,7 @@ How the [JDBC sink](jdbc.md) converts each type of value for each type of column
 |---|---|
 | exact | The column stores the value unchanged. If it would round or truncate it, the record fails. |
 | converted | The column stores the equal value of its own type, such as 12 for "12". If there is none, the record fails. |
-| nearest | The value is rounded to the column's precision, with a note in the status; but see [migrations](jdbc.md#the-sink). A value out of range fails. |
+| nearest | The value is rounded to the column's precision, with a condition; but see [migrations](jdbc.md#the-sink). A value out of range fails. |
 | - | The record fails. |
 
 A float is converted from its shortest decimal form. A string in a JSON column is the text of a document. Times in strings are ISO 8601,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -93,10 +94,10 @@ func (s *sink) decodeBytes(t *table, name string, data any) (any, error) {
 	switch text, _ := data.(string); {
 	case err != nil || t.isBase64[name] || !changeevent.IsBase64(text):
 	case changeevent.IsHex(text):
-		s.raise(hexOrBase64, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
+		s.raise(codes.HexOrBase64, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
 	default:
 		t.isBase64[name] = true
-		s.resolve(hexOrBase64, t.Table, name)
+		s.resolve(codes.HexOrBase64, t.Table, name)
 	}
 	return decoded, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -61,7 +62,7 @@ func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) er
 		}
 		p.rounds = schema
 	}
-	s.raise(valuesRounded, t.Table, p.column.Name, "has less precision than the values, and rounds them")
+	s.raise(codes.ValuesRounded, t.Table, p.column.Name, "has less precision than the values, and rounds them")
 	return nil
 }
 
@@ -84,7 +85,7 @@ func (s *sink) respellValue(ctx context.Context, t *table, r *record, p *param) 
 		}
 	}
 	if p.respells = schema; p.column.IsInteger() {
-		s.raise(textAsNumber, t.Table, p.column.Name, "stores text such as 007 as a number")
+		s.raise(codes.TextAsNumber, t.Table, p.column.Name, "stores text such as 007 as a number")
 	}
 	return nil
 }
@@ -167,7 +168,7 @@ func (s *sink) addLabels(ctx context.Context, e missingLabelError) error {
 	var statements []string
 	for row := range e.change.rows {
 		label, isText := e.change.valuesOf(row, 1)[e.param].(string)
-		literal, err := textLiteral(s.db.Kind, column.Declared, label)
+		literal, err := database.TextLiteral(s.db.Kind, column.Declared, label)
 		statement := "ALTER TYPE " + column.Declared + " ADD VALUE IF NOT EXISTS " + literal
 		if isText && err == nil && !slices.Contains(statements, statement) {
 			statements = append(statements, statement)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -143,7 +144,7 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 
 func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, remaining int) error {
 	if r.mismatchedKey != "" {
-		s.raise(keyFromValue, t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. "+
+		s.raise(codes.KeyFromValue, t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. "+
 			"It is taken from the value, as before, so a tombstone does not find it")
 	}
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
@@ -211,7 +212,7 @@ func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	tx, err := s.db.begin(ctx, conn, s.asReplica)
+	tx, err := s.db.BeginWrite(ctx, conn, s.asReplica)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 )
 
@@ -18,13 +19,13 @@ func (s *sink) caveatFor(r *record, i int, c *coerce.Column, keyed bool) *caveat
 	kind, _, _ := strings.Cut(c.Declared, "(")
 	switch {
 	case keyed && r.kind != insert && c.Collation != "":
-		return &caveat{c.Conflates, keyCollation, "has the collation " + c.Collation + ", so keys that differ only in case, " +
+		return &caveat{c.Conflates, codes.KeyCollation, "has the collation " + c.Collation + ", so keys that differ only in case, " +
 			"accents or trailing spaces share a row"}
 	case r.schemas[i] == nil && s.events == nil && changeevent.IsBinary(strings.ToLower(kind)):
-		return &caveat{changeevent.IsBase64, base64AsBytes, "takes bytes, and gets the characters of text that may be their base64 form"}
+		return &caveat{changeevent.IsBase64, codes.Base64AsBytes, "takes bytes, and gets the characters of text that may be their base64 form"}
 	case r.schemas[i] == nil && (r.captured || s.events != nil) && isText(strings.ToLower(kind)):
 		return &caveat{
-			changeevent.SeemsEncoded, base64AsText,
+			changeevent.SeemsEncoded, codes.Base64AsText,
 			"gets text without a schema that looks like the base64 form of a decimal or of bytes",
 		}
 	}

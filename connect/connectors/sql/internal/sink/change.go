@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -201,7 +202,7 @@ func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) err
 func (s *sink) compose(st *statement, all, key, cleared []field) {
 	name := database.Quoted(s.db, st.table.Table)
 	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
-		s.raise(rowSecurity, st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted")
+		s.raise(codes.RowSecurity, st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted")
 	}
 	switch st.kind {
 	case truncate:
@@ -282,7 +283,7 @@ func (s *sink) updatable(t *table, all, key []field) []field {
 	return slices.DeleteFunc(s.writable(t, all), func(f field) bool {
 		isKey := slices.Contains(key, f)
 		if f.Identity && !isKey {
-			s.raise(identityNotUpdated, t.Table, f.Name, "is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
+			s.raise(codes.IdentityNotUpdated, t.Table, f.Name, "is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
 		}
 		return isKey || f.Identity
 	})

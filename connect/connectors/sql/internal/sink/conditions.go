@@ -4,11 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -69,21 +69,17 @@ func (s *sink) resolveByDefinition(t *table) {
 	for _, c := range s.conditions.All() {
 		column := database.Find(t.columns, c.Column)
 		if c.Table == conditionTable(t.Table) &&
-			(c.Code == rowSecurity && !t.rowSecurity || c.Code == identityNotUpdated && (column == nil || !column.Identity)) {
+			(c.Code == codes.RowSecurity && !t.rowSecurity || c.Code == codes.IdentityNotUpdated && (column == nil || !column.Identity)) {
 			s.resolve(c.Code, t.Table, c.Column)
 		}
 	}
 }
 
-func isAboutRows(code string) bool {
-	return slices.ContainsFunc(rowConditions(), func(t plugin.ConditionType) bool { return t.Code == code })
-}
-
 // resolveRows clears the conditions about the rows of a table that has none left.
 func (s *sink) resolveRows(ctx context.Context, name database.Table) error {
-	s.conditions.ClearFunc(func(c plugin.TaskCondition) bool { return c.Table == conditionTable(name) && isAboutRows(c.Code) })
+	s.conditions.ClearFunc(func(c plugin.TaskCondition) bool { return c.Table == conditionTable(name) && codes.IsAboutRows(c.Code) })
 	// The new rows can raise them again.
-	maps.DeleteFunc(s.warned, func(key warningKey, _ bool) bool { return key.table == name && isAboutRows(key.text) })
+	maps.DeleteFunc(s.warned, func(key warningKey, _ bool) bool { return key.table == name && codes.IsAboutRows(key.text) })
 	if t := s.tables[name]; t != nil {
 		t.statements = nil
 	}
@@ -94,7 +90,7 @@ func (s *sink) resolveRows(ctx context.Context, name database.Table) error {
 func (s *sink) resolveEmptyTables(ctx context.Context) error {
 	checked := map[string]bool{}
 	for _, c := range s.conditions.All() {
-		if !isAboutRows(c.Code) || checked[c.Table] {
+		if !codes.IsAboutRows(c.Code) || checked[c.Table] {
 			continue
 		}
 		checked[c.Table] = true
@@ -124,16 +120,16 @@ func (s *sink) reportSkipped(ctx context.Context, from *plugin.Record, e *change
 		}
 		return nil
 	}
-	if e.Op == changeevent.Tombstone && len(s.names.sourceFields) > 0 { // only the delete event before it names the table
+	if e.Op == changeevent.Tombstone && len(s.names.SourceFields) > 0 { // only the delete event before it names the table
 		return nil
 	}
 	t, err := s.tableOf(ctx, from, e)
 	if err != nil {
 		return ignoreRecordFault(err)
 	}
-	code := rowsNotDeleted
+	code := codes.RowsNotDeleted
 	if reason == skipsTruncate {
-		if code = rowsNotTruncated; !pending && s.partitionsOf(from) == 1 && s.lacksRows(ctx, t) {
+		if code = codes.RowsNotTruncated; !pending && s.partitionsOf(from) == 1 && s.lacksRows(ctx, t) {
 			return nil
 		}
 	}
@@ -158,10 +154,10 @@ func (s *sink) convertReleasedNotes(ctx context.Context) error {
 	if err := s.loadState(ctx, releasedNotesKey, &notes); err != nil || len(notes) == 0 {
 		return err
 	}
-	codes := map[string]string{
-		skipsTruncate: rowsNotTruncated, skipsDelete: rowsNotDeleted, " has less precision ": valuesRounded, " stores text such ": textAsNumber,
-		" may lack long values": longValueUncertain, " was added without ": columnNotFilled, " has the collation ": keyCollation,
-		" takes bytes, ": base64AsBytes, " looks like the base64 ": base64AsText,
+	byWords := map[string]string{
+		skipsTruncate: codes.RowsNotTruncated, skipsDelete: codes.RowsNotDeleted, " has less precision ": codes.ValuesRounded, " stores text such ": codes.TextAsNumber,
+		" may lack long values": codes.LongValueUncertain, " was added without ": codes.ColumnNotFilled, " has the collation ": codes.KeyCollation,
+		" takes bytes, ": codes.Base64AsBytes, " looks like the base64 ": codes.Base64AsText,
 	}
 	for _, n := range notes {
 		text, _, _ := strings.Cut(n.Text, "; ") // the remedy follows
@@ -170,7 +166,7 @@ func (s *sink) convertReleasedNotes(ctx context.Context) error {
 		if rest, found := strings.CutPrefix(text, "column "); found {
 			c.Column, _, _ = strings.Cut(rest, " of table ")
 		}
-		for words, code := range codes {
+		for words, code := range byWords {
 			if c.Code = code; strings.Contains(text, words) {
 				s.conditions.Raise(c)
 			}

@@ -3,13 +3,15 @@ package sink
 import (
 	"strings"
 	"testing"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 )
 
 func TestConditionsAboutRowsLastAsLongAsTheRows(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ record, want, remedy string }{
-		{`{"id":2,"added":1}`, columnNotFilled, "DROP TABLE t"},
-		{`{"op":"t","source":{"table":"t"}}`, rowsNotTruncated, "DELETE FROM t"},
+		{`{"id":2,"added":1}`, codes.ColumnNotFilled, "DROP TABLE t"},
+		{`{"op":"t","source":{"table":"t"}}`, codes.RowsNotTruncated, "DELETE FROM t"},
 	} {
 		e := newEventSink(t)
 		restart := func() { e.resume(newChangeLog(), "table.name.format=t") }
@@ -35,7 +37,7 @@ func TestReleasedNotesBecomeConditionsOnce(t *testing.T) {
 	e.state.values[releasedNotesKey] = `[{"table":{"Schema":"","Name":"db_a"},"key":{"Table":"db_a","Kind":"v has less precision"},
 		"text":"column v of table db_a has less precision than the values, and rounds them; a wider type would keep them"}]`
 	e.resume(l, "truncate.enabled=true")
-	if all := e.conditions.All(); e.codes() != valuesRounded || all[0].Column != "v" || !strings.HasSuffix(all[0].Text, "rounds them.") {
+	if all := e.conditions.All(); e.codes() != codes.ValuesRounded || all[0].Column != "v" || !strings.HasSuffix(all[0].Text, "rounds them.") {
 		t.Fatalf("got %+v", all)
 	}
 	e.mustWrite(l.add("a", 0, "t", 0, ""), l.add("a", 0, "c", 2, "x"))

@@ -312,7 +312,7 @@ func TestFoldsNames(t *testing.T) {
 		{"quote.identifiers=true", "A.${topic}", "A.ÄB"},
 	} {
 		m, _ := newMapping(new(eventSink).config(append(strings.Fields(c[0]), "table.name.format="+c[1])...))
-		if got, err := m.names.table("ÄB", &changeevent.Event{}); err != nil || got.String() != c[2] {
+		if got, err := m.names.Table("ÄB", &changeevent.Event{}); err != nil || got.String() != c[2] {
 			t.Errorf("%q: got %v, %v", c, got, err)
 		}
 	}

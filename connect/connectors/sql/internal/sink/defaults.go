@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 )
 
 // A column that is added to a source table with a default gives the existing rows that value, and sends no record for them. The
@@ -51,40 +51,15 @@ func (s *sink) defaultLiteral(r *record, i int) (string, error) {
 	}
 	switch value := param.(type) {
 	case string:
-		return textLiteral(s.db.Kind, kind, value)
+		return database.TextLiteral(s.db.Kind, kind, value)
 	case []byte:
-		return bytesLiteral(s.db.Kind, value), nil
+		return database.BytesLiteral(s.db.Kind, value), nil
 	case float64:
 		return "'" + strconv.FormatFloat(value, 'g', -1, 64) + "'", nil
 	case bool, int64, uint64:
 		return fmt.Sprint(value), nil
 	}
 	return "", fmt.Errorf("a %T has no literal", param)
-}
-
-// textLiteral quotes text so that no setting of the session changes its meaning. MySQL takes the default of a long type only as an
-// expression.
-func textLiteral(db database.Kind, columnKind, text string) (string, error) {
-	isLong := strings.HasSuffix(columnKind, "text") || columnKind == "json"
-	switch {
-	case db.IsMySQL() && (isLong || strings.Trim(text, "0123456789+-.: ") != ""):
-		return fmt.Sprintf("(CONVERT(X'%x' USING utf8mb4))", text), nil
-	case strings.ContainsRune(text, 0):
-		return "", errors.New("it has a zero byte")
-	case db == database.PostgreSQL:
-		return "E'" + strings.NewReplacer(`\`, `\\`, "'", "''").Replace(text) + "'", nil
-	}
-	return "'" + strings.ReplaceAll(text, "'", "''") + "'", nil
-}
-
-func bytesLiteral(db database.Kind, value []byte) string {
-	switch {
-	case db == database.PostgreSQL:
-		return fmt.Sprintf("decode('%x', 'hex')", value)
-	case db.IsMySQL():
-		return fmt.Sprintf("(X'%x')", value)
-	}
-	return fmt.Sprintf("X'%x'", value)
 }
 
 // reportUnfilled is called for a new column whose field does not say what the older rows have. It raises a condition if the table has
@@ -96,6 +71,6 @@ func (s *sink) reportUnfilled(ctx context.Context, t database.Table, r *record, 
 	}
 	// The statement that adds the column reports what is wrong with the table.
 	if found, _ := queryText(ctx, s.db, "SELECT 1 FROM "+database.Quoted(s.db, t)+" LIMIT 1"); found != "" || r.first != nil && r.first.changed {
-		s.raise(columnNotFilled, t, r.names[i], "was added without a default, so the older rows have null")
+		s.raise(codes.ColumnNotFilled, t, r.names[i], "was added without a default, so the older rows have null")
 	}
 }

@@ -157,7 +157,7 @@ func (s *sink) definitions(r *record) ([]string, error) {
 		return nil, recordError{errors.New("the record has no fields to create a table from")}
 	}
 	if len(r.key) > 0 {
-		lines = append(lines, "PRIMARY KEY ("+database.QuotedList(s.db, s.names.foldedAll(r.key))+")")
+		lines = append(lines, "PRIMARY KEY ("+database.QuotedList(s.db, s.names.FoldedAll(r.key))+")")
 	}
 	return lines, nil
 }
@@ -169,7 +169,7 @@ func (s *sink) definition(r *record, i int) (string, error) {
 		return "", recordError{fmt.Errorf("the database does not allow the column name %.100q; %s", name, renameAdvice)}
 	}
 	kind, err := s.typeFor(r, i)
-	return s.db.Quote(s.names.folded(name)) + " " + kind, err
+	return s.db.Quote(s.names.Folded(name)) + " " + kind, err
 }
 
 // typeFor returns the type of a new column for a field.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -192,7 +193,7 @@ func (s *sink) saveKeyTypes(ctx context.Context, at tableTopic, k *keyTypes) err
 
 func (s *sink) reportKeyOrder(at tableTopic, k *keyTypes) {
 	if k.Unordered {
-		s.raise(rowsOutOfOrder, at.table, "", "may have outdated rows, because the type of the key changed while the sink was behind on "+
+		s.raise(codes.RowsOutOfOrder, at.table, "", "may have outdated rows, because the type of the key changed while the sink was behind on "+
 			"several partitions")
 	}
 }

@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
 )
 
-const debeziumClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
+const debeziumClass = changeevent.SinkClass
 
 // Connector writes topics into tables.
 func Connector() plugin.Connector {
@@ -19,7 +21,7 @@ func Connector() plugin.Connector {
 		Aliases:    []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink", "sql-sink"},
 		Doc:        "Writes records into tables of PostgreSQL, MySQL, MariaDB or SQLite: inserts, upserts, updates and deletes, each exactly once.",
 		Keys:       sinkKeys(),
-		Conditions: conditionTypes(),
+		Conditions: codes.Types(),
 		Check:      checkSink, Move: moveOffsets, Sink: openSink,
 	}
 }
@@ -210,7 +212,7 @@ func ignoredKeys() []plugin.Key {
 
 func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
 	m, problems := newMapping(c)
-	problems = append(problems, m.names.unsupported...)
+	problems = append(problems, m.names.Unsupported...)
 	if slices.ContainsFunc(problems, func(p plugin.Problem) bool { return !p.Warning }) {
 		return problems
 	}
@@ -220,7 +222,7 @@ func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
 	}
 	defer func() { _ = db.Close() }()
 	if c.Flag(replicaKey) {
-		if err := db.checkReplica(ctx); err != nil {
+		if err := db.CheckReplica(ctx); err != nil {
 			return append(problems, plugin.Problem{Key: replicaKey, Text: err.Error()})
 		}
 	}

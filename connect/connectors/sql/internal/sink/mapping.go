@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/tablename"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
 )
@@ -23,7 +24,7 @@ type mapping struct {
 	valueColumn string // column of values without fields
 	defaults    bool   // a null becomes the default of its field
 	fields      fieldFilter
-	names       naming
+	names       tablename.Naming
 	redacts     bool // record errors omit their details
 
 	missingFields string
@@ -54,7 +55,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	if enumValue(c, "timestamp.precision.mode") == "nanoseconds" {
 		m.timestampUnit = time.Nanosecond
 	}
-	m.names, problems = newNaming(c, debezium)
+	m.names, problems = tablename.New(c, debezium)
 	if why := validateFieldExclusions(c.String("field.exclude.list")); why != "" {
 		problems = append(problems, plugin.Problem{Key: "field.exclude.list", Text: why})
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -109,7 +110,7 @@ func (s *sink) clearedFields(t *table, r *record, all []field) (cleared []field)
 		case r.clears:
 			cleared = append(cleared, field{Column: c})
 		default:
-			s.raise(missingFieldKept, t.Table, c.Name, "keeps its value when a record lacks the field")
+			s.raise(codes.MissingFieldKept, t.Table, c.Name, "keeps its value when a record lacks the field")
 		}
 	}
 	return cleared

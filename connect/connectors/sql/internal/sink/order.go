@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -173,12 +174,12 @@ func (s *sink) loadSources(ctx context.Context, o *tableOrder, from *plugin.Reco
 	if o.unsaved = !s.truncates && len(stored.Tables) > 0; s.truncates {
 		o.Tables, o.Mixed = stored.Tables, stored.Mixed
 	}
-	mayMerge := len(s.names.mapped) > 0 || !strings.Contains(s.names.format, "${topic}")
-	if !mayMerge || len(s.names.sourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
+	mayMerge := len(s.names.Mapped) > 0 || !strings.Contains(s.names.Format, "${topic}")
+	if !mayMerge || len(s.names.SourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
 		return nil
 	}
 	for topic, n := range s.assigned.get() {
-		if t, _ := s.names.table(topic, &changeevent.Event{}); t == o.name && topic != s.retryTopic {
+		if t, _ := s.names.Table(topic, &changeevent.Event{}); t == o.name && topic != s.retryTopic {
 			o.addInputs(topic, n)
 		}
 	}
@@ -276,7 +277,7 @@ func (s *sink) place(
 		in.unstored = p.at
 	}
 	if p.at.before(o.doubtful) {
-		s.raise(rowsOutOfOrder, name, "", "may have outdated rows, because partitions were added while the sink was behind on several")
+		s.raise(codes.RowsOutOfOrder, name, "", "may have outdated rows, because partitions were added while the sink was behind on several")
 	}
 	return s.truncates && e.Envelope && p.at.before(o.truncated[p.source]), nil
 }

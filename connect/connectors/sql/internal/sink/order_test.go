@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -47,7 +48,7 @@ func (l *changeLog) add(table string, partition int, op string, id int, v string
 func (e *eventSink) resume(l *changeLog, settings ...string) {
 	e.t.Helper()
 	if e.state == nil {
-		e.state, e.conditions = &memoryState{values: map[string]string{}}, &conditions.Memory{Types: conditionTypes()}
+		e.state, e.conditions = &memoryState{values: map[string]string{}}, &conditions.Memory{Types: codes.Types()}
 	}
 	useState(e.t, e.start(settings...).Sink, e.state)
 	if _, err := e.Sink.(plugin.Keeper).Kept(e.t.Context(), slices.Collect(maps.Keys(l.partitions))); err != nil {
@@ -57,11 +58,11 @@ func (e *eventSink) resume(l *changeLog, settings ...string) {
 
 // codes returns the codes of the conditions of a sink that was resumed.
 func (e *eventSink) codes() string {
-	var codes []string
+	var all []string
 	for _, c := range e.conditions.All() {
-		codes = append(codes, c.Code)
+		all = append(all, c.Code)
 	}
-	return strings.Join(codes, " ")
+	return strings.Join(all, " ")
 }
 
 // randomChanges returns the rows that the source has in the end.
@@ -168,7 +169,7 @@ func TestTruncationThatCannotBeExact(t *testing.T) {
 		for _, step := range []struct {
 			record *plugin.Record
 			want   string
-		}{{newer, ""}, {emptied, truncationInexact}, {again, ""}} {
+		}{{newer, ""}, {emptied, codes.TruncationInexact}, {again, ""}} {
 			e.resume(l, settings...)
 			if e.mustWrite(step.record); e.codes() != step.want {
 				t.Errorf("got the conditions %q, want %q", e.codes(), step.want)
@@ -179,7 +180,7 @@ func TestTruncationThatCannotBeExact(t *testing.T) {
 		l, e := newChangeLog(), newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)", "INSERT INTO t VALUES (1, 'a'), (2, 'b')")
 		a, newer, b := l.add("a", 0, "t", 0, ""), l.add("a", 0, "c", 3, "a"), l.add("b", 0, "t", 0, "")
 		e.resume(l, "truncate.enabled=true", "table.name.format=t")
-		if e.mustWrite(a, newer); e.dump() != "t(id,v): 1 a; 2 b; 3 a" || e.codes() != truncationInexact {
+		if e.mustWrite(a, newer); e.dump() != "t(id,v): 1 a; 2 b; 3 a" || e.codes() != codes.TruncationInexact {
 			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
 		}
 		if e.mustWrite(b); e.dump() != "t(id,v): 3 a" || e.codes() != "" {
@@ -196,10 +197,10 @@ func TestTablesOfTwoSchemasShareATableOnlyOnRequest(t *testing.T) {
 		codes               string
 	}{
 		"by the format":  {setting: "table.name.format=${source.table}", stops: true},
-		"by a transform": {route: "users", codes: tableShared},
+		"by a transform": {route: "users", codes: codes.TableShared},
 		"on request":     {setting: "topics.to.tables.mapping=db.auth:users,db.public:users"},
 		"as before": {
-			setting: "table.name.format=${source.table}", codes: tableShared,
+			setting: "table.name.format=${source.table}", codes: codes.TableShared,
 			ddl: "CREATE TABLE weir_offsets (connector, topic, topic_partition, next_offset); INSERT INTO weir_offsets VALUES ('c', 'db.auth', 0, 1)",
 		},
 	} {

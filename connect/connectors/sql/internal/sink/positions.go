@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -83,13 +84,13 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 		switch err := s.createPositions(ctx); {
 		case err != nil && s.db.PingContext(ctx) == nil:
 			s.lacksPositions = true
-			s.conditions.Raise(plugin.TaskCondition{Code: orderNotStored, Text: fmt.Sprintf("The sink cannot use the table %s (%v), so a "+
+			s.conditions.Raise(plugin.TaskCondition{Code: codes.OrderNotStored, Text: fmt.Sprintf("The sink cannot use the table %s (%v), so a "+
 				"truncation or added partitions can make a copy differ. Its definition is: %s.", positionsTable, err, positionsStatement(s.db))})
 			return nil
 		case err != nil:
 			return fmt.Errorf("create %s: %w", positionsTable, err)
 		}
-		s.conditions.Clear(plugin.TaskCondition{Code: orderNotStored})
+		s.conditions.Clear(plugin.TaskCondition{Code: codes.OrderNotStored})
 	}
 	marks, err := s.readPositions(ctx, o, "row_key = "+s.db.Placeholder(3), truncationMark)
 	if err != nil {
@@ -219,7 +220,7 @@ func (s *sink) orderRows(ctx context.Context, b *batch) error {
 			newer, found := latest[row.id]
 			if found && s.mode != insert && newer.overtakes(&row.rowPosition) {
 				if b.overtaken[row.index] = true; newer.partial != 0 {
-					s.raise(rowsOutOfOrder, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
+					s.raise(codes.RowsOutOfOrder, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
 				}
 			} else if row.store && !row.repeats(&newer) {
 				latest[row.id], changed[row.id] = row.rowPosition, true

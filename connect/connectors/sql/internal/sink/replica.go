@@ -2,17 +2,14 @@ package sink
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -21,105 +18,9 @@ import (
 
 const replicaKey = "write.as.replica"
 
-// begin starts a transaction. The settings of a replica are made for each one, so they hold for new connections and behind a pooler.
-func (db *conn) begin(ctx context.Context, conn *sql.Conn, asReplica bool) (*sql.Tx, error) {
-	if asReplica && db.Kind != database.PostgreSQL {
-		setting := "SET foreign_key_checks = 0"
-		if db.Kind == database.SQLite {
-			setting = "PRAGMA foreign_keys = OFF" // it has no effect inside a transaction
-		}
-		if _, err := conn.ExecContext(ctx, setting); err != nil {
-			return nil, err
-		}
-	}
-	tx, err := conn.BeginTx(ctx, nil)
-	if err != nil || !asReplica || db.Kind != database.PostgreSQL {
-		return tx, err
-	}
-	if _, err = tx.ExecContext(ctx, "SET LOCAL session_replication_role = replica"); err == nil {
-		return tx, nil
-	}
-	if isRefusal(err) {
-		err = fmt.Errorf("%s=true: %w; ask a database administrator to run: GRANT SET ON PARAMETER session_replication_role TO %s "+
-			"(before PostgreSQL 15, the user must be a superuser)", replicaKey, err, db.Quote(db.User()))
-	}
-	return nil, errors.Join(err, tx.Rollback())
-}
-
-// checkReplica returns an error if the user may not write as a replica.
-func (db *conn) checkReplica(ctx context.Context) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	tx, err := db.begin(ctx, conn, true)
-	if err != nil {
-		return err
-	}
-	return tx.Rollback()
-}
-
-// effects says what the database does by itself when a table is written.
 type effects struct {
-	triggers []string
-	children []string // the tables with a foreign key that acts on their rows
-
-	// A foreign key follows or blocks a change of the key.
-	followsKey, blocksKey bool
-
+	database.Effects
 	fromBinlog bool // they were reported for such a change, which a tombstone does not show
-}
-
-// effectsQueries returns the queries for the triggers that run, and for the foreign keys into a table: each with its table, and its rules
-// for updates and deletions.
-func (s *sink) effectsQueries(t *table) (triggers, keys string, params []any) {
-	switch s.db.Kind {
-	case database.PostgreSQL:
-		role := "current_setting('session_replication_role')"
-		if s.asReplica {
-			role = "'replica'"
-		}
-		enabled := `::text IN ('A', CASE ` + role + ` WHEN 'replica' THEN 'R' ELSE 'O' END)`
-		const rule = ` WHEN 'c' THEN 'CASCADE' WHEN 'a' THEN 'NO ACTION' WHEN 'r' THEN 'RESTRICT' ELSE 'SET' END`
-		return `WITH RECURSIVE tree(id) AS (SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id)
-			SELECT tgname::text FROM tree, pg_trigger WHERE tgrelid = id AND NOT tgisinternal AND tgtype::int & 28 <> 0 AND tgenabled` + enabled + `
-			UNION SELECT rulename::text FROM tree, pg_rewrite WHERE ev_class = id AND ev_type <> '1' AND ev_enabled` + enabled + ` ORDER BY 1`,
-			`SELECT conrelid::regclass::text, CASE confupdtype` + rule + `, CASE confdeltype` + rule + ` FROM pg_constraint
-			WHERE contype = 'f' AND confrelid = to_regclass($1) ORDER BY 1`, []any{database.Quoted(s.db, t.Table)}
-	case database.SQLite:
-		return `SELECT name FROM sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE ORDER BY 1`,
-			`SELECT m.name, k.on_update, k.on_delete FROM sqlite_master m, pragma_foreign_key_list(m.name) k
-			WHERE m.type = 'table' AND k."table" = ? COLLATE NOCASE ORDER BY 1`, []any{t.Name}
-	default:
-		const schema = " = coalesce(nullif(?, ''), database()) ORDER BY 1"
-		return "SELECT trigger_name FROM information_schema.triggers WHERE event_object_table = ? AND event_object_schema" + schema,
-			"SELECT table_name, update_rule, delete_rule FROM information_schema.referential_constraints " +
-				"WHERE referenced_table_name = ? AND constraint_schema" + schema, []any{t.Name, t.Schema}
-	}
-}
-
-func (s *sink) readEffects(ctx context.Context, t *table) (e *effects, err error) {
-	e = &effects{}
-	if t.hidesKeys { // the triggers of a view are how it is written
-		return e, nil
-	}
-	triggers, keys, params := s.effectsQueries(t)
-	rows, err := s.db.QueryContext(ctx, triggers, params...)
-	if e.triggers, err = database.Collect(rows, err, func(r *sql.Rows, name *string) error { return r.Scan(name) }); err != nil {
-		return nil, err
-	}
-	type foreignKey struct{ child, onUpdate, onDelete string }
-	rows, err = s.db.QueryContext(ctx, keys, params...)
-	all, err := database.Collect(rows, err, func(r *sql.Rows, k *foreignKey) error { return r.Scan(&k.child, &k.onUpdate, &k.onDelete) })
-	acts := func(rule string) bool { return rule != "NO ACTION" && rule != "RESTRICT" }
-	for _, k := range all {
-		e.followsKey, e.blocksKey = e.followsKey || acts(k.onUpdate), e.blocksKey || !acts(k.onUpdate)
-		if (acts(k.onUpdate) || acts(k.onDelete)) && !slices.Contains(e.children, k.child) {
-			e.children = append(e.children, k.child)
-		}
-	}
-	return e, err
 }
 
 // checkEffects raises the conditions about a table's triggers and foreign keys before its first captured change is written.
@@ -127,10 +28,13 @@ func (s *sink) checkEffects(ctx context.Context, t *table, r *record) (err error
 	if !r.captured || t.effects != nil && (t.effects.fromBinlog || !r.fromBinlog) {
 		return nil
 	}
-	if t.effects, err = s.readEffects(ctx, t); err != nil {
-		return fmt.Errorf("read the triggers and foreign keys of %s: %w", t.Table, err)
+	found := &effects{fromBinlog: r.fromBinlog}
+	if !t.hidesKeys { // the triggers of a view are how it is written
+		if found.Effects, err = s.db.Effects(ctx, t.Table, s.asReplica); err != nil {
+			return fmt.Errorf("read the triggers and foreign keys of %s: %w", t.Table, err)
+		}
 	}
-	t.effects.fromBinlog = r.fromBinlog
+	t.effects = found
 	update := func(holds bool, code, predicate string) {
 		if delete(s.warned, warningKey{t.Table, "", code}); holds {
 			s.raise(code, t.Table, "", predicate)
@@ -138,13 +42,13 @@ func (s *sink) checkEffects(ctx context.Context, t *table, r *record) (err error
 			s.resolve(code, t.Table, "")
 		}
 	}
-	update(len(t.effects.triggers) > 0, targetTriggers, "has triggers or rules that run for each change, and may make the copy differ: "+
-		strings.Join(t.effects.triggers, ", "))
-	cascades := len(t.effects.children) > 0
-	keys := "is the parent of foreign keys that cascade to " + strings.Join(t.effects.children, ", ")
-	update(cascades && !s.asReplica, targetCascades, keys+", so a deletion can remove rows that the source has")
+	update(len(t.effects.Triggers) > 0, codes.TargetTriggers, "has triggers or rules that run for each change, and may make the copy differ: "+
+		strings.Join(t.effects.Triggers, ", "))
+	cascades := len(t.effects.Children) > 0
+	keys := "is the parent of foreign keys that cascade to " + strings.Join(t.effects.Children, ", ")
+	update(cascades && !s.asReplica, codes.TargetCascades, keys+", so a deletion can remove rows that the source has")
 	if skipped := cascades && s.asReplica; r.fromBinlog || !skipped {
-		update(skipped, cascadesNotApplied, keys+". The binlog lacks those changes, so such rows stay in the copy")
+		update(skipped, codes.CascadesNotApplied, keys+". The binlog lacks those changes, so such rows stay in the copy")
 	}
 	return nil
 }
@@ -199,10 +103,10 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 // movesKey reports whether a record is to update the key of its row. As a replica, only MySQL can cascade without running triggers that
 // it would not run anyway, and only a binlog lacks the changes of the children.
 func (s *sink) movesKey(t *table, r *record) bool {
-	if r.movedKey.IsNull() || t.effects == nil || !t.effects.followsKey || s.keys.mode != recordKey || s.mode == insert || !s.deletes {
+	if r.movedKey.IsNull() || t.effects == nil || !t.effects.FollowsKey || s.keys.mode != recordKey || s.mode == insert || !s.deletes {
 		return false
 	}
-	return !s.asReplica || r.fromBinlog && s.db.Kind.IsMySQL() && !t.effects.blocksKey
+	return !s.asReplica || r.fromBinlog && s.db.Kind.IsMySQL() && !t.effects.BlocksKey
 }
 
 // keyParams returns the parameters of a record's key and of r.movedKey, or nil if either does not fit. The header converter may have
@@ -231,21 +135,11 @@ func isString(data any) bool {
 	return ok
 }
 
-func isForeignKeyError(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return e.Code == "23503" || e.Code == "23001"
-	}
-	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
-		return slices.Contains([]uint16{1216, 1217, 1451, 1452}, e.Number)
-	}
-	return strings.Contains(err.Error(), errDeferredKey.Error())
-}
-
 // explainForeignKey turns the violation of a foreign key by a captured change into an error of the task. The change is not at fault, and
 // the worker would advise skipping it. A connector that skips records goes on doing so.
 func (s *sink) explainForeignKey(b *batch, records int, err error) error {
 	cause := plugin.BadRecords(err)[-1]
-	if cause == nil || !b.captured || records > 1 || s.asReplica || !isForeignKeyError(cause) {
+	if cause == nil || !b.captured || records > 1 || s.asReplica || !database.IsForeignKeyError(cause) {
 		return s.redact(err)
 	}
 	if s.redacts {

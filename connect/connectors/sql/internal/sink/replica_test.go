@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -39,7 +40,7 @@ func TestChangedKeyKeepsItsChildren(t *testing.T) {
 		if createFirst {
 			first, second = second, first
 		}
-		if e.mustWrite(first, second); e.dump() != "db_c(id,v): 5 7 / db_p(id,v): 7 x" || e.codes() != targetCascades {
+		if e.mustWrite(first, second); e.dump() != "db_c(id,v): 5 7 / db_p(id,v): 7 x" || e.codes() != codes.TargetCascades {
 			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
 		}
 	}
@@ -64,7 +65,7 @@ func TestTriggerIsReportedWhileItExists(t *testing.T) {
 	l, e := newChangeLog(), newEventSink(t, family)
 	e.resume(l, replicaKey+"=true")
 	for _, step := range [][2]string{
-		{"", ""}, {"CREATE TRIGGER stamp AFTER UPDATE ON db_p BEGIN SELECT 1; END", targetTriggers}, {"DROP TRIGGER stamp", ""},
+		{"", ""}, {"CREATE TRIGGER stamp AFTER UPDATE ON db_p BEGIN SELECT 1; END", codes.TargetTriggers}, {"DROP TRIGGER stamp", ""},
 	} {
 		if _, err := e.db.Exec(step[0]); err != nil {
 			t.Fatal(err)

@@ -107,12 +107,12 @@ func (s *sink) isOutdated(
 // tableOf returns the name of an event's table.
 func (s *sink) tableOf(ctx context.Context, from *plugin.Record, e *changeevent.Event) (database.Table, error) {
 	topic := from.Topic
-	s.route = s.names.appendKey(append(append(s.route[:0], from.Origin.SourceTopic...), 0), topic, e)
+	s.route = s.names.AppendKey(append(append(s.route[:0], from.Origin.SourceTopic...), 0), topic, e)
 	t, known := s.routes[string(s.route)]
 	if known {
 		return t, nil
 	}
-	t, err := s.names.table(topic, e)
+	t, err := s.names.Table(topic, e)
 	if err != nil {
 		return t, recordError{err}
 	}
@@ -160,7 +160,7 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 		return skipsTruncate
 	case e.Op != changeevent.Truncate && !m.deletes:
 		return skipsDelete
-	case e.Op == changeevent.Tombstone && (m.keys.mode != recordKey || len(m.names.sourceFields) > 0):
+	case e.Op == changeevent.Tombstone && (m.keys.mode != recordKey || len(m.names.SourceFields) > 0):
 		return "with this pk.mode or table.name.format a tombstone does not identify its row; the delete event before it does"
 	}
 	return ""
@@ -211,7 +211,7 @@ func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name s
 		return s.keys.mode == recordValue
 	case !differ(r.values[slices.Index(r.names, name)], v.Data):
 		return v.Data != nil
-	case e.Envelope || !s.history.covers(s.names.format, topic):
+	case e.Envelope || !s.history.covers(s.names.Format, topic):
 		return false
 	}
 	r.mismatchedKey = name

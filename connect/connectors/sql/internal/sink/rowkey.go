@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -29,12 +30,12 @@ func (s *sink) checkKey(t *table, r *record) error {
 		columns = append(columns, name)
 	}
 	if t.isUnique(columns) || r.kind != upsert && t.ownsKey(columns) {
-		s.resolve(keyNotUnique, t.Table, "")
+		s.resolve(codes.KeyNotUnique, t.Table, "")
 		return nil
 	}
 	exist := !slices.ContainsFunc(columns, func(name string) bool { return s.column(t, name) == nil })
 	if exist && !r.captured && s.mode != upsert { // the user may mean to update all rows with a value
-		s.raise(keyNotUnique, t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, "+
+		s.raise(codes.KeyNotUnique, t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, "+
 			"so a record updates or deletes every row that matches")
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -43,7 +44,7 @@ type sink struct {
 	tolerates   bool // the worker skips records that fail
 
 	history  history
-	routes   map[string]database.Table // keyed by the topic that was read and [naming.appendKey]
+	routes   map[string]database.Table // keyed by the topic that was read and [tablename.Naming.AppendKey]
 	route    []byte                    // buffer for the routes key
 	current  record                    // buffer for the row being planned
 	tables   map[database.Table]*table
@@ -73,11 +74,11 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.names.fold = m.names.fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
+	m.names.Fold = m.names.Fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
 	basic := enumValue(c, "schema.evolution") == "basic"
 	s := &sink{
-		mapping: m, db: db, log: t.Log, connector: t.Connector, conditions: conditions.Of(&t, conditionTypes()),
+		mapping: m, db: db, log: t.Log, connector: t.Connector, conditions: conditions.Of(&t, codes.Types()),
 		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		asReplica: c.Flag(replicaKey), tolerates: enumValue(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
@@ -89,7 +90,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		opened, err = newOffsetSink(ctx, s)
 	}
 	if err == nil && s.asReplica {
-		err = db.checkReplica(ctx)
+		err = db.CheckReplica(ctx)
 	}
 	if err == nil {
 		err = s.readHistory(ctx, c)
@@ -98,10 +99,10 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	var ignored []plugin.TaskCondition
-	for _, p := range m.names.unsupported {
+	for _, p := range m.names.Unsupported {
 		ignored = append(ignored, plugin.TaskCondition{Column: p.Key, Text: p.Key + " has no effect: " + p.Text + "."})
 	}
-	s.conditions.Replace(settingIgnored, ignored...)
+	s.conditions.Replace(codes.SettingIgnored, ignored...)
 	return opened, nil
 }
 

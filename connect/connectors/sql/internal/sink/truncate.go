@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 )
 
@@ -49,7 +50,7 @@ func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record)
 	}
 	if all && o.Mixed && exact {
 		b.unmixed[o] = true
-		s.resolve(truncationInexact, t.Table, "")
+		s.resolve(codes.TruncationInexact, t.Table, "")
 	}
 	s.reportTruncation(t, p, exact && (all || !o.Mixed))
 	return err
@@ -59,10 +60,10 @@ func (s *sink) reportTruncation(t *table, p *placement, exact bool) {
 	lostNewer := slices.ContainsFunc(p.order.inputs, func(in input) bool { return in.name != p.input && p.at.before(in.unstored) })
 	switch {
 	case !exact && p.order.isMerged():
-		s.raise(truncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
+		s.raise(codes.TruncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
 			"source tables, and the sink cannot tell them apart")
 	case !exact || lostNewer && len(p.order.Tables) == 1:
-		s.raise(truncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, and came through another "+
+		s.raise(codes.TruncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, and came through another "+
 			"partition. The sink prevents that only for a table with a key, and if it can use "+positionsTable)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 )
 
 // PostgreSQL leaves a long value out of an update that did not change it. An existing row keeps the value, but a new row lacks it.
@@ -28,10 +29,10 @@ func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
 		c := s.column(t, r.names[i])
 		switch {
 		case r.kind == insert:
-			s.raise(longValueMissing, t.Table, c.Name, lacksLongValues)
+			s.raise(codes.LongValueMissing, t.Table, c.Name, lacksLongValues)
 		case r.kind == upsert && c.HasDefault: // a default cannot be told from the value
-			s.raise(longValueUncertain, t.Table, c.Name, lacksLongValues)
-		case !s.warned[warningKey{t.Table, c.Name, longValueMissing}]:
+			s.raise(codes.LongValueUncertain, t.Table, c.Name, lacksLongValues)
+		case !s.warned[warningKey{t.Table, c.Name, codes.LongValueMissing}]:
 			r.omitted = append(r.omitted, c.Name)
 		}
 		if _, isText := r.values[i].(string); r.kind == insert && isText && isTextColumn(c) {
@@ -117,11 +118,11 @@ func (s *sink) checkOmissions(ctx context.Context, b *batch) {
 				" IS NULL AND ("+strings.Join(conditions, " OR ")+") LIMIT 1", values...)
 			if err != nil { // the rows are committed, so the write must not fail
 				s.log.Debug("cannot check for missing long values", slog.String("table", at.table.String())) // the error may quote keys
-				s.raise(longValueUncertain, at.table.Table, at.column, lacksLongValues)
+				s.raise(codes.LongValueUncertain, at.table.Table, at.column, lacksLongValues)
 				break
 			}
 			if found != "" {
-				s.raise(longValueMissing, at.table.Table, at.column, lacksLongValues)
+				s.raise(codes.LongValueMissing, at.table.Table, at.column, lacksLongValues)
 				break
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -40,7 +41,7 @@ type history struct {
 
 // readHistory initializes the history from the offsets in the database.
 func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
-	s.history.Format = s.names.format
+	s.history.Format = s.names.Format
 	s.history.subscribed = sinkstate.Subscription(c.List("topics"), c.String("topics.regex"))
 	if !s.exactlyOnce {
 		return nil
@@ -97,8 +98,8 @@ func (h *history) covers(format, topic string) bool {
 
 // resolveTable returns the table for a topic: the current name, or the legacy table that the connector wrote before.
 func (s *sink) resolveTable(ctx context.Context, topic string, current database.Table, envelope bool) (database.Table, error) {
-	legacy := s.names.legacyTable(topic)
-	if legacy == current || !s.names.renames() || len(s.names.sourceFields) > 0 || !s.history.covers(s.names.format, topic) {
+	legacy := s.names.LegacyTable(topic)
+	if legacy == current || !s.names.Renames() || len(s.names.SourceFields) > 0 || !s.history.covers(s.names.Format, topic) {
 		return current, nil
 	}
 	keep, err := s.keepsLegacy(ctx, legacy, current, envelope)
@@ -106,10 +107,10 @@ func (s *sink) resolveTable(ctx context.Context, topic string, current database.
 		return current, fmt.Errorf("check whether the connector wrote the table %s: %w", legacy, err)
 	}
 	if !keep {
-		s.resolve(legacyTableName, legacy, "")
+		s.resolve(codes.LegacyTableName, legacy, "")
 		return current, nil
 	}
-	s.raise(legacyTableName, legacy, "", "is written as before, but a new connector would write "+current.String())
+	s.raise(codes.LegacyTableName, legacy, "", "is written as before, but a new connector would write "+current.String())
 	return legacy, nil
 }
 
