@@ -29,14 +29,33 @@ type operator struct {
 type taskStatus struct {
 	State, Trace string
 	Backlog      struct{ Note string }
+
+	conditions []condition // of its connector
 }
 
+type condition struct{ Code, Table string }
+
 func (o *operator) status(connector string) taskStatus {
-	var status struct{ Tasks []taskStatus }
+	var status struct {
+		Tasks      []taskStatus
+		Conditions []condition
+	}
 	if json.Unmarshal([]byte(o.worker.Status(connector)), &status) != nil || len(status.Tasks) == 0 {
 		return taskStatus{} // the worker is starting
 	}
+	status.Tasks[0].conditions = status.Conditions
 	return status.Tasks[0]
+}
+
+// gaps returns the tables whose copies a source wants to be rebuilt, in lower case and without their schemas.
+func (s taskStatus) gaps() (tables []string) {
+	codes := []string{"copy_differs", "copy_may_differ", "truncation_skipped", "deletes_may_be_lost", "column_values_not_sent"}
+	for _, c := range s.conditions {
+		if slices.Contains(codes, c.Code) {
+			tables = append(tables, strings.ToLower(c.Table[strings.LastIndexByte(c.Table, '.')+1:]))
+		}
+	}
+	return tables
 }
 
 // awaitEqual waits until the copy equals the source, and no status says otherwise. Each table gets a change first, since a migration
@@ -51,7 +70,7 @@ func (o *operator) awaitEqual() {
 		source, sink := o.status("source"), o.status("sink")
 		o.relaxCompatibility(source.Trace)
 		o.dropRefusingCopy(sink.Trace)
-		waiting := o.rebuildCopies(source.Backlog.Note + " " + sink.Backlog.Note)
+		waiting := o.rebuildCopies(source.gaps(), source.Backlog.Note+" "+sink.Backlog.Note)
 		difference := o.difference()
 		if difference == "" && !waiting && source.State == "RUNNING" && sink.State == "RUNNING" {
 			return
@@ -118,12 +137,12 @@ func (o *operator) dropRefusingCopy(trace string) {
 }
 
 // rebuildCopies takes a snapshot of the tables that need one, once their copies have caught up. It reports whether any still do.
-func (o *operator) rebuildCopies(note string) (waiting bool) {
-	waiting = strings.Contains(note, "Copies of these tables may differ")
+func (o *operator) rebuildCopies(gaps []string, note string) (waiting bool) {
+	waiting = len(gaps) > 0
 	for _, t := range o.tables {
 		name := strings.ToLower(t.name)
-		listed := regexp.MustCompile(`(?i)tables may differ.*[:;,] (\w+\.)?` + name + `\b|table ` + name + ` may have outdated rows`)
-		if o.rebuilt[t] || !o.damaged[name] && !listed.MatchString(note) {
+		listed := slices.Contains(gaps, name) || strings.Contains(strings.ToLower(note), "table "+name+" may have outdated rows")
+		if o.rebuilt[t] || !o.damaged[name] && !listed {
 			continue
 		}
 		waiting = true

@@ -272,7 +272,8 @@ func TestBitVarying(t *testing.T) {
 	}
 	cdc.Equal(t, got, "2,1", ",", "0,0")
 	db.run("CREATE TABLE keyed (id varbit PRIMARY KEY)", "CREATE TABLE listed (id int PRIMARY KEY, v varbit[])")
-	x.awaitNote("of public.keyed, public.listed has the type bit varying")
+	x.awaitNote("of public.keyed has the type bit varying")
+	x.awaitNote("of public.listed has the type bit varying")
 }
 
 // TestRenamedIntoTheFilters renames a filled table whose partitions the server has already described.

@@ -28,13 +28,7 @@ func (s *source) loadHistory(ctx context.Context) error {
 	if s.history.Filters == filters {
 		return nil
 	}
-	before := s.history.Names()
 	s.history.Refilter(filters, s.Captures)
-	for _, name := range before {
-		if s.history.Tables[name] == nil {
-			s.queue.CloseGap(name)
-		}
-	}
 	s.lookahead = binlog.Lookahead{}
 	defer func() { s.lookahead = binlog.Lookahead{} }() // a reader may start at another position
 	names, err := s.unknownTables(ctx)
@@ -42,6 +36,9 @@ func (s *source) loadHistory(ctx context.Context) error {
 		return err
 	}
 	found, err := s.describe(ctx, names...)
+	if err != nil {
+		return err
+	}
 	for name, t := range found {
 		s.history.Learn(name, t, nil)
 		if t.KeyKnown {
@@ -51,7 +48,8 @@ func (s *source) loadHistory(ctx context.Context) error {
 			s.addGap(name.String(), "it had rows when it came into the table filters")
 		}
 	}
-	return err
+	s.forgetFormerTables()
+	return nil
 }
 
 // unknownTables lists the captured tables that the history lacks. Some may have been renamed or dropped since.
@@ -80,6 +78,12 @@ func (s *source) mayHaveRows(ctx context.Context, name ddl.Name) bool {
 	var found bool
 	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+config.Quote(name.Database, name.Table)+")").Scan(&found)
 	return found || err != nil
+}
+
+// isHidden reports whether the user may not read a table. The catalog omits such a table, while the binlog has its changes.
+func (s *source) isHidden(ctx context.Context, name ddl.Name) bool {
+	_, err := s.db.ExecContext(ctx, "SELECT 1 FROM "+config.Quote(name.Database, name.Table)+" LIMIT 0")
+	return config.IsDenied(err)
 }
 
 // lookAhead reports whether it has found all DDL between the stream and the catalog. A fault in the binlog must not stop the
@@ -144,6 +148,9 @@ func (s *source) learn(ctx context.Context, name ddl.Name, logged *table.Table) 
 func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 	name := ddl.Name{Database: t.Database, Table: t.Name}
 	cause := s.history.CheckTableMap(t.Table)
+	if s.history.Tables[name.String()] == nil && s.takesSnapshots() && s.Snapshots.Includes(name.String()) && s.isHidden(ctx, name) {
+		cause = "the user lacks the privilege SELECT on it, so the snapshot may have left out its rows"
+	}
 	if !s.history.Knows(t.Table) {
 		if err := s.learn(ctx, name, t.Table); err != nil {
 			return err
@@ -185,6 +192,7 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		}
 		s.Log.Warn("a table was dropped or renamed; its rows get no delete events", slog.String("table", effect.Table))
 		s.queue.CloseGap(effect.Table)
+		s.status.Values.ForgetTable(effect.Table)
 	}
 	if err := s.checkNewNames(ctx, statement); err != nil {
 		return err

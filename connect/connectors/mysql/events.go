@@ -175,6 +175,11 @@ func (s *source) handleDDL(ctx context.Context, e *binlog.Event) error {
 	if err := s.followDDL(ctx, &e.Statement); err != nil {
 		return err
 	}
+	if indirectEngine.MatchString(e.Query) {
+		if err := s.reportFilters(ctx); err != nil {
+			return err
+		}
+	}
 	if s.snapshot != nil {
 		s.snapshot.ApplyDDL(&e.Statement)
 	}
@@ -194,7 +199,7 @@ func (s *source) emitTruncate(ctx context.Context, e *binlog.Event, name ddl.Nam
 	}
 	if s.builder.Skips(debezium.Truncate) {
 		if !s.history.IsEmpty(name.String()) {
-			s.addGap(name.String(), "it was truncated, and skipped.operations has t")
+			s.addGap(name.String(), debezium.Truncated)
 		}
 		return nil
 	}

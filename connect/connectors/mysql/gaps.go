@@ -12,11 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 )
 
-const (
-	failureModeKey = "event.processing.failure.handling.mode"
-	// lostChanges is the one cause that a repeated snapshot does not remove.
-	lostChanges = "changes were lost, and the snapshot after that sends no deletes"
-)
+const failureModeKey = "event.processing.failure.handling.mode"
 
 // addGap notes that the copies of a table differ from it, unless cause is "" or the table is yet to be read for the first time.
 func (s *source) addGap(table, cause string) {
@@ -42,13 +38,25 @@ func (s *source) setKey(name ddl.Name, key []string) {
 	}
 }
 
-// closeGaps closes the gaps of the tables that a repeated snapshot has read.
-func (s *source) closeGaps() {
+// settleGaps adjusts the gaps of the tables that a repeated snapshot has read.
+func (s *source) settleGaps() {
+	s.queue.SnapshotSkipped = false
 	for _, gap := range s.queue.Gaps {
-		if gap.Cause != lostChanges && s.Snapshots.Includes(gap.Table) && s.Overrides.ForTable(gap.Table) == "" {
+		if s.Snapshots.Includes(gap.Table) && s.Overrides.ForTable(gap.Table) == "" {
+			s.queue.Resend(gap.Table)
+		}
+	}
+}
+
+// forgetFormerTables clears the gaps and the changed values of the tables that were dropped or are no longer captured.
+func (s *source) forgetFormerTables() {
+	gone := func(table string) bool { return s.history.Tables[table] == nil }
+	for _, gap := range s.queue.Gaps {
+		if gone(gap.Table) {
 			s.queue.CloseGap(gap.Table)
 		}
 	}
+	s.status.Values.Forget(gone)
 }
 
 // skipOrFail handles a change that cannot be read, as the configuration demands.
@@ -69,7 +77,7 @@ func (s *source) skipOrFail(err error) error {
 		s.addGap(failed.Table, "a change that could not be read was skipped")
 	} else if !named || failed.Table != s.Signals {
 		for _, name := range s.history.Names() {
-			s.addGap(name, "a change to unknown tables was skipped")
+			s.addGap(name, "a change to unknown tables was skipped, which may have been to this one")
 		}
 	}
 	return nil
@@ -100,28 +108,6 @@ func (s *source) findCascades(ctx context.Context, statement *ddl.Statement) err
 		s.cascades = append(s.cascades, k.Database+"."+k.Table)
 	}
 	slices.Sort(s.cascades)
-	s.cascades, s.unsaved = slices.Compact(s.cascades), true
+	s.cascades, s.cascadesShown, s.unsaved = slices.Compact(s.cascades), false, true
 	return err
-}
-
-// report shows in the task's status where copies may differ from their tables.
-func (s *source) report() {
-	const maxTables = 20
-	note := s.naming.Note + " " + s.queue.Note()
-	if len(s.cascades) > 0 {
-		names := strings.Join(s.cascades[:min(len(s.cascades), maxTables)], ", ")
-		if len(s.cascades) > maxTables {
-			names += " and others"
-		}
-		note += " Foreign keys cascade to " + names + ", and the binlog lacks those changes. " +
-			"Let the application change such rows before their parent, or give the copies the same foreign keys."
-	}
-	if s.history != nil && !s.history.Fits() {
-		note += " The definitions of the captured tables do not fit in the offset, so a migration that is read after a restart " +
-			"may go unreported. Divide the tables among several connectors."
-	}
-	if note = strings.TrimSpace(note); note != s.note && s.task.Backlog != nil {
-		s.note = note
-		s.task.Backlog(0, note)
-	}
 }

@@ -92,8 +92,11 @@ func (s *source) openWindow(ctx context.Context) error {
 		return nil
 	}
 	if chunk == nil {
+		s.status.Retried(s.queue.Requests[0].Table, errChunkRetried)
 		return err
 	}
+	s.status.Progressed()
+	s.expectRows(s.queue.Requests[0])
 	s.history.AddFills(chunk.Table) // DDL that the stream has yet to reach discards the chunk
 	shape, err := s.builder.Shape(chunk.Table)
 	if err != nil {
@@ -109,6 +112,15 @@ func (s *source) openWindow(ctx context.Context) error {
 		s.window.rows.Add(s.window.last, rowChange{shape: shape, op: debezium.Read, after: row})
 	}
 	return nil
+}
+
+var errChunkRetried = errors.New("its rows are locked, or the server is behind the binlog that was read")
+
+// expectRows forgets the changed values of a table if a request is about to send all its rows.
+func (s *source) expectRows(r debezium.Request) {
+	if r.Key == nil && r.Condition == "" {
+		s.status.Values.ForgetTable(r.Table)
+	}
 }
 
 func (s *source) finishRequest(failure error) {

@@ -61,6 +61,7 @@ func (s *source) startBlockingSnapshot(ctx context.Context) error {
 	s.position = s.reader.Position()
 	s.closeReader()
 	s.progress = snapshot.Requested(s.queue.Requests[0])
+	s.expectRows(s.queue.Requests[0])
 	err := s.resumeSnapshot(ctx)
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -93,7 +94,7 @@ func (s *source) finishSnapshot() {
 	s.closeSnapshot()
 	switch r := s.progress.Request(); {
 	case r == nil && s.progress.IsRepeated():
-		s.closeGaps()
+		s.settleGaps()
 	case r != nil && !s.isStopped():
 		s.finishRequest(nil)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -28,8 +29,8 @@ func Source() plugin.Connector {
 		Class:   config.MySQLClass,
 		Aliases: []string{"mysql-cdc", "weir.MySqlCdc", config.MariaDBClass},
 		Doc:     "Snapshots MySQL or MariaDB tables, then streams their committed changes.",
-		Keys:    config.Keys(),
-		Check:   check, CheckOffset: checkOffset,
+		Keys:    config.Keys(), Conditions: conditionTypes(),
+		Check: check, CheckOffset: checkOffset,
 		Source: open,
 	}
 }
@@ -61,6 +62,7 @@ type source struct {
 	builder  *change.Builder
 	naming   debezium.Naming
 	signals  *signaltopic.Topic
+	status   *debezium.Status
 
 	snapshot *runningSnapshot
 	reader   *binlog.Reader
@@ -68,10 +70,10 @@ type source struct {
 	chunker snapshot.Chunker
 	window  *window // nil unless a chunk waits for the stream
 
-	definitions debezium.LargeField
-	cascades    []string // the captured tables that foreign keys change
-	note        string   // in the status
-	unmatched   bool     // a table filter matches nothing
+	definitions   debezium.LargeField
+	cascades      []string // the captured tables that foreign keys change
+	cascadesShown bool     // the status has them
+	unmatched     bool     // a table filter matches nothing
 
 	out     []*plugin.Record // the next batch
 	size    int              // approximate bytes of its rows
@@ -93,7 +95,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.definitions.Name = history.OffsetKey
 	offset := s.definitions.Offset(t, partition(t.Config))
 	s.naming = config.Strategies().Naming(t.Config, offset)
-	s.builder.Escapes = s.naming.Escapes
+	s.status = debezium.NewStatus(&t, conditionTypes(), s.naming)
+	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
 	if err = s.inspectServer(ctx); err == nil {
 		err = s.handleLoss(ctx, s.start(ctx, offset))
@@ -139,12 +142,13 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 	return s.findCascades(ctx, nil)
 }
 
-// reportFilters reports the table filters that match nothing.
+// reportFilters reports the table filters that match nothing, and the tables whose changes the binlog can lack.
 func (s *source) reportFilters(ctx context.Context) error {
 	tables, err := s.server.Catalog.Tables(ctx, s.db)
 	if err != nil {
 		return err
 	}
+	s.reportEngines(tables)
 	cause := doctor.CheckFilters(s.Settings, tables)
 	s.unmatched = cause.Text != ""
 	stall.Report(ctx, cause)
@@ -183,7 +187,7 @@ func (s *source) start(ctx context.Context, offset map[string]any) (err error) {
 	default:
 		s.position, err = binlog.Current(ctx, s.db)
 	}
-	if err == nil {
+	if s.queue.SnapshotSkipped = true; err == nil {
 		err = s.loadHistory(ctx)
 	}
 	if err != nil {
@@ -198,6 +202,9 @@ func (s *source) resume(ctx context.Context, offset map[string]any) (err error) 
 	}
 	if err := s.loadHistory(ctx); err != nil {
 		return err
+	}
+	if s.SnapshotMode == config.Initial {
+		s.queue.OweSnapshot(s.Log, slices.DeleteFunc(s.history.Names(), func(name string) bool { return !s.Snapshots.Includes(name) }))
 	}
 	if offset["incremental_snapshot_collections"] != nil || offset["snapshot"] == "BLOCKING" {
 		s.Log.Warn("a snapshot that a signal started in Debezium is not resumed; send the signal again")
@@ -229,9 +236,8 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 		if err := s.startSnapshot(ctx, snapshot.Repeat()); err != nil {
 			return err
 		}
-		s.queue.Gaps = nil
 		for _, name := range s.history.Names() {
-			s.addGap(name, lostChanges)
+			s.addGap(name, debezium.LostChanges)
 		}
 		return nil
 	case s.progress != nil:

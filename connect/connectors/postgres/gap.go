@@ -8,15 +8,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 )
 
 // gapError means that the server cannot send the changes that follow the connector's position.
 type gapError struct {
-	cause error
-	stuck bool // the slot cannot advance past the gap either
+	cause  error
+	tables []string // those that have left the publication, if only they are affected
+	stuck  bool     // the slot cannot advance past the gap either
 }
 
 func (e *gapError) Error() string { return e.cause.Error() }
@@ -49,7 +52,8 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 		if gap.stuck {
 			steps = append(steps, "SELECT pg_drop_replication_slot('"+s.Slot+"')")
 		}
-		return fmt.Errorf("%w. The connector may have missed changes. To take a new snapshot, set snapshot.mode=when_needed. "+
+		return fmt.Errorf("%w. The connector may have missed changes. To take a new snapshot, set snapshot.mode=when_needed; "+
+			"a snapshot sends no deletes, so the status then lists the tables whose copies must be rebuilt. "+
 			"To continue without them: %s", err, s.resetSteps(steps...))
 	}
 	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", err))
@@ -60,8 +64,41 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 	if err != nil {
 		return err
 	}
-	s.resetMembers()
-	return s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true})
+	return s.startOver(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true}, s.hasRecords())
+}
+
+// startOver takes a new snapshot after some tables have lost changes.
+func (s *source) startOver(ctx context.Context, todo plan, lost func(table string) bool) error {
+	s.reportGaps(func(*continuity.Layout) bool { return true }) // the layouts that hold them are discarded
+	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{}, "", ""
+	if err := s.start(ctx, todo); err != nil {
+		return err
+	}
+	s.loseChanges(true, lost)
+	return nil
+}
+
+// hasRecords returns a test for the tables that may have records at the present position.
+func (s *source) hasRecords() func(table string) bool {
+	at, repeated := s.at.tables, s.at.repeated
+	return func(table string) bool {
+		return at == nil || repeated || table <= at.table || !s.Snapshots.Includes(table)
+	}
+}
+
+// loseChanges gives a gap to the tables whose changes were lost. A snapshot does not close it, because it sends no deletes.
+func (s *source) loseChanges(snapshot bool, lost func(table string) bool) {
+	for _, t := range s.layouts.Tables {
+		gap := debezium.Gap{Table: t.Name, Cause: "the slot did not continue the connector's offset, so copies may have missed changes"}
+		if snapshot && s.Snapshots.Includes(t.Name) {
+			gap.Cause = debezium.LostChanges
+		}
+		if lost(t.Name) {
+			s.at.queue.AddGap(s.Log, gap)
+		}
+	}
+	s.unsaved = true
+	s.report()
 }
 
 // streamError explains why the stream has ended.

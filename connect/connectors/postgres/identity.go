@@ -110,7 +110,7 @@ func (s *source) locate(at *position) error {
 	switch {
 	case errors.Is(err, continuity.ErrBehind):
 		return fmt.Errorf("%w. The task will resume when the standby has caught up. If its primary was restored from a backup, "+
-			"take a new snapshot: %s", err, s.resetSteps())
+			"empty the copies and take a new snapshot: %s", err, s.resetSteps())
 	case err != nil:
 		return &gapError{cause: err}
 	}

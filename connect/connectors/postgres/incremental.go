@@ -37,6 +37,7 @@ import (
 // slot retain WAL for that long.
 type chunk struct {
 	shape     *change.Shape
+	watches   catalog.Watches
 	rows      debezium.Window[[]change.Cell]
 	end       debezium.ChunkEnd
 	watermark uint64
@@ -70,6 +71,7 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 		return err
 	case code == "55P03", strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
 		s.signals.retryAt = time.Now().Add(lockBackoff)
+		s.status.Retried(s.at.queue.Requests[0].Table, err)
 	case strings.HasPrefix(code, "22") && s.hidesColumns():
 		s.finishRequest(fmt.Errorf("the filter failed on a value (SQLSTATE %s); details are omitted, as they may quote a hidden column", code))
 	default:
@@ -98,7 +100,9 @@ func (s *source) finishRequest(failure error) {
 func (s *source) emitChunk(p *chunk) {
 	now, first := time.Now(), len(s.out)
 	at := &change.Moment{Time: now, Now: now, Snapshot: "incremental", Last: s.at.commit, LSN: s.at.commit}
+	s.status.Progressed()
 	for _, row := range p.rows.Rows() {
+		p.watches.Check(row)
 		s.out = p.shape.Append(s.out, at, change.Read, nil, row)
 	}
 	s.chunk = nil
@@ -150,7 +154,7 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 		s.signals.blocking = want.Table
 		return nil, nil
 	}
-	p := &chunk{shape: x.shape, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
+	p := &chunk{shape: x.shape, watches: x.watches, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
 	for range x.pageSize {
 		row, err := x.next()
 		if err != nil {
@@ -209,13 +213,20 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
 		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
 	}
-	if layout := s.layouts.ByOID(t.OID); s.doubted[t.OID] && want.Key == nil && want.Condition == "" {
-		layout.Doubts = nil // the snapshot brings all rows
-		s.storeLayouts()
+	if want.Key == nil && want.Condition == "" {
+		s.expectAllRows(t)
 	}
 	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
 	x.after = resumeKey(want.Key, want.Columns, x.shape.Table.Unique)
 	return x, nil
+}
+
+// expectAllRows forgets what is known of the rows of a table whose snapshot is about to bring them all.
+func (s *source) expectAllRows(t *catalog.PublishedTable) {
+	if s.status.Values.ForgetTable(t.String()); s.doubted[t.OID] {
+		s.layouts.ByOID(t.OID).Doubts = nil
+		s.storeLayouts()
+	}
 }
 
 // useSurrogateKey makes a column the key of a scan. Rows would be skipped if it were not unique.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/tablefilter"
-	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -17,14 +16,10 @@ import (
 
 // membership tracks the tables of the task's publication.
 type membership struct {
-	members    continuity.Members
-	removed    []string // tables that left the publication while the task ran
-	note       string   // status text about changes that are not captured
-	pendingGap error    // if not nil, a gap that triggers a new snapshot after the current transaction
-}
-
-func (s *source) resetMembers() {
-	s.membership, s.migrations, s.at.members, s.at.layouts = membership{}, migrations{}, "", ""
+	members     continuity.Members
+	removed     []string  // tables that have left the publication
+	inventoried string    // describes the catalog at the last reportOmissions
+	pendingGap  *gapError // if not nil, a gap that triggers a new snapshot after the current transaction
 }
 
 // checkTables checks the tables for migrations, and the publication for its members.
@@ -53,12 +48,13 @@ func (s *source) checkMembers(ctx context.Context) error {
 	// The stream reports a missing publication as soon as it loses a change, and start may still create it.
 	// After a gap, offsets keep the old members until the snapshot starts, so that a restart detects the gap too.
 	if p == nil || s.pendingGap != nil {
-		return nil //nolint:nilerr // pendingGap is state, which repeatSnapshot clears
+		return nil
 	}
 	s.recordNames(p.Tables)
 	members, changes := s.members.Update(p.OID, p.Tables)
-	if err := s.lostTables(changes); errors.As(err, new(*gapError)) && s.resnapshots() {
-		s.pendingGap = err
+	err = s.lostTables(changes)
+	if gap, ok := errors.AsType[*gapError](err); ok && s.resnapshots() {
+		gap.tables, s.pendingGap = slices.Concat(changes.Removed, changes.Readded, changes.Replaced), gap
 		return nil
 	} else if err != nil {
 		return err
@@ -74,12 +70,7 @@ func (s *source) checkMembers(ctx context.Context) error {
 	if err := s.reportFilters(ctx, p.Tables); err != nil {
 		return err
 	}
-	note := s.omissions(p)
-	if !strings.Contains(s.note, note) {
-		s.Log.Warn("the publication omits changes", slog.String("reason", note))
-	}
-	s.note = strings.Join(append([]string{note}, s.layoutNotes(p.Tables)...), " ")
-	return nil
+	return s.reportPublication(ctx, p)
 }
 
 // reportFilters reports the table filters that match nothing.
@@ -121,28 +112,8 @@ func (s *source) repeatSnapshot(ctx context.Context) error {
 	if err := s.closeReaders(); err != nil {
 		return err
 	}
-	s.resetMembers()
-	return s.start(ctx, plan{snapshot: true, repeat: true, from: s.at.commit})
-}
-
-// omissions describes the changes that the publication does not send, or returns "".
-func (s *source) omissions(p *catalog.Membership) string {
-	var missing, notes []string
-	for _, t := range p.Tables {
-		if t.Captured && !t.Published && (s.namesTables() || slices.Contains(s.removed, t.Name)) {
-			missing = append(missing, t.Name)
-		}
-	}
-	if len(missing) > 0 {
-		notes = append(notes, fmt.Sprintf("Publication %s lacks %s, so those changes are not captured.", s.Publication, nameList(missing)))
-		if s.filtered() {
-			notes = append(notes, "Restart the task to add the tables that can be published, then send a signal to snapshot their rows.")
-		}
-	}
-	if len(p.Skipped) > 0 {
-		notes = append(notes, fmt.Sprintf("Publication %s sends no %s.", s.Publication, strings.Join(p.Skipped, " and no ")))
-	}
-	return strings.Join(notes, " ")
+	lost := s.pendingGap.tables
+	return s.startOver(ctx, plan{snapshot: true, repeat: true, from: s.at.commit}, func(table string) bool { return slices.Contains(lost, table) })
 }
 
 // lostTables returns an error if changes to configured tables were not published.

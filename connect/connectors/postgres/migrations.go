@@ -91,11 +91,12 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 	if err != nil {
 		return err
 	}
-	s.layouts, s.at.checked = *now, now.Oldest
+	s.layouts, s.at.checked, s.catalog.Keys = *now, now.Oldest, now.Keys()
 	if changed {
 		s.storeLayouts()
+		s.status.Values.Forget(s.isFormer)
 	}
-	s.closeGaps(func(table string) bool { return s.layouts.ByName(table) == nil })
+	s.closeFormerGaps()
 	return nil
 }
 
@@ -196,12 +197,20 @@ func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
 			continue
 		}
 		if unread := s.at.tables != nil && !s.at.repeated && t.Name > s.at.tables.table && s.Snapshots.Includes(t.Name); !unread {
-			s.at.queue.AddGap(s.Log, debezium.Gap{Table: t.Name, Cause: t.Cause})
+			s.addGap(t)
 		}
 		t.Cause, s.unsaved = "", true
 	}
 	s.storeLayouts()
 	s.report()
+}
+
+func (s *source) addGap(t *continuity.Layout) {
+	gap := debezium.Gap{Table: t.Name, Cause: t.Cause}
+	if gap.Cause == continuity.Rewritten { // VACUUM FULL can look the same
+		gap.Cause += ", which may have changed them"
+	}
+	s.at.queue.AddGap(s.Log, gap)
 }
 
 // reportPassedGaps reports the gaps that the stream has passed. It runs between transactions.
@@ -222,31 +231,40 @@ func (s *source) reportGapsBeforeSignal(ctx context.Context) error {
 	return err
 }
 
-// closeGaps forgets the reported gaps of some tables.
-func (s *source) closeGaps(closes func(table string) bool) {
+// isFormer reports whether a table is no longer captured.
+func (s *source) isFormer(table string) bool { return s.layouts.ByName(table) == nil }
+
+func (s *source) closeFormerGaps() {
 	for _, g := range s.at.queue.Gaps {
-		if closes(g.Table) {
+		if s.isFormer(g.Table) {
 			s.at.queue.CloseGap(g.Table)
 			s.unsaved = true
 		}
 	}
 }
 
-// settleGaps adjusts the gaps to a plan. A snapshot closes them as it starts, because the offset then obliges the
+// settleGaps adjusts the gaps to a plan. A snapshot settles them as it starts, because the offset then obliges the
 // connector to complete it, and a migration during it must stay.
 func (s *source) settleGaps(todo plan) {
-	if !todo.snapshot && todo.warning == "" {
-		return
-	}
+	var read []string
 	for _, t := range s.layouts.Tables {
-		if todo.snapshot && s.Snapshots.Includes(t.Name) {
-			t.Cause, t.Copied, t.Doubts = "", len(t.Columns), nil
-		} else if todo.warning != "" {
-			t.Suspect("the slot was ahead of the connector")
+		if !s.Snapshots.Includes(t.Name) {
+			continue
 		}
+		if read = append(read, t.Name); !todo.snapshot {
+			continue
+		}
+		if t.Cause != "" && todo.repeat {
+			s.addGap(t)
+		}
+		t.Cause, t.Copied, t.Doubts = "", len(t.Columns), nil
+		s.at.queue.Resend(t.Name)
+	}
+	if s.at.queue.SnapshotSkipped && s.String("snapshot.mode") == config.Initial {
+		s.at.queue.OweSnapshot(s.Log, read)
+		s.unsaved = true
 	}
 	s.storeLayouts()
-	s.closeGaps(func(table string) bool { return todo.snapshot && s.Snapshots.Includes(table) })
 }
 
 // written accounts for an insert or an update of a table with doubts. Under another name, it does not reach the table's copies.
@@ -269,7 +287,7 @@ func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugi
 		s.suspect(s.layouts.ByOID(r.msg.RelationID), "the record of a delete failed")
 	}
 	if r.deferrable && old != nil && cells != nil && r.changesKey(old, cells) {
-		s.suspect(s.layouts.ByOID(r.msg.RelationID), "an update changed its deferrable key")
+		s.suspect(s.layouts.ByOID(r.msg.RelationID), "an update changed its deferrable key, so copies may have lost a row")
 	}
 }
 
@@ -286,52 +304,13 @@ func (r *relation) changesKey(old, cells []change.Cell) bool {
 // truncated accounts for a streamed TRUNCATE.
 func (s *source) truncated(oid uint32) {
 	t := s.layouts.ByOID(oid)
-	if t != nil && t.Cause == continuity.Rewritten {
+	if t != nil && t.Cause == continuity.Rewritten && !s.layouts.TruncatedPartlyAfter(t, continuity.XID(s.tx.xid)) {
 		t.Cause = ""
 		s.storeLayouts()
 	}
 	if strings.ContainsRune(s.maker.Skip, debezium.Truncate) {
-		s.suspect(t, "it was truncated, and skipped.operations has t")
+		s.suspect(t, debezium.Truncated)
 	}
-}
-
-// layoutNotes describes the tables for which a guarantee does not hold.
-func (s *source) layoutNotes(members []continuity.Table) (notes []string) {
-	var deferrable, keyUnsent, partitioned, varbits []string
-	for _, t := range s.layouts.Tables {
-		if t.Deferrable && !s.hasCustomKey(t) {
-			deferrable = append(deferrable, t.Name)
-		}
-		if t.KeyUnsent && !s.hasCustomKey(t) {
-			keyUnsent = append(keyUnsent, t.Name)
-		}
-		if t.LosesBitLengths(s.catalog.CustomKey) {
-			varbits = append(varbits, t.Name)
-		}
-	}
-	for _, t := range members {
-		if t.Captured && t.Published && slices.Contains(s.layouts.Gone, t.Name) {
-			partitioned = append(partitioned, t.Name)
-		}
-	}
-	note := func(format string, tables []string) {
-		if len(tables) > 0 {
-			notes = append(notes, fmt.Sprintf(format, nameList(tables)))
-		}
-	}
-	note("The key of %s is deferrable: if two rows share a key within a transaction, copies can lose one. "+
-		"Name columns that are always unique in message.key.columns.", deferrable)
-	note("The replica identity of %s lacks the primary key, so a delete fails and a change of the key is not seen. "+
-		"Set REPLICA IDENTITY DEFAULT or FULL, or name the identity's columns in message.key.columns.", keyUnsent)
-	note("The changes of %s now go to the topics of partitions. Set publish_via_partition_root = true in the publication, "+
-		"or exclude the name in the table filters.", partitioned)
-	note("The key or an array of %s has the type bit varying, whose leading zeros the records lack, so copies can differ. "+
-		"Change the column to text, exclude it, or name other columns in message.key.columns.", varbits)
-	if s.at.layouts == "" && len(s.layouts.Tables) > 0 {
-		notes = append(notes, "The captured tables are too many for the offset, so a migration while the task is stopped may go unnoticed. "+
-			"Divide them among several connectors.")
-	}
-	return notes
 }
 
 // hasCustomKey reports whether message.key.columns applies to a table.

@@ -30,11 +30,17 @@ func (s *settings) checkOwner(state slot) error {
 	return nil
 }
 
+// takesSnapshots reports whether snapshot.mode reads existing rows.
+func (s *settings) takesSnapshots() bool {
+	mode := s.String("snapshot.mode")
+	return mode != config.NoData && mode != config.Never
+}
+
 // decide returns the startup plan for a stored position, if one is known, and the state of the slot. Lost changes are
 // never skipped silently.
 func (s *settings) decide(known bool, at position, state slot) (plan, error) {
 	mode := s.String("snapshot.mode")
-	reads := mode != config.NoData && mode != config.Never
+	reads := s.takesSnapshots()
 	switch {
 	case known:
 		return s.resumePlan(mode, at, state)

@@ -22,6 +22,7 @@ import (
 type relation struct {
 	*change.Shape // nil until the first change
 	msg           *pglogrepl.RelationMessage
+	watches       catalog.Watches
 	captured      bool
 	checked       uint64    // LSN at which the catalog last showed that it is not captured
 	compared      []bool    // by column, see unchanged
@@ -161,7 +162,7 @@ func (s *source) load(ctx context.Context, r *relation) error {
 }
 
 func (s *source) reshape(r *relation, table *change.Table) (err error) {
-	r.required, r.compared = nil, nil
+	r.required, r.compared, r.watches = nil, nil, catalog.NewWatches(s.status.Values, s.maker, table)
 	for i, column := range table.Columns {
 		if column.Required {
 			r.required = append(r.required, i)

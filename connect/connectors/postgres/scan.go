@@ -20,6 +20,7 @@ type scan struct {
 	query    query
 	table    *catalog.PublishedTable
 	shape    *change.Shape
+	watches  catalog.Watches
 	from     string
 	columns  []string // the select list
 	key      []int    // indexes of the key columns
@@ -40,7 +41,7 @@ func (s *source) newScan(ctx context.Context, db *pgx.Conn, p *catalog.Published
 	if err != nil {
 		return nil, err
 	}
-	x := &scan{db: db, query: s.query, table: p, from: p.From()}
+	x := &scan{db: db, query: s.query, table: p, from: p.From(), watches: catalog.NewWatches(s.status.Values, s.maker, table)}
 	if x.shape, err = s.snapshotShape(ctx, p.OID, table); err != nil {
 		return nil, err
 	}

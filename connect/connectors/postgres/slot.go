@@ -26,6 +26,7 @@ type slot struct {
 	active      int    // PID of the process using it, or 0
 	invalidated bool   // the server has invalidated it
 	reason      string // invalidation_reason, as in PostgreSQL 17
+	failover    bool   // it is synchronized to standbys
 	retained    int64  // bytes of WAL that it retains
 }
 
@@ -49,9 +50,11 @@ func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (state slot, err 
 	err = db.QueryRow(ctx, `SELECT true, coalesce(plugin, ''), coalesce(database, ''), coalesce(confirmed_flush_lsn - '0/0', 0)::bigint,
 		coalesce(active_pid, 0), coalesce(wal_status = 'lost', false) OR restart_lsn IS NULL,
 		coalesce(to_jsonb(s)->>'invalidation_reason', CASE to_jsonb(s)->>'conflicting' WHEN 'true' THEN 'rows_removed' END, ''),
-		coalesce(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn, 0)::bigint
+		coalesce(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn, 0)::bigint,
+		coalesce(to_jsonb(s)->>'failover' = 'true', false)
 		FROM pg_replication_slots s WHERE slot_name = $1`, s.Slot).
-		Scan(&state.exists, &state.plugin, &state.database, &state.confirmed, &state.active, &state.invalidated, &state.reason, &state.retained)
+		Scan(&state.exists, &state.plugin, &state.database, &state.confirmed, &state.active, &state.invalidated, &state.reason, &state.retained,
+			&state.failover)
 	state.invalidated = state.invalidated || state.reason != ""
 	if errors.Is(err, pgx.ErrNoRows) {
 		return slot{}, nil

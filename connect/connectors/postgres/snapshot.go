@@ -260,6 +260,7 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 			return false, s.readError(&n.tables[i], err)
 		}
 		at := &change.Moment{Time: n.started, Now: time.Now(), Snapshot: n.marker(n.lookahead == nil, i), Xid: n.xid, LSN: n.point}
+		n.scan.watches.Check(row)
 		s.out = n.scan.shape.Append(s.out, at, change.Read, nil, row)
 		for _, c := range row {
 			s.size += len(c.Text)
@@ -303,6 +304,7 @@ func (s *source) finishSnapshot(ctx context.Context) (plugin.Batch, error) {
 		s.finishRequest(nil)
 	}
 	s.at.tables, s.at.only = nil, ""
+	s.status.Replace(snapshotContinues)
 	s.Log.Info("the snapshot is complete", slog.Int("tables", len(s.snapshot.tables)))
 	batch := s.batch()
 	err := s.snapshot.close()

@@ -30,8 +30,8 @@ func Source() plugin.Connector {
 		Class:   "io.debezium.connector.postgresql.PostgresConnector",
 		Aliases: []string{"postgres-cdc", "weir.PostgresCdc"},
 		Doc:     "Snapshots PostgreSQL tables, then streams their committed changes.",
-		Keys:    config.Keys(),
-		Check:   check, Clean: clean, Remains: describeLeftovers, CheckOffset: checkOffset,
+		Keys:    config.Keys(), Conditions: conditionTypes(),
+		Check: check, Clean: clean, Remains: describeLeftovers, CheckOffset: checkOffset,
 		Source: open,
 	}
 }
@@ -62,7 +62,9 @@ type source struct {
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
 	membership
 	migrations
-	retention retention
+	status    *debezium.Status
+	retained  int64           // bytes of WAL that the slot retained at the last check
+	note      string          // the conditions as text, if the task has no worker that shows them
 	bareNames map[string]bool // unqualified names of all tables captured so far
 	toasted   map[string]bool // topics that have received the placeholder for an unchanged TOAST value
 	published bool            // the publication was created or updated
@@ -112,6 +114,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
 	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
+	s.openStatus()
 	s.layoutsField.Name = layoutsField
 	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
@@ -119,6 +122,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	s.started = true
+	s.report()
 	return s, nil
 }
 
@@ -151,13 +155,10 @@ func (s *source) begin(ctx context.Context) error {
 	if err := s.checkAvailable(ctx, state); err != nil {
 		return err
 	}
-	if known {
-		if err := s.locate(&s.at); err != nil {
-			return err
-		}
-		s.members = continuity.DecodeMembers(s.at.members)
-		s.migrations = migrations{layouts: continuity.DecodeLayouts(s.at.layouts, s.at.checked), resumed: true}
-		s.findDue()
+	if !known {
+		s.at.queue.SnapshotSkipped = !s.takesSnapshots()
+	} else if err := s.restore(); err != nil {
+		return err
 	}
 	s.unchecked, s.unsaved = known, at.identity != s.wal.At(s.at.end()) || at.publication != s.Publication
 	todo, err := s.decide(known, s.at, state)
@@ -168,6 +169,18 @@ func (s *source) begin(ctx context.Context) error {
 		return err
 	}
 	return s.start(ctx, todo)
+}
+
+// restore decodes what the stored position knows of the tables, and finds it in the server's WAL.
+func (s *source) restore() error {
+	s.migrations = migrations{layouts: continuity.DecodeLayouts(s.at.layouts, s.at.checked), resumed: true}
+	s.catalog.Keys = s.layouts.Keys()
+	s.findDue()
+	if err := s.locate(&s.at); err != nil {
+		return err
+	}
+	s.members, s.removed = continuity.DecodeMembers(s.at.members), s.unpublishedTables()
+	return nil
 }
 
 // checkAvailable fails if the slot is not the task's to use. Streaming would fail too, but only after the task has changed the
@@ -189,6 +202,7 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		return err
 	}
 	s.published = true
+	hasRecords := s.hasRecords()
 	if todo.warning != "" {
 		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("reason", todo.warning))
 	}
@@ -208,18 +222,29 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		// The snapshot replaces pending incremental snapshots, except for the tables that it excludes.
 		s.at.queue.Requests = slices.DeleteFunc(slices.Clone(s.at.queue.Requests), func(r debezium.Request) bool { return s.Snapshots.Includes(r.Table) })
 		s.at.tables, s.at.queue.Paused, s.at.repeated = &cursor{}, s.at.queue.Paused && len(s.at.queue.Requests) > 0, todo.repeat
-		s.at.only = ""
+		s.at.only, s.at.queue.SnapshotSkipped = "", false
 	}
-	if !todo.temporary {
-		if err := s.checkTables(ctx); err != nil {
-			return err
-		}
-		s.settleGaps(todo)
+	if err := s.checkAtStart(ctx, todo, hasRecords); err != nil {
+		return err
 	}
 	if !todo.create && s.at.tables == nil {
 		return s.startStreaming(ctx)
 	}
 	return s.takeSnapshot(ctx, todo)
+}
+
+// checkAtStart checks the tables, and adjusts their gaps to a plan.
+func (s *source) checkAtStart(ctx context.Context, todo plan, hasRecords func(table string) bool) error {
+	if todo.temporary {
+		return s.reportOmissions(ctx)
+	}
+	if err := s.checkTables(ctx); err != nil {
+		return err
+	}
+	if s.settleGaps(todo); todo.warning != "" {
+		s.loseChanges(todo.snapshot, hasRecords)
+	}
+	return nil
 }
 
 // takeSnapshot exports a snapshot from the new slot, or from a temporary one if the slot already exists.

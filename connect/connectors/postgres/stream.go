@@ -340,6 +340,7 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 		return nil
 	}
 	first := len(s.out)
+	table.watches.Check(cells)
 	s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), op, old, cells)
 	s.emitted(table, old, cells, s.out[first:])
 	s.notePlaceholders(table, old, cells, s.out[first:])

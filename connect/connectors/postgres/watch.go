@@ -3,8 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -60,7 +58,7 @@ func (s *source) heartbeat(ctx context.Context) (sent bool, err error) {
 	return true, err
 }
 
-// watch periodically checks the slot and the publication. It reports the retained WAL and any warnings to the worker.
+// watch periodically checks the slot and the publication. It reports the retained WAL and the conditions to the worker.
 func (s *source) watch(ctx context.Context) error {
 	if time.Since(s.lastCheck) < s.watchInterval() || s.String("snapshot.mode") == config.InitialOnly {
 		return nil
@@ -84,58 +82,12 @@ func (s *source) inspect(ctx context.Context) error {
 	if err := s.checkTables(ctx); err != nil {
 		return err
 	}
-	s.retention = retention{bytes: state.retained}
-	if limit := s.Int("slot.wal.limit.bytes"); limit > 0 && state.retained > limit {
-		s.retention.note, err = s.retentionWarning(ctx, state)
-	}
-	if !s.tx.open {
+	if s.retained = state.retained; !s.tx.open {
 		s.reportPassedGaps()
 	}
 	s.report()
-	return err
-}
-
-// retention is the WAL that the slot retained at the last check, with a warning if that is too much.
-type retention struct {
-	bytes int64
-	note  string
-}
-
-// report updates the task's status.
-func (s *source) report() {
-	if s.Backlog != nil {
-		notes := []string{s.at.queue.Note(), strings.TrimSpace(s.note), s.naming.Note, s.retention.note}
-		notes = slices.DeleteFunc(notes, func(n string) bool { return n == "" })
-		s.Backlog(s.retention.bytes, strings.Join(notes, " "))
-	}
+	return s.reportSlot(ctx, state)
 }
 
 // wantsSnapshot reports whether a snapshot starts once the records read so far have been returned.
 func (s *source) wantsSnapshot() bool { return s.pendingGap != nil || s.signals.blocking != "" }
-
-// retentionWarning explains why a slot retains so much WAL, and what will happen next.
-func (s *source) retentionWarning(ctx context.Context, state slot) (string, error) {
-	var maxSize, oldest string
-	var pid int
-	if err := s.db.QueryRow(ctx, "SELECT current_setting('max_slot_wal_keep_size')").Scan(&maxSize); err != nil {
-		return "", err
-	}
-	err := s.db.QueryRow(ctx, "SELECT pid, date_trunc('second', xact_start)::text FROM pg_stat_activity "+
-		"WHERE backend_xid IS NOT NULL AND xact_start < now() - interval '1 minute' ORDER BY xact_start LIMIT 1").Scan(&pid, &oldest)
-	if err != nil && !client.IsNoRows(err) {
-		return "", err
-	}
-	text := fmt.Sprintf("slot %s retains %d MiB of WAL, more than slot.wal.limit.bytes. ", s.Slot, state.retained>>20)
-	if pid != 0 {
-		text += fmt.Sprintf("Process %d has had a transaction open since %s, which prevents its removal; to end it, run: "+
-			"SELECT pg_terminate_backend(%d). ", pid, oldest, pid)
-	}
-	if maxSize == "-1" {
-		return text + "The server retains WAL until its disk is full; max_slot_wal_keep_size sets a limit.", nil
-	}
-	text += "At " + maxSize + " the server invalidates the slot. Then the connector "
-	if s.resnapshots() {
-		return text + "takes a new snapshot.", nil
-	}
-	return text + "fails; with snapshot.mode=when_needed it would take a new snapshot.", nil
-}

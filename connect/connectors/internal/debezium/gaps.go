@@ -1,7 +1,6 @@
 package debezium
 
 import (
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -11,44 +10,67 @@ import (
 // table differ from it until they are rebuilt from a snapshot, so a gap is part of the offset until a snapshot of the table ends.
 type Gap struct {
 	Table string // as a signal names it
-	Cause string // a clause, such as "column a was renamed to b"
+	Cause string // a clause, such as "column a was renamed to b"; it has the words "may have" if copies can still be equal
 }
 
-// AddGap records and logs a gap. A table keeps its first cause.
+// The causes that both connectors have. Offsets store their text.
+const (
+	Truncated   = "it was truncated, and skipped.operations has t"
+	LostChanges = "changes were lost, and the snapshot after that sends no deletes"
+	resent      = "it changed without records, and the snapshot after that sends no deletes, so copies may have kept old rows"
+	unread      = "the connector started without a snapshot, and snapshot.mode takes none once it has an offset, so copies may have missed rows"
+)
+
+func (g Gap) isCertain() bool {
+	return g.Cause != LostChanges && !strings.Contains(g.Cause, " may have ")
+}
+
+// AddGap records and logs a gap. A table keeps its first cause, unless only the new one is certain.
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change
 		q.Requests = slices.Clone(q.Requests)
 		q.Requests[0].Outdated = true
 	}
 	log.Warn("a table changed without records; rebuild its copies from a snapshot", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
-	if !slices.ContainsFunc(q.Gaps, func(g Gap) bool { return g.Table == gap.Table }) {
-		q.Gaps = append(slices.Clip(q.Gaps), gap)
+	if old, found := q.gapOf(gap.Table); !found || gap.isCertain() && !old.isCertain() {
+		q.setGap(gap)
+	}
+}
+
+func (q *Queue) gapOf(table string) (gap Gap, found bool) {
+	if i := slices.IndexFunc(q.Gaps, func(g Gap) bool { return g.Table == table }); i >= 0 {
+		return q.Gaps[i], true
+	}
+	return Gap{}, false
+}
+
+func (q *Queue) setGap(gap Gap) {
+	q.CloseGap(gap.Table)
+	q.Gaps = append(q.Gaps, gap)
+}
+
+// Resend accounts for a snapshot that no signal has requested. It repairs the rows that a table has, but nobody has emptied the copies
+// for it, so the gap stays.
+func (q *Queue) Resend(table string) {
+	if g, found := q.gapOf(table); found && g.Cause != Truncated && g.Cause != LostChanges {
+		q.setGap(Gap{table, resent})
+	}
+}
+
+// OweSnapshot gives tables a gap if the connector has started without a snapshot. It is called when snapshot.mode asks for one.
+func (q *Queue) OweSnapshot(log *slog.Logger, tables []string) {
+	if !q.SnapshotSkipped {
+		return
+	}
+	q.SnapshotSkipped = false
+	for _, table := range tables {
+		q.AddGap(log, Gap{table, unread})
 	}
 }
 
 // CloseGap forgets the gap of a table that a snapshot has read completely, or that no longer exists.
 func (q *Queue) CloseGap(table string) {
 	q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool { return g.Table == table })
-}
-
-// Note describes the gaps for the task's status, or returns "".
-func (q *Queue) Note() string {
-	const maxCauses, maxTables = 10, 100
-	if len(q.Gaps) == 0 {
-		return ""
-	}
-	var tables []string
-	for i, g := range q.Gaps[:min(len(q.Gaps), maxTables)] {
-		if i < maxCauses {
-			g.Table += " (" + g.Cause + ")"
-		}
-		tables = append(tables, g.Table)
-	}
-	if more := len(q.Gaps) - len(tables); more > 0 {
-		tables = append(tables, fmt.Sprint("and ", more, " more"))
-	}
-	return "Copies of these tables may differ from them: " + strings.Join(tables, "; ") + ". To rebuild a copy, let its sink catch up, " +
-		"drop or empty the copy, and send the signal execute-snapshot for the table. Without a signal channel, reset the connector's offsets."
 }
 
 func encodeGaps(gaps []Gap) []any {

@@ -2,10 +2,11 @@ package debezium
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 func TestGapLastsUntilCompleteSnapshot(t *testing.T) {
@@ -33,19 +34,73 @@ func TestGapLastsUntilCompleteSnapshot(t *testing.T) {
 			q.AddTo(offset)
 			q = ParseQueue(offset)
 			q.Finish(log, tt.failure)
-			if got := q.Note(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			if got := noteOf(&q); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 				t.Errorf("the note is %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestNoteOfManyGapsIsShortened(t *testing.T) {
-	var q Queue
-	for i := range 130 {
-		q.AddGap(slog.New(slog.DiscardHandler), Gap{fmt.Sprint("s.t", i), "it was truncated"})
+func noteOf(q *Queue) (note string) {
+	NewStatus(&plugin.Task{Backlog: func(_ int64, text string) { note = text }}, ConditionTypes(), Naming{}).ShowQueue(q)
+	return note
+}
+
+func TestConditionFollowsItsGap(t *testing.T) {
+	log, q, s := slog.New(slog.DiscardHandler), &Queue{}, NewStatus(&plugin.Task{}, ConditionTypes(), Naming{})
+	add := func(cause string) func() { return func() { q.AddGap(log, Gap{"s.t", cause}) } }
+	finish := func(err error) func() {
+		return func() {
+			q.Requests = []Request{{Table: "s.t"}}
+			q.Finish(log, err)
+		}
 	}
-	if note := q.Note(); strings.Count(note, "truncated") != 10 || !strings.Contains(note, "s.t99; and 30 more.") {
-		t.Error(note)
+	resend, owe := func() { q.Resend("s.t") }, func() { q.OweSnapshot(log, []string{"s.t"}) }
+	for i, step := range []struct {
+		do   func()
+		want string
+	}{
+		{add("ALTER TYPE may have changed it"), copyMayDiffer},
+		{add("it was renamed"), copyDiffers},
+		{finish(errors.New("denied")), copyDiffers},
+		{resend, copyMayDiffer},
+		{add(Truncated), truncationSkipped},
+		{resend, truncationSkipped},
+		{finish(nil), ""},
+		{finish(errors.New("denied")), copyMayDiffer},
+		{finish(nil), ""},
+		{add(LostChanges), deletesLost},
+		{finish(nil), ""},
+		{owe, ""},
+		{func() { q.SnapshotSkipped = true }, ""},
+		{owe, copyMayDiffer},
+	} {
+		step.do()
+		offset, got := map[string]any{}, ""
+		q.AddTo(offset)
+		*q = ParseQueue(offset)
+		s.ShowQueue(q)
+		for _, c := range s.All() {
+			got += c.Code
+		}
+		if got != step.want {
+			t.Errorf("step %d: got %q, want %q", i, got, step.want)
+		}
+	}
+}
+
+func TestRetriesOfAChunkReachTheStatus(t *testing.T) {
+	s := NewStatus(&plugin.Task{}, ConditionTypes(), Naming{})
+	for range quietRetries {
+		if s.All() != nil {
+			t.Fatalf("got %+v", s.All())
+		}
+		s.Retried("s.t", errors.New("locked"))
+	}
+	if all := s.All(); len(all) != 1 || !strings.Contains(all[0].Text, "locked") {
+		t.Errorf("got %+v", all)
+	}
+	if s.ShowQueue(&Queue{}); s.All() != nil {
+		t.Errorf("without a request: %+v", s.All())
 	}
 }

@@ -44,7 +44,7 @@ func (s Strategies) Check(c plugin.Config) []plugin.Problem {
 // Naming is how a task names the topics of tables.
 type Naming struct {
 	Escapes bool
-	Note    string // for the status, if the configured class is not applied
+	Problem string // for the status, if the configured class is not applied
 }
 
 // Naming returns the naming for a connector with an offset, which may be nil. One that has written without escapes keeps its topics.
@@ -53,10 +53,9 @@ func (s Strategies) Naming(c plugin.Config, offset map[string]any) Naming {
 	case class == "" || class == s.Plain:
 		return Naming{}
 	case class != s.Unicode:
-		return Naming{Note: NamingKey + " has no effect, because its class is not supported. Remove the key."}
+		return Naming{Problem: NamingKey + " has no effect, because its class is not supported."}
 	case offset != nil && offset[namingField] == nil:
-		return Naming{Note: NamingKey + " is not applied, so that the connector keeps its topics. To apply it, reset the connector's " +
-			`offsets, or add "` + namingField + `": "unicode" to its offset.`}
+		return Naming{Problem: NamingKey + " is not applied, so that the connector keeps its topics."}
 	}
 	return Naming{Escapes: true}
 }

@@ -48,7 +48,7 @@ func TestConnectorKeepsItsTopics(t *testing.T) {
 		t.Errorf("a new connector has %+v, and then %+v", first, again)
 	}
 	for _, class := range []string{s.Unicode, "com.example.Mine"} {
-		if n := s.Naming(namingConfig(class), map[string]any{"pos": 4}); n.Escapes || n.Note == "" {
+		if n := s.Naming(namingConfig(class), map[string]any{"pos": 4}); n.Escapes || n.Problem == "" {
 			t.Errorf("an older connector with %s has %+v", class, n)
 		}
 	}

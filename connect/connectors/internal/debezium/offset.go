@@ -9,6 +9,9 @@ func (q *Queue) AddTo(offset map[string]any) {
 	if len(q.Gaps) > 0 {
 		offset["snapshot_needed"] = encodeGaps(q.Gaps)
 	}
+	if q.SnapshotSkipped {
+		offset["snapshot_skipped"] = true
+	}
 	if len(q.Requests) == 0 {
 		return
 	}
@@ -32,6 +35,7 @@ func (q *Queue) AddTo(offset map[string]any) {
 // ParseQueue is the inverse of [Queue.AddTo].
 func ParseQueue(offset map[string]any) (q Queue) {
 	q.Gaps = decodeGaps(offset["snapshot_needed"])
+	q.SnapshotSkipped, _ = offset["snapshot_skipped"].(bool)
 	q.Paused, _ = offset["incremental_snapshot_paused"].(bool)
 	items, _ := offset["incremental_snapshot"].([]any)
 	for _, item := range items {

@@ -36,6 +36,8 @@ type Queue struct {
 	Requests []Request
 	Gaps     []Gap
 	Paused   bool
+
+	SnapshotSkipped bool // the connector has started without a snapshot, and has taken none since
 }
 
 // Running reports whether there is a request, and snapshots are not paused.
@@ -141,8 +143,11 @@ func (q *Queue) Finish(log *slog.Logger, failure error) {
 	table := slog.String("table", r.Table)
 	if failure != nil {
 		log.Warn("incremental snapshot abandoned; fix the cause and send the signal again", table, slog.Any("error", failure))
-		q.CloseGap(r.Table)
-		q.Gaps = append(q.Gaps, Gap{r.Table, fmt.Sprint("its snapshot was abandoned: ", failure)})
+		cause := fmt.Sprint("its snapshot was abandoned: ", failure)
+		if old, found := q.gapOf(r.Table); !found || !old.isCertain() {
+			cause += "; copies may have missed rows"
+		}
+		q.setGap(Gap{r.Table, cause})
 		return
 	}
 	if r.Condition == "" && !r.Outdated {

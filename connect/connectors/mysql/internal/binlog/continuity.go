@@ -22,7 +22,8 @@ var errBehind = errors.New("the server is a replica that has not reached the con
 
 // choices names the ways past a gap. resume is the offset that accepts it.
 func choices(effect string, resume Position) string {
-	return "Connect to a server that has these changes, or take a new snapshot: stop the connector and run weir connect offsets NAME --reset. " +
+	return "Connect to a server that has these changes, or take a new snapshot: stop the connector, empty the copies, " +
+		"since a snapshot sends no deletes, and run weir connect offsets NAME --reset. " +
 		"To " + effect + ", use --set instead, with the offset " + formatJSON(resume.Offset())
 }
 

@@ -70,6 +70,7 @@ func (s *Shape) Append(out []*plugin.Record, at *Source, op byte, before, after 
 		}
 		return append(out, s.failed(after, err))
 	}
+	s.checkValues(after)
 	return s.layout.Append(out, &c, func() (plugin.Struct, any) { return s.source(at), at.Transaction.Count(s.name) })
 }
 

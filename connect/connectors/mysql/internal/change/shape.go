@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
@@ -17,6 +18,8 @@ import (
 // Builder builds the records of a task.
 type Builder struct {
 	*debezium.Events
+	Values *lossy.Tracker // gets the values that change on their way; may be nil
+
 	settings           *config.Settings
 	version, connector string
 	source             *plugin.Schema
@@ -44,6 +47,7 @@ type Shape struct {
 	name         string // of the table, with its database
 	layout       *debezium.Layout
 	keys, fields []field
+	watches      []lossy.Watch[table.Cell]
 	constants    struct{ version, connector, server, database, table any } // of the source field, boxed once
 }
 
@@ -84,7 +88,9 @@ func (b *Builder) Shape(t *table.Table) (*Shape, error) {
 		s.fields = append(s.fields, f)
 	}
 	s.layout = b.Layout(t.Database, t.Name, b.source, schemaFields(s.keys), schemaFields(s.fields))
-	s.Topic = s.layout.Topic
+	if s.Topic = s.layout.Topic; b.Values != nil {
+		s.watch(b.Values)
+	}
 	k := &s.constants
 	k.version, k.connector, k.server, k.database, k.table = b.version, b.connector, b.Server, t.Database, t.Name
 	return s, nil

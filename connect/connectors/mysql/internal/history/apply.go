@@ -149,7 +149,7 @@ func (a *applier) alter() {
 	t := a.edit(name)
 	cause := cmp.Or(t.alter(s), t.convert(s.Charset))
 	if s.DropsKey && !t.KeyKnown { // otherwise the new key is compared with the old one
-		cause = "its primary key was dropped or replaced"
+		cause = "its primary key was dropped or replaced, so copies may have rows under the old key"
 	}
 	if s.Removes {
 		cause = "ALTER TABLE removed rows, such as those of a partition"
@@ -235,7 +235,7 @@ func (t *Table) replace(before *Table, clause *ddl.Clause, s *ddl.Statement) (ca
 		c.Fill = old.fillAs(c.Type)
 		switch kept := !clause.Generated && before.keepsValues(old, &c, s.Strict); {
 		case !kept && old.Type == "":
-			cause = fmt.Sprintf("column %s was changed to %s, and its earlier type is unknown", c.Name, c.Declared)
+			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values, since its earlier type is unknown", c.Name, c.Declared)
 		case !kept:
 			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values", c.Name, c.Declared)
 		case old.Type == table.Timestamp && !old.Nullable && c.Nullable: // it has no NULL to lose, whatever the session's settings

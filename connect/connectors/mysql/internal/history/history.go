@@ -229,7 +229,7 @@ func (h *History) SetKey(name ddl.Name, key []string) (cause string) {
 	key = slices.DeleteFunc(slices.Clone(key), func(column string) bool { return column == "row_end" }) // MariaDB's catalog hides it
 	same := len(key) == len(t.Key) && !slices.ContainsFunc(key, func(column string) bool { return !hasName(t.Key, column) })
 	if t.KeyKnown && !t.Empty && !same {
-		cause = fmt.Sprintf("its key changed from (%s) to (%s)", strings.Join(t.Key, ", "), strings.Join(key, ", "))
+		cause = fmt.Sprintf("its key changed from (%s) to (%s), so copies may have rows under the old key", strings.Join(t.Key, ", "), strings.Join(key, ", "))
 	}
 	t.Key, t.KeyKnown = key, true
 	return cause

@@ -19,6 +19,8 @@ type Catalog struct {
 	*config.Settings
 	DB    *pgx.Conn
 	Types Types
+	// Keys has the numbers of each table's key columns so far, by OID. Of several unique indexes, the one with those stays the key.
+	Keys map[uint32][]int
 
 	streamTypes map[uint32]streamType // types from the stream's Type messages
 }
@@ -30,7 +32,7 @@ func New(s *config.Settings, db *pgx.Conn) *Catalog {
 
 // WithConn returns a catalog that queries through another connection, which may be in a snapshot.
 func (c *Catalog) WithConn(db *pgx.Conn) *Catalog {
-	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types}
+	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types, Keys: c.Keys}
 }
 
 // Describe returns a table with the columns that the publication sends.
@@ -81,7 +83,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 		WITH RECURSIVE other AS (
 			SELECT `+keyOf("i")+` AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
 			WHERE i.indrelid = $1 AND NOT i.indisprimary AND `+identifiesRows()+`
-			ORDER BY i.indisreplident DESC, x.relname LIMIT 1),
+			ORDER BY i.indisreplident DESC, (`+keyOf("i")+` = $4::int2[]) IS TRUE DESC, x.relname LIMIT 1),
 		up(oid) AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
 		SELECT a.attname, a.atttypid, a.atttypmod, `+neverNull("a")+` OR t.typtype = 'd' AND t.typnotnull,
 			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
@@ -94,7 +96,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 		LEFT JOIN pg_index p ON p.indrelid = a.attrelid AND p.indisprimary
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = a.attrelid
-		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, oid, c.Publication, generatedSince)
+		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, oid, c.Publication, generatedSince, c.Keys[oid])
 	if err != nil {
 		return nil, err
 	}

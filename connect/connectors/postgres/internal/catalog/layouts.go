@@ -71,7 +71,8 @@ const missingValue = `SELECT array_to_string(m.attmissingval, '') FROM pg_attrib
 // callsFunction is the condition that default d, or else that of domain y, calls a function other than a cast.
 const callsFunction = `coalesce(d.adbin, y.typdefaultbin)::text ~ 'SQLVALUEFUNCTION|:funcformat [03]'`
 
-// layoutQuery returns a query for the tables $1 in publication $2, as JSON. Without a table, pg_get_expr takes no lock.
+// layoutQuery returns a query for the tables $1 in publication $2, as JSON. $4 has their keys so far. Without a table,
+// pg_get_expr takes no lock.
 func (c *Catalog) layoutQuery() string {
 	bySchema := "NULL"
 	if c.bySchema() != "false" {
@@ -101,13 +102,18 @@ func (c *Catalog) layoutQuery() string {
 		LEFT JOIN LATERAL (SELECT ` + keyOf("i") + ` AS keys, i.indisprimary, i.indimmediate, rank() OVER (ORDER BY x.relname) AS place,
 				coalesce((SELECT ` + version("s") + ` FROM pg_constraint s WHERE conrelid = c.oid AND contype = 'p'), ` + version("i") + `) AS since
 			FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid WHERE i.indrelid = c.oid AND ` + identifiesRows() + `
-			ORDER BY i.indisprimary DESC, i.indisreplident DESC, x.relname LIMIT 1) k ON true
+			ORDER BY i.indisprimary DESC, i.indisreplident DESC, (to_jsonb(` + keyOf("i") + `) = $4::jsonb->c.oid::text) IS TRUE DESC,
+				x.relname LIMIT 1) k ON true
 		ORDER BY c.oid`
 }
 
 // LayoutsOf reads some tables. It omits those that no longer exist or are not captured.
 func (c *Catalog) LayoutsOf(ctx context.Context, oids ...uint32) ([]*continuity.Layout, error) {
-	rows, err := c.DB.Query(ctx, c.layoutQuery(), oids, c.Publication, generatedSince)
+	keys := make(map[uint32][]int, len(oids))
+	for _, oid := range oids {
+		keys[oid] = c.Keys[oid]
+	}
+	rows, err := c.DB.Query(ctx, c.layoutQuery(), oids, c.Publication, generatedSince, keys)
 	if err != nil {
 		return nil, err
 	}

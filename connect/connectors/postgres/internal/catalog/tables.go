@@ -23,6 +23,8 @@ type Table struct {
 	Readable     bool // by the user
 	Owned        bool // by the user
 	Unlogged     bool
+	Foreign      bool
+	BySchema     bool // the publication has its schema
 	RowSecurity  bool // row security is enabled
 
 	Identity        string   // its replica identity, as ALTER TABLE writes it
@@ -91,6 +93,7 @@ type Inventory struct {
 	Version           int // of the server
 	Pub               Publication
 	Tables            []*Table
+	Foreign           []*Table // they are neither in Tables nor among the partitions of their parents
 	SkippedIdentities []string // one message for each table that replica.identity.autoset.values is not applied to
 	identities        []config.Identity
 }
@@ -117,6 +120,8 @@ func (c *Catalog) Inventory(ctx context.Context) (v *Inventory, err error) {
 	if v.Tables, err = c.tables(ctx); err != nil {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
+	v.Foreign = slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool { return !t.Foreign })
+	v.Tables = slices.DeleteFunc(v.Tables, func(t *Table) bool { return t.Foreign })
 	p.Generated = p.Generated || !p.Exists && v.needsGenerated()
 	v.skipUnsafeIdentities()
 	return v, nil
@@ -138,9 +143,10 @@ func keyOf(index string) string {
 const listed = `a.attnum::text = ANY (regexp_split_to_array(to_jsonb(r)->>'prattrs', '\D+'))`
 
 func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
-	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
+	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.relkind = 'f',
+		EXISTS (SELECT FROM pg_publication p WHERE p.pubname = $1 AND `+c.bySchema()+`),
 		c.relpersistence = 'u', c.relrowsecurity, c.oid IN (TABLE sent), coalesce(h.inhparent, 0),
-		has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'),
+		(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')) IS TRUE, pg_has_role(c.relowner, 'USAGE'),
 		CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE 'USING INDEX' END,
 		k.indimmediate IS false, `+columnNames("a.attnum = ANY ("+keyOf("k")+")")+", "+columnNames("a.attnum = ANY ("+keyOf("i")+")")+", "+
 		columnNames("true")+", "+columnNames("a.attgenerated = 's'")+", "+columnNames("a.attgenerated = 'v'")+", "+columnNames(listed)+", "+
@@ -150,7 +156,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 		LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
 		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisreplident AND i.indisvalid
 		LEFT JOIN pg_publication_rel r ON r.prrelid = c.oid AND r.prpubid = (SELECT oid FROM pg_publication WHERE pubname = $1)
-		WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+		WHERE c.relkind IN ('r', 'p', 'f') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 		ORDER BY 2, 3`, c.Publication)
 	if err != nil {
 		return nil, err
@@ -158,14 +164,15 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 	byOID, parents := map[uint32]*Table{}, map[*Table]uint32{}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (*Table, error) {
 		t, parent := &Table{}, uint32(0)
-		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Unlogged, &t.RowSecurity, &t.Sent, &parent, &t.Readable, &t.Owned,
-			&t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual, &t.ColumnList, &t.FilterColumns)
+		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Foreign, &t.BySchema, &t.Unlogged, &t.RowSecurity, &t.Sent, &parent,
+			&t.Readable, &t.Owned, &t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual,
+			&t.ColumnList, &t.FilterColumns)
 		t.Captured = c.Captures(t.Schema, t.Name) || t.String() == c.Signals
 		byOID[t.OID], parents[t] = t, parent
 		return t, err
 	})
 	for _, t := range all {
-		if t.Parent = byOID[parents[t]]; t.Parent != nil {
+		if t.Parent = byOID[parents[t]]; t.Parent != nil && !t.Foreign {
 			t.Parent.Partitions = append(t.Parent.Partitions, t)
 		}
 	}

@@ -104,6 +104,15 @@ func (l *Layouts) ByOID(oid uint32) *Layout {
 	return l.find(func(t *Layout) bool { return t.OID == oid })
 }
 
+// Keys returns the numbers of each table's key columns, by OID.
+func (l *Layouts) Keys() map[uint32][]int {
+	keys := make(map[uint32][]int, len(l.Tables))
+	for _, t := range l.Tables {
+		keys[t.OID] = t.Key
+	}
+	return keys
+}
+
 // ByName returns a table, or nil.
 func (l *Layouts) ByName(name string) *Layout {
 	return l.find(func(t *Layout) bool { return t.Name == name })

@@ -10,11 +10,14 @@ import (
 // Rewritten is the cause of a gap that a streamed TRUNCATE may yet explain.
 const Rewritten = "its rows were replaced, as by SET UNLOGGED or the TRUNCATE of a partition"
 
+// partlyRewritten takes the place of Rewritten if other partitions have kept their files, which rules out a TRUNCATE of the whole table.
+const partlyRewritten = "the rows of a partition were replaced, as by the TRUNCATE of a partition, which the server does not send"
+
 // Causes that both the catalog and the stream can reveal.
 const (
-	Retyped    = "an enum label or a composite type of one of its columns was altered"
+	Retyped    = "an enum label or a composite type of one of its columns was altered, which may have changed its values"
 	Replaced   = "another table had its name, or it was not captured for a while"
-	keyChanged = "the columns of its record key changed"
+	keyChanged = "the columns of its record key changed, so copies may have rows under the old key"
 	joined     = "it had rows before it was captured"
 )
 
@@ -119,7 +122,7 @@ func (c *Check) first(t *Layout, nameWasUsed bool) {
 	switch {
 	case c.Old.Publication == 0:
 		if t.Copied = len(t.Columns); c.Resumed && t.Rekeyed {
-			t.Cause = "its record key is now its replica identity, because deletes lacked the former key"
+			t.Cause = "its record key is now its replica identity, because deletes lacked the former key, under which copies may have rows"
 		}
 	case nameWasUsed:
 		t.Cause = Replaced
@@ -186,7 +189,7 @@ func (c *Check) compare(old, t *Layout) {
 	case c.publicationAltered():
 		t.Suspect("the publication was altered, and may have omitted operations")
 	case old.Joined != t.Joined:
-		t.Suspect("it was out of the publication for a while, or its row filter or column list changed")
+		t.Suspect("it was out of the publication for a while, or its row filter or column list changed, so copies may have missed changes")
 	}
 	rewritten, replaced := c.compareLeaves(old, t)
 	explained, touched := explainsRewrite(old, t), false
@@ -205,8 +208,26 @@ func (c *Check) compare(old, t *Layout) {
 	}
 	t.Suspect(t.unfilled())
 	if replaced && !explained {
-		t.Suspect(Rewritten)
+		t.Suspect(rewriteCause(old, t))
 	}
+}
+
+func rewriteCause(old, t *Layout) string {
+	files := map[uint32]bool{}
+	for _, p := range old.Leaves {
+		files[p.File] = true
+	}
+	if slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return files[p.File] }) {
+		return partlyRewritten
+	}
+	return Rewritten
+}
+
+// TruncatedPartlyAfter reports whether some partitions may have been truncated after a transaction that truncated them all.
+func (l *Layouts) TruncatedPartlyAfter(t *Layout, xid XID) bool {
+	leaves := slices.DeleteFunc(slices.Clone(t.Leaves), func(p Leaf) bool { return p.File == p.OID }) // those were created later
+	return slices.ContainsFunc(leaves, func(p Leaf) bool { return l.after(p.Version, xid) }) &&
+		slices.ContainsFunc(leaves, func(p Leaf) bool { return p.Version != leaves[0].Version })
 }
 
 func (c *Check) compareKey(old, t *Layout) {
@@ -242,7 +263,7 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 			rewritten = rewritten || p.File != p.OID
 			t.Suspect(c.newLeaf(t, p, 0))
 		case was.Attached != p.Attached:
-			t.Suspect("a partition was detached for a while")
+			t.Suspect("a partition was detached for a while, so copies may have missed changes")
 		case was.File != p.File:
 			rows := c.Rows(p.OID, c.Old.Oldest)
 			streamed := rows == NoRows && p.OID == t.OID && c.Truncates // whatever emptied it

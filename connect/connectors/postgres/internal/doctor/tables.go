@@ -67,25 +67,6 @@ func (d *Doctor) reportUnpublished(t *catalog.Table, fails bool) {
 		d.Publication, t, client.Quote(d.Publication), t.Quoted())
 }
 
-// checkCapturable warns about a table whose changes are never sent, or only under a name that the filters exclude.
-func (d *Doctor) checkCapturable(t *catalog.Table) {
-	v := d.inventory
-	switch root := v.Root(t); {
-	case t.Unlogged:
-		d.Warn("table.include.list", "%s is unlogged, so its changes are not in the WAL. Run: ALTER TABLE %s SET LOGGED", t, t.Quoted())
-	case root != nil && !root.Captured:
-		d.Warn("table.include.list", "the changes of %s are sent under the name of %s, which the table filters exclude. "+
-			"Include that table", t, root)
-	case t.Partitioned && !v.Pub.ViaRoot && !slices.ContainsFunc(t.Leaves(), func(p *catalog.Table) bool { return p.Captured }):
-		fix := "Set publish.via.partition.root=true"
-		if v.Pub.Exists {
-			fix = "Run: ALTER PUBLICATION " + client.Quote(d.Publication) + " SET (publish_via_partition_root = true)"
-		}
-		d.Warn("table.include.list", "the changes of %s are sent under the names of its partitions, which the table filters exclude. "+
-			"%s. Or include the partitions", t, fix)
-	}
-}
-
 // checkTable checks a table that is or will be published.
 func (d *Doctor) checkTable(ctx context.Context, t *catalog.Table) error {
 	if !t.Sent && d.inventory.AddsTablesByName() && !t.Owned {
@@ -174,7 +155,9 @@ func (d *Doctor) checkCaptured() {
 	var names []string
 	for _, t := range d.inventory.Tables {
 		if t.Captured {
-			d.checkCapturable(t)
+			if why, fix := d.inventory.Uncapturable(t); why != "" {
+				d.Warn("table.include.list", "%s. %s", why, fix)
+			}
 			names = append(names, t.String())
 		}
 	}

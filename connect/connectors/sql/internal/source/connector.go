@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -19,8 +18,8 @@ func Connector() plugin.Connector {
 		Class:   "io.confluent.connect.jdbc.JdbcSourceConnector",
 		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource", "sql-source"},
 		Doc:     "Polls tables of PostgreSQL, MySQL, MariaDB or SQLite for their rows, and for those that are added or changed.",
-		Keys:    keys(),
-		Check:   check, Tasks: w.tasks, Watch: w.watch, CheckOffset: checkOffset,
+		Keys:    keys(), Conditions: conditionTypes(),
+		Check: check, Tasks: w.tasks, Watch: w.watch, CheckOffset: checkOffset,
 		Source: openSource,
 	}
 }
@@ -59,15 +58,15 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
 	}
 	log := slog.New(slog.DiscardHandler)
-	status := notes.New(log, "", nil)
+	status := newStatus(&plugin.Task{})
 	for _, t := range tables {
 		s := newScan(db, c, t, log, status)
 		if err := s.describe(ctx); err != nil { // the tables of a query may be created later
 			problems = append(problems, plugin.Problem{Key: "mode", Text: s.explain(err).Error(), Warning: hasQuery(c)})
 		}
 	}
-	for _, text := range status.All() {
-		problems = append(problems, plugin.Problem{Key: "connection.url", Text: text, Warning: true})
+	for _, c := range status.All() {
+		problems = append(problems, plugin.Problem{Key: "connection.url", Text: c.Text + " " + c.Remedy, Warning: true})
 	}
 	return append(problems, isolationWarnings(db, c)...)
 }

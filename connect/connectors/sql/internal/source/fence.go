@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 const (
@@ -16,6 +16,8 @@ const (
 	fenceInterval = 50 * time.Millisecond
 	// fenceWarning is how often the source logs the transactions it is waiting for.
 	fenceWarning = 10 * time.Second
+	// fencePatience is how long it waits for them without a condition.
+	fencePatience = time.Minute
 	// stableNamePrefix starts the name of a transaction whose name does not change until it ends.
 	stableNamePrefix = "transaction "
 )
@@ -28,24 +30,22 @@ type server struct {
 	replayedUntil *time.Time
 }
 
-// server queries the server's role, and adds a status note if the fence is incomplete there.
+// server queries the server's role, and raises a condition if the fence is incomplete there.
 func (s *scan) server(ctx context.Context) (server, error) {
 	role, err := s.db.role(ctx, s.db.DB)
 	if err != nil {
 		return role, err
 	}
 	s.db.standby = role.standby
-	text := ""
-	switch {
-	case !s.fenced || s.delay > 0 || !role.replica:
-	case role.standby:
-		text = "the server is a standby: the source waits for transactions that have written on the primary, but cannot see one " +
-			"that has taken its time or number and writes only later; set timestamp.delay.interval.ms to cover that, or read from the primary"
-	default:
-		text = "the server is a replica, which does not know the open transactions of its source, so rows that commit late may be lost; " +
-			"set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary"
+	c := plugin.TaskCondition{
+		Code: readsReplica, Text: "The server is a replica, which does not know the open transactions of its source, so rows that commit late may be lost.",
 	}
-	s.notes.Set(notes.Key{Kind: "replica"}, text)
+	if role.standby {
+		c.Text = "The server is a standby: the source waits for transactions that have written on the primary, but cannot see one " +
+			"that has taken its time or number and writes only later."
+	}
+	c.Remedy = "To cover that, set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary."
+	s.status.Update(s.fenced && s.delay <= 0 && role.replica, c)
 	role.replica = role.replica || s.origin.remote != ""
 	return role, nil
 }
@@ -93,6 +93,9 @@ func (f *fence) passed(ctx context.Context, s *scan) (bool, error) {
 		f.warned = time.Now()
 		s.log.Warn("the source waits for open transactions, which may hold earlier rows", slog.String("table", s.name),
 			slog.Duration("for", time.Since(f.started).Round(time.Second)), slog.Any("transactions", f.open))
+	}
+	if time.Since(f.started) > fencePatience {
+		s.update(fenceWaits, len(f.open) > 0, "No rows of %s are sent while the source waits for open transactions.", s.name)
 	}
 	return len(f.open) == 0, nil
 }

@@ -3,6 +3,7 @@ package source
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,10 +52,11 @@ type boundary struct {
 
 // history is the stored columns of a scan.
 type history struct {
-	columns []sentColumn // nil if unknown, as for the offsets of earlier releases
-	stored  string
-	changed bool      // columns may differ from stored
-	checked time.Time // the scan's describedAt
+	columns  []sentColumn   // nil if unknown, as for the offsets of earlier releases
+	settings map[string]any // see scan.startSettings; they are fields beside the columns
+	stored   string
+	changed  bool      // columns may differ from stored
+	checked  time.Time // the scan's describedAt
 }
 
 // parseHistory returns nil if the offset has no columns.
@@ -76,7 +78,9 @@ func (h *history) unsaved(table string) []plugin.Position {
 		return nil
 	}
 	h.stored = string(text)
-	return []plugin.Position{{Partition: historyPartition(table), Offset: map[string]any{historyField: h.stored}}}
+	offset := map[string]any{historyField: h.stored}
+	maps.Copy(offset, h.settings)
+	return []plugin.Position{{Partition: historyPartition(table), Offset: offset}}
 }
 
 // recheckGaps has the next poll look at the old rows if a copy lacks their values, since they may just have been sent again.

@@ -5,13 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 )
 
 const (
@@ -21,39 +19,32 @@ const (
 	maxFill = 8 << 10
 )
 
-// gaps holds why the copies of a task's tables may differ, by table. They share one note, since a status shows only a few.
-type gaps map[string]string
-
-func (g gaps) note() string {
-	if len(g) == 0 {
-		return ""
-	}
-	return "Copies of these tables may differ, because a migration changed rows that were already sent: " +
-		strings.Join(slices.Sorted(maps.Values(g)), "; ") + ". To send the rows again, stop the connector, delete the table's offset " +
-		"(weir connect offsets) and resume it; if the sink only inserts, empty its table first"
-}
-
 // resumeHistory restores the columns that were sent. Without an offset all rows are sent again, so the stored ones no longer matter.
 func (s *scan) resumeHistory(stored func(map[string]any) map[string]any) {
-	if s.mode == bulk || s.saved == nil {
+	if s.history.settings = s.startSettings(); s.mode == bulk || s.saved == nil {
 		return
 	}
 	offset := stored(historyPartition(s.name))
 	s.history.columns = parseHistory(offset) // without them, tracking starts with the present columns
 	s.history.stored, _ = offset[historyField].(string)
-	s.noteGaps()
+	s.reportSettings(offset)
+	s.reportGaps()
 }
 
 // followColumns compares the columns with those that were sent, once after each describe. The catalog does not say what the old rows
 // got for a new column, so it looks at them. It does so for as long as there are any, because a backfill may come later. Like
 // loadDefaults, it must run between passes.
 func (s *scan) followColumns(ctx context.Context) error {
-	if s.mode == bulk || s.history.checked.Equal(s.describedAt) {
+	if s.history.checked.Equal(s.describedAt) {
 		return nil
 	}
 	now, err := s.selectedColumns(ctx)
 	if err != nil {
 		return err
+	}
+	if s.mode == bulk {
+		s.history.checked = s.describedAt
+		return nil
 	}
 	before := s.history.columns
 	if s.saved == nil {
@@ -69,11 +60,11 @@ func (s *scan) followColumns(ctx context.Context) error {
 	if s.saved != nil { // otherwise they are stored with the first offset
 		s.unsaved = append(s.unsaved, s.history.unsaved(s.name)...)
 	}
-	s.noteGaps()
+	s.reportGaps()
 	return nil
 }
 
-// selectedColumns leaves out the invisible columns, which no record has.
+// selectedColumns leaves out and reports the invisible columns, which no record has.
 func (s *scan) selectedColumns(ctx context.Context) ([]database.Column, error) {
 	if s.query != "" || !s.db.Kind.IsMySQL() {
 		return s.columns, nil
@@ -84,8 +75,17 @@ func (s *scan) selectedColumns(ctx context.Context) ([]database.Column, error) {
 	}
 	defer func() { _ = rows.Close() }()
 	names, err := rows.Columns()
-	visible := slices.DeleteFunc(slices.Clone(s.columns), func(c database.Column) bool { return !slices.Contains(names, c.Name) })
-	return visible, errors.Join(err, rows.Err())
+	if err := errors.Join(err, rows.Err()); err != nil {
+		return nil, err
+	}
+	texts := map[string]string{}
+	for _, c := range s.columns {
+		if !slices.Contains(names, c.Name) {
+			texts[c.Name] = fmt.Sprintf("Column %s of %s is invisible, so the records lack it.", c.Name, s.name)
+		}
+	}
+	s.replace(columnInvisible, texts)
+	return slices.DeleteFunc(slices.Clone(s.columns), func(c database.Column) bool { return texts[c.Name] != "" }), nil
 }
 
 // examine updates the history of a column from the rows that were sent without it.
@@ -198,22 +198,47 @@ func scanColumn(r *sql.Rows, name string) (any, error) {
 	return row.values[max(0, slices.Index(names, name))], err
 }
 
-func (s *scan) noteGaps() {
-	var causes []string
-	for _, c := range s.history.columns {
-		switch c.Cause {
-		case causeValues:
-			causes = append(causes, "column "+c.Name+" was added or renamed, and its values in those rows were not sent")
-		case causeReadded:
-			causes = append(causes, "column "+c.Name+" was dropped and added again")
-		}
-	}
-	name := s.name
+func (s *scan) reportGaps() {
+	name, texts := s.name, map[string]string{}
 	if s.inDefaultDB() {
 		name = s.db.defaultDB + "." + name
 	}
-	if delete(s.gaps, name); causes != nil {
-		s.gaps[name] = name + " (" + strings.Join(causes, ", ") + ")"
+	for _, c := range s.history.columns {
+		cause := map[string]string{
+			causeValues: "was added or renamed, and its values in the rows already sent were not sent", causeReadded: "was dropped and added again",
+		}[c.Cause]
+		if cause != "" {
+			texts[c.Name] = fmt.Sprintf("Copies differ from %s (column %s %s).", name, c.Name, cause)
+		}
 	}
-	s.notes.Set(notes.Key{Kind: "migration"}, s.gaps.note())
+	s.replace(columnNotSent, texts)
+}
+
+// startSettings returns the settings that give an offset its meaning, as they apply to the scan.
+func (s *scan) startSettings() map[string]any {
+	all := map[string]any{}
+	if s.numbered() {
+		all["incrementing.column.name"], all["incrementing.initial"] = s.number.Name, s.initialNumber().String()
+	}
+	if s.timed() {
+		all["timestamp.column.name"], all["timestamp.initial"] = s.times[0].Name, s.config.String("timestamp.initial")
+	}
+	return all
+}
+
+// reportSettings compares the settings with those of the stored offset, which continues to apply.
+func (s *scan) reportSettings(stored map[string]any) {
+	var changed []string
+	for key, now := range s.history.settings {
+		was, ok := stored[key].(string)
+		if !ok || was != now {
+			s.history.stored = "" // they are stored again, so a dismissed condition does not return
+		}
+		if ok && was != now {
+			changed = append(changed, fmt.Sprintf("%s was %q", key, was))
+		}
+	}
+	if slices.Sort(changed); changed != nil {
+		s.update(offsetOverrides, true, "The offset of %s dates from when %s, and rows up to it are not sent.", s.name, strings.Join(changed, " and "))
+	}
 }

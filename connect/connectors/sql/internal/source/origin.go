@@ -2,9 +2,7 @@ package source
 
 import (
 	"context"
-	"fmt"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 )
 
@@ -16,34 +14,24 @@ type origin struct {
 	sequence     string // a sequence whose numbers are not used in ascending order
 }
 
-// checkOrder adds status notes for all that can put a new row behind the position.
+// checkOrder raises conditions for all that can put a new row behind the position.
 func (s *scan) checkOrder(ctx context.Context) (err error) {
-	if s.mode == bulk {
-		return nil
-	}
-	if s.origin, err = s.db.origin(ctx, s); err != nil {
-		return err
-	}
-	note := func(kind string, applies bool, format string, args ...any) {
-		text := ""
-		if applies {
-			text = fmt.Sprintf(format, args...)
+	if s.mode != bulk { // which only clears those of an earlier mode
+		if s.origin, err = s.db.origin(ctx, s); err != nil {
+			return err
 		}
-		s.notes.Set(notes.Key{Table: s.name, Kind: kind}, text)
 	}
-	note("remote", s.origin.remote != "" && s.fenced && s.delay == 0, "%s has rows that are written on another server (table %s), "+
-		"whose open transactions the source cannot see, so rows that commit late may be lost; set timestamp.delay.interval.ms to the "+
-		"longest transaction plus the replication lag, or read from that server", s.name, s.origin.remote)
-	note("materialized", s.origin.materialized != "", "%s has rows of the materialized view %s, and those that a refresh adds before "+
-		"the offset are not sent; read the view's tables, or use mode=bulk", s.name, s.origin.materialized)
-	note("sequence", s.origin.sequence != "" && s.mode == incrementing, "%s takes numbers from sequence %s, which has a CACHE, cycles "+
-		"or counts down, so a row may get a number before the offset, and is then not sent; run ALTER SEQUENCE with CACHE 1 NO CYCLE "+
-		"and a positive INCREMENT, or use a mode with a timestamp", s.name, s.origin.sequence)
-	note("limit", s.query != "" && limitsRows(s.db.tokens(s.query)), "a subquery of the %s has a LIMIT, and the rows that it leaves "+
-		"out are not sent once the offset has passed them; move the limit to query.suffix", s.name)
+	s.update(remoteRows, s.origin.remote != "" && s.fenced && s.delay == 0, "%s has rows that are written on another server (table %s), "+
+		"whose open transactions the source cannot see, so rows that commit late may be lost.", s.name, s.origin.remote)
+	s.update(materializedRows, s.origin.materialized != "", "%s has rows of the materialized view %s, and those that a refresh adds before "+
+		"the offset are not sent.", s.name, s.origin.materialized)
+	s.update(sequenceOrder, s.origin.sequence != "" && s.mode == incrementing, "%s takes numbers from sequence %s, which has a CACHE, cycles "+
+		"or counts down, so a row may get a number before the offset, and is then not sent.", s.name, s.origin.sequence)
+	s.update(subqueryLimit, s.mode != bulk && s.query != "" && limitsRows(s.db.tokens(s.query)), "A subquery of the %s has a LIMIT, and the rows "+
+		"that it leaves out are not sent once the offset has passed them.", s.name)
 	numeric := s.numericTime()
-	note("order", numeric != "", "column %s of %s holds numbers, which the server does not compare as times since 1970, so such rows are "+
-		"not sent; use mode=incrementing, or a query that converts it with FROM_UNIXTIME", numeric, s.name)
+	s.update(numericTimes, numeric != "", "Column %s of %s holds numbers, which the server does not compare as times since 1970, so such rows are "+
+		"not sent.", numeric, s.name)
 	return nil
 }
 

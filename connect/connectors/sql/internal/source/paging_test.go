@@ -23,6 +23,8 @@ type worker struct {
 	values  map[string]string
 	offsets map[string]map[string]any
 	note    string
+
+	conditions plugin.Conditions // nil to get them as the note
 }
 
 // newWorker takes keys and values as key=value.
@@ -47,7 +49,7 @@ func (w *worker) tryOpen() (*source, error) {
 	opened, err := openSource(w.t.Context(), plugin.Task{
 		Config: plugin.NewConfig(keys(), tasks[0]), Log: slog.New(slog.DiscardHandler), Progress: func(string, int64, int64) {},
 		Position: func(p map[string]any) map[string]any { return w.offsets[fmt.Sprint(p)] },
-		Backlog:  func(_ int64, note string) { w.note = note },
+		Backlog:  func(_ int64, note string) { w.note = note }, Conditions: w.conditions,
 	})
 	s, _ := opened.(*source)
 	if err == nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -52,6 +52,7 @@ type pass struct {
 
 	types     []*sql.ColumnType // nil to use rows.ColumnTypes
 	fields    []decode.Field
+	watches   []lossy.Watch[decode.Conversion]
 	recordKey recordKey
 	numberAt  int   // index in a row, -1 for none
 	timesAt   []int // the first that is not null is used
@@ -327,8 +328,7 @@ func (s *scan) positionBetween(p *pass) (at position, ok bool, err error) {
 func (s *scan) shouldSplit(p *pass) bool {
 	if !p.split && time.Since(p.started) > bulkTransaction {
 		p.split = true
-		s.notes.Set(notes.Key{Table: s.name, Kind: "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats "+
-			"the rows that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
+		s.update(bulkRepeats, true, "A pass over %s takes too long for one transaction, so a stop repeats the rows that it has sent.", s.name)
 	}
 	return p.split
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -65,6 +66,7 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 	for _, c := range resultColumns(s.db, types, known) {
 		f := s.decoder.Field(c)
 		s.decoder.SetDefault(&f, s.oldValue(c))
+		s.watch(p, &f)
 		p.fields, schema.Fields = append(p.fields, f), append(schema.Fields, plugin.Field{Name: c.Name, Schema: f.Schema})
 	}
 	if !schema.Equal(s.schema) {
@@ -80,6 +82,14 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 		s.keySchema = p.recordKey.schema
 	}
 	return s.locate(p)
+}
+
+// watch looks for changed values in the next field of a pass.
+func (s *scan) watch(p *pass, f *decode.Field) {
+	if losses := s.decoder.Losses(f); losses != nil {
+		column := lossy.Column{Table: s.name, Name: f.Name, At: len(p.fields), InKey: inKey(s.config, f.Column)}
+		p.watches = append(p.watches, lossy.Watches(s.status.values, column, losses)...)
+	}
 }
 
 // locate finds the number and the times in the rows of a pass.
@@ -112,6 +122,11 @@ func (s *scan) record(p *pass, values []any) *plugin.Record {
 		}
 		if data[i] == nil && !p.fields[i].Schema.Optional { // a zero date that is read as null
 			schema = withOptional(schema, i)
+		}
+	}
+	for i := range p.watches {
+		if w := &p.watches[i]; values[w.At] != nil {
+			w.Check(decode.Conversion{Raw: values[w.At], Value: data[w.At]})
 		}
 	}
 	r.Key, r.Value = p.recordKey.of(data), plugin.Value{Schema: schema, Data: data}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -23,7 +22,7 @@ type scan struct {
 	db           *conn
 	config       plugin.Config
 	log          *slog.Logger
-	notes        *notes.Notes
+	status       *status
 	name         string         // table name or "query", for messages
 	table        database.Table // empty for a query
 	from         string         // the table, or the query as a subquery; "" if the query is used as written
@@ -40,7 +39,6 @@ type scan struct {
 	origin      origin
 	defaults    defaults
 	history     history
-	gaps        gaps      // shared by the scans of a task
 	describedAt time.Time // zero if the layout has to be read again
 
 	partition map[string]any
@@ -77,9 +75,9 @@ type column struct {
 	expr string // in WHERE and ORDER BY
 }
 
-func newScan(db *conn, c plugin.Config, t database.Table, log *slog.Logger, status *notes.Notes) *scan {
+func newScan(db *conn, c plugin.Config, t database.Table, log *slog.Logger, status *status) *scan {
 	s := &scan{
-		db: db, config: c, log: log, notes: status, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
+		db: db, config: c, log: log, status: status, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
 		pollInterval: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
 		decoder: decode.New(db.DB, c),
 	}
@@ -110,7 +108,7 @@ func subquery(query string) string { return "(" + query + "\n) AS weir_query" }
 func (s *scan) timed() bool    { return s.mode == timestamp || s.mode == both }
 func (s *scan) numbered() bool { return s.mode == incrementing || s.mode == both }
 
-// describe reads the layout from the database, and adds a status note for anything that may hide rows from the scan.
+// describe reads the layout from the database, and raises a condition for anything that may hide rows from the scan.
 func (s *scan) describe(ctx context.Context) (err error) {
 	l := layout{local: time.UTC, clock: s.db.Zone}
 	if l.columns, err = s.readColumns(ctx); err != nil {
@@ -182,12 +180,8 @@ func (s *scan) checkRowSecurity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	text := ""
-	if hidden {
-		text = "row security applies to " + s.name + ": rows that its policies hide from the connector's user are not sent, " +
-			"not even if they become visible after the offset has passed them; to send all rows, give that user BYPASSRLS"
-	}
-	s.notes.Set(notes.Key{Table: s.name, Kind: "row security"}, text)
+	s.update(rowSecurity, hidden, "For %s, row security applies: rows that its policies hide from the connector's user are not sent, "+
+		"not even if they become visible after the offset has passed them.", s.name)
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -41,19 +40,20 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if hasQuery(t.Config) {
 		tables = []database.Table{{}}
 	}
-	status := notes.New(t.Log, "the source cannot guarantee that it sends each row once", t.Backlog)
+	status := newStatus(&t)
 	all, _, err := selectTables(ctx, db, t.Config) // also those of the other tasks
 	if err != nil && db.errorCode(err) == "" {     // a privilege that is missing for one of them does not concern this task
 		return nil, errors.Join(err, db.Close())
 	}
-	status.Set(notes.Key{Kind: "topic"}, sharedTopic(all))
+	if err == nil && t.Number == 0 {
+		status.showTables(all)
+	}
 	if s.config = t.Config; t.Number == 0 {
 		s.listDue = time.Now()
 	}
-	differing := gaps{}
 	for _, table := range tables {
 		scan := newScan(db, t.Config, table, t.Log, status)
-		scan.progress.report, scan.gaps = t.Progress, differing
+		scan.progress.report = t.Progress
 		err := scan.describe(ctx)
 		if err == nil {
 			err = scan.resume(ctx, t.Position)
@@ -61,6 +61,7 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		if err != nil {
 			return nil, errors.Join(scan.explain(err), db.Close())
 		}
+		scan.resumeConditions()
 		scan.resumeHistory(t.Position)
 		s.scans = append(s.scans, scan)
 	}

@@ -6,7 +6,6 @@ import (
 	"math/big"
 	"time"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -15,7 +14,7 @@ import (
 //
 // Only the table's auto-increment counter distinguishes the two cases. If it has moved back, the task stops and marks its
 // offset. Without the mark, the error would disappear, along with the rows, once the table had grown past the position.
-// In all other cases the task status gets a note.
+// In all other cases the task raises a condition.
 type tableEnd struct {
 	lowest  *big.Int // lowest end seen; nil while the table reaches the position
 	reset   bool     // the counter was before the position
@@ -24,7 +23,6 @@ type tableEnd struct {
 
 // checkEnd compares the position in incrementing mode with last, the table's largest number (nil if it is empty).
 func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
-	key := notes.Key{Table: s.name, Kind: "end"}
 	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
 	if !short && s.end.lowest == nil {
 		return nil
@@ -45,29 +43,21 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 		offset[endField] = last.String()
 		s.unsaved, s.failed = []plugin.Position{{Partition: s.partition, Offset: offset}}, s.beyondEnd(last)
 		return nil
-	case refilled: // this note is never cleared
-		s.notes.Set(notes.Key{Table: s.name, Kind: "skipped"},
-			s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
+	case refilled: // it lasts until the offset is deleted
+		s.update(rowsSkipped, true, "%s has new rows with numbers up to its offset, which are not sent.", s.name)
 	}
-	s.noteEnd(key, short, reset, last)
+	s.noteEnd(short, reset, last)
 	return nil
 }
 
-const rereadAdvice = "to send them, stop the connector and lower or delete that offset (weir connect offsets)"
-
-func (s *scan) noteEnd(key notes.Key, short, reset bool, last *big.Int) {
+func (s *scan) noteEnd(short, reset bool, last *big.Int) {
+	s.update(endsBeforeOffset, short && (last != nil || reset), "%s ends before its offset %v. That is harmless if its last rows were deleted. "+
+		"If it was truncated, re-created or restored, new rows with numbers up to %[2]v are skipped.", s.name, s.pos.number)
 	if !short {
 		s.end = tableEnd{}
-		s.notes.Set(key, "")
 		return
 	}
 	s.end.reset = s.end.reset || reset
-	text := ""
-	if last != nil || reset {
-		text = fmt.Sprintf("%s ends before its offset %v. That is harmless if its last rows were deleted. If it was truncated, "+
-			"re-created or restored, new rows with numbers up to %[2]v are skipped; %s", s.name, s.pos.number, rereadAdvice)
-	}
-	s.notes.Set(key, text)
 	if last == nil {
 		last = s.initialNumber()
 	}
@@ -107,7 +97,7 @@ func (s *scan) beyondEnd(end *big.Int) error {
 		`rows, or set it to {"incrementing": N} to send those after N; the table ended at %v`, s.name, s.pos.number, end)
 }
 
-// checkTimes is checkEnd for the timestamp modes. New rows get new timestamps, so it only notes that old rows would be
+// checkTimes is checkEnd for the timestamp modes. New rows get new timestamps, so it only reports that old rows would be
 // skipped. Without an index it reads the whole table, so it runs only on every tenth poll.
 func (s *scan) checkTimes(ctx context.Context) error {
 	if time.Since(s.end.checked) < 10*s.pollInterval {
@@ -117,21 +107,14 @@ func (s *scan) checkTimes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	text := ""
-	if short {
-		text = fmt.Sprintf("all rows of %s are older than its offset. That is harmless if its last rows were deleted. If it was "+
-			"re-created or restored, the rows that it has now are skipped; %s", s.name, rereadAdvice)
-	}
-	s.notes.Set(notes.Key{Table: s.name, Kind: "end"}, text)
+	s.update(endsBeforeOffset, short, "All rows of %s are older than its offset. That is harmless if its last rows were deleted. If it was "+
+		"re-created or restored, the rows that it has now are skipped.", s.name)
 	if s.parsesTime() {
 		invalid, err := s.exists(ctx, &filter{db: s.db, conditions: []string{coalesce(s.times) + " IS NOT NULL", s.timeExpr + " IS NULL"}})
 		if err != nil {
 			return err
 		}
-		if text = ""; invalid {
-			text = s.name + " has rows whose time is neither ISO 8601 text nor a number; they are not sent until it is set to the current time"
-		}
-		s.notes.Set(notes.Key{Table: s.name, Kind: "times"}, text)
+		s.update(timesUnreadable, invalid, "%s has rows whose time is neither ISO 8601 text nor a number, which are not sent.", s.name)
 	}
 	s.end.checked = time.Now()
 	return nil

@@ -121,8 +121,8 @@ func selectTables(ctx context.Context, db *conn, c plugin.Config) (tables []data
 		text := "no table matches table.types, schema.pattern, catalog.pattern and the table lists" + visibleTablesHint(all)
 		warnings = append(warnings, plugin.Problem{Key: "table.whitelist", Text: text, Warning: true})
 	}
-	if text := sharedTopic(tables); text != "" {
-		warnings = append(warnings, plugin.Problem{Key: "topic.prefix", Text: text, Warning: true})
+	for _, c := range sharedTopics(tables) {
+		warnings = append(warnings, plugin.Problem{Key: "topic.prefix", Text: c.Text + " " + c.Remedy, Warning: true})
 	}
 	if c.Has("catalog.pattern") && !db.Kind.IsMySQL() {
 		text := "it has no effect on this kind of database, where connection.url names the one database that is read"
@@ -213,17 +213,4 @@ func taskConfigs(ctx context.Context, c plugin.Config, limit int) ([]map[string]
 		tasks[i]["tables"] = strings.Join(parts[i], ",")
 	}
 	return tasks, nil
-}
-
-// sharedTopic returns a warning if tables of different schemas have the same name, and therefore the same topic.
-func sharedTopic(tables []database.Table) string {
-	byName := map[string]database.Table{}
-	for _, t := range tables {
-		if other, taken := byName[t.Name]; taken {
-			return fmt.Sprintf("tables %s and %s share a topic, where rows with the same key replace each other; unless that is intended, "+
-				"read each schema with its own connector and topic.prefix", other, t)
-		}
-		byName[t.Name] = t
-	}
-	return ""
 }

@@ -1,0 +1,67 @@
+package mysql
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/convert"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+func awaitNote(task *cdc.Task, text string) {
+	task.ReadUntil(text+" in the status", func() bool { return strings.Contains(task.Backlog, text) })
+}
+
+// TestKeyStaysWithItsIndex relies on the server, which keeps the first unique index in place of a primary key.
+func TestKeyStaysWithItsIndex(t *testing.T) {
+	d := open(t)
+	d.run("CREATE TABLE a (mail int NOT NULL, old int, n int NOT NULL, UNIQUE b (old), UNIQUE z (n))", "INSERT INTO a VALUES (2, 3, 1)")
+	task := d.task(nil).MustStart()
+	task.Next(1)
+	for _, clause := range []string{"ADD UNIQUE a (mail)", "MODIFY old int NOT NULL", "FORCE"} {
+		task.Stop()
+		d.run("ALTER TABLE a "+clause, "UPDATE a SET mail = mail + 1")
+		if key := convert.Print(task.MustStart().Next(1)[0].Key); key != "Struct{n=1}" || strings.Contains(task.Backlog, "key") {
+			t.Errorf("after %s, the key is %s, and the status %q", clause, key, task.Backlog)
+		}
+	}
+}
+
+func TestRemovedCascadeLeavesAGap(t *testing.T) {
+	d := open(t)
+	d.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY, CONSTRAINT f FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
+	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
+	if awaitNote(task, "write.as.replica"); strings.Contains(task.Backlog, "same foreign keys") {
+		t.Errorf("the status is %q", task.Backlog)
+	}
+	d.run("ALTER TABLE b DROP FOREIGN KEY f")
+	awaitNote(task, d.name+".b (a former foreign key")
+}
+
+func TestTablesThatAreLeftOut(t *testing.T) {
+	d := open(t)
+	d.createTens("a", "b")
+	user := d.name + "_reader"
+	d.run("CREATE USER "+user, "GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user, "GRANT SELECT ON a TO "+user)
+	task := d.task(config{"database.user": user}).MustStart()
+	task.Next(6)
+	d.run("DELETE FROM b WHERE id = 10")
+	if task.Next(1); !strings.Contains(task.Backlog, d.name+".b (the user lacks the privilege") || strings.Contains(task.Backlog, ".a (") {
+		t.Errorf("the status is %q", task.Backlog)
+	}
+	task.Stop()
+	task = d.task(config{"snapshot.mode": "no_data"}).MustStart()
+	d.run("CREATE TABLE part (id int) ENGINE = MyISAM", "CREATE TABLE whole (id int) ENGINE = MERGE UNION = (part)")
+	awaitNote(task, d.name+".whole has the engine")
+}
+
+func TestSnapshotModeOfAConnectorThatTookNone(t *testing.T) {
+	d := open(t)
+	d.createTens("a")
+	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
+	task.ReadUntil("an offset", func() bool { return task.Offset != nil })
+	task.Stop()
+	task.Values["snapshot.mode"] = "initial"
+	awaitNote(task.MustStart(), d.name+".a (the connector started without a snapshot")
+}

@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/convert"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+func (t *task) awaitNoNote(text string) {
+	t.d.t.Helper()
+	t.readWhile(func() bool { return strings.Contains(t.Backlog, text) })
+}
+
+func (t *task) wantNotes(want bool, texts ...string) {
+	t.d.t.Helper()
+	for _, text := range texts {
+		if strings.Contains(t.Backlog, text) != want {
+			t.d.t.Errorf("want %q in the status: %v; it is %q", text, want, t.Backlog)
+		}
+	}
+}
+
+// TestLostSlotLeavesAGap expects the condition to outlast the automatic snapshot, which sends no deletes.
+func TestLostSlotLeavesAGap(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", plainTable)
+	x := db.watching(config{"snapshot.mode": "when_needed"})
+	x.Stop()
+	db.run("DELETE FROM a")
+	db.dropSlot()
+	x.mustStart().Next(1)
+	x.drain()
+	x.Stop()
+	x.mustStart().wantNotes(true, "public.a (changes were lost")
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.awaitNoNote("public.a (")
+}
+
+// TestRepeatedSnapshotKeepsATruncation restarts with snapshot.mode=always, after which a copy still has the old rows.
+func TestRepeatedSnapshotKeepsATruncation(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", plainTable)
+	x := db.watching(nil)
+	db.run("TRUNCATE a")
+	x.readWhile(func() bool { return x.gaps()["a"] == "" })
+	x.Stop()
+	x.Values["snapshot.mode"] = "always"
+	x.mustStart().drain()
+	x.wantNotes(true, "public.a (it was truncated")
+}
+
+func TestSnapshotModeOfAConnectorThatTookNone(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", plainTable)
+	x := db.watching(config{"snapshot.mode": "no_data"})
+	x.Stop()
+	x.Values["snapshot.mode"] = "initial"
+	x.mustStart().wantNotes(true, "public.a (the connector started without a snapshot")
+}
+
+func TestOmissions(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("parts", partitions+"; CREATE UNLOGGED TABLE @_2 PARTITION OF @ DEFAULT")
+	db.script("", "CREATE UNLOGGED TABLE carts (id int PRIMARY KEY); CREATE UNLOGGED TABLE hidden (id int); "+
+		"CREATE TABLE sums (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED); "+
+		"CREATE FOREIGN DATA WRAPPER nothing; CREATE SERVER far FOREIGN DATA WRAPPER nothing; CREATE FOREIGN TABLE remote (id int) SERVER far")
+	x := db.watching(config{"publish.via.partition.root": true, "status.update.interval.ms": 100})
+	x.wantNotes(true, "public.carts is unlogged", "public.parts_2 is unlogged", "public.remote is a foreign table", "twice of public.sums is generated")
+	x.wantNotes(false, "hidden", "parts_1", "lacks")
+	db.run("INSERT INTO carts VALUES (1)", "ALTER TABLE carts SET LOGGED")
+	x.awaitNote("public.carts (it had rows")
+	x.wantNotes(false, "public.carts is unlogged")
+}
+
+func TestPublicationWithLists(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", plainTable)
+	db.script("b", plainTable)
+	db.run("CREATE PUBLICATION " + db.name + " FOR TABLE a (id, a, b) WHERE (id > 0)")
+	x := db.task(config{"column.exclude.list": "public.a.s", "publish.via.partition.root": true}).mustStart()
+	x.wantNotes(true, "lacks column n of public.a", "only some rows of public.a", "publish.via.partition.root is not applied")
+	x.wantNotes(false, "column s", "public.b")
+}
+
+// TestTruncatedPartitions truncates partitions, for which the server sends nothing under the name of their root.
+func TestTruncatedPartitions(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	const two = partitions + "; CREATE TABLE @_2 PARTITION OF @ DEFAULT"
+	for _, name := range []string{"one", "whole", "again"} {
+		db.script(name, two)
+	}
+	x := db.watching(config{"publish.via.partition.root": true, "skipped.operations": "none"})
+	x.Stop()
+	db.script("", "TRUNCATE one_1; TRUNCATE whole_1; TRUNCATE whole; TRUNCATE again; INSERT INTO again VALUES (1); TRUNCATE again_1")
+	x.mustStart().drain()
+	x.drain()
+	x.wantNotes(true, "Copies differ from public.one (", "public.again (")
+	x.wantNotes(false, "public.whole")
+}
+
+func TestIntervalWithMonths(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("", "CREATE TABLE a (id int PRIMARY KEY, term interval DEFAULT '1 year'); INSERT INTO a VALUES (1, '40 days')")
+	x := db.watching(nil)
+	x.wantNotes(false, "term")
+	db.run("INSERT INTO a VALUES (2, '1 month')")
+	x.drain()
+	x.wantNotes(true, "Column term of public.a", "interval.handling.mode=string")
+	db.run("DELETE FROM a WHERE id = 2")
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.awaitNoNote("term")
+}
+
+// TestKeyStaysWithItsIndex adds an index whose name sorts first.
+func TestKeyStaysWithItsIndex(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", "CREATE TABLE @ (n int NOT NULL UNIQUE, mail int NOT NULL); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1, 2)")
+	x := db.watching(config{"snapshot.mode": "when_needed"})
+	wantKey := func(want string) {
+		t.Helper()
+		var keys []string
+		for keys == nil {
+			for _, r := range x.Next(1) {
+				if strings.HasSuffix(r.Topic, ".a") {
+					keys = append(keys, convert.Print(r.Key))
+				}
+			}
+		}
+		cdc.Equal(t, keys, want)
+	}
+	db.run("ALTER TABLE a ADD UNIQUE (mail)", "UPDATE a SET n = 1")
+	wantKey("Struct{n=1}")
+	x.Stop()
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.mustStart()
+	wantKey("Struct{n=1}")
+	x.drain()
+	cdc.Equal(t, []string{fmt.Sprint(x.gaps())}, "map[]")
+	x.Stop()
+	db.dropSlot()
+	x.mustStart()
+	wantKey("Struct{n=1}")
+	db.run("ALTER TABLE a DROP CONSTRAINT a_n_key", "UPDATE a SET n = 1")
+	wantKey("Struct{mail=2}")
+}

@@ -1,0 +1,145 @@
+package debezium
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
+	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// The codes that both connectors raise.
+const (
+	copyDiffers       = "copy_differs"
+	copyMayDiffer     = "copy_may_differ"
+	truncationSkipped = "truncation_skipped"
+	deletesLost       = "deletes_may_be_lost"
+	snapshotRetried   = "snapshot_retried"
+	namingNotApplied  = "naming_not_applied"
+	tooManyTables     = "too_many_tables"
+)
+
+// Rebuild is the remedy for a gap.
+const Rebuild = "To rebuild a copy, let its sink catch up, drop or empty the copy, and send the signal execute-snapshot for the table. " +
+	"Without a signal channel, drop or empty the copy and reset the connector's offsets."
+
+const rebuildForNewType = "Then let the sink catch up, drop the copy, and send the signal execute-snapshot for the table, " +
+	"or reset the connector's offsets."
+
+// ConditionTypes returns the types of the conditions that a [Status] raises, followed by a connector's own.
+func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
+	return slices.Concat([]plugin.ConditionType{
+		{
+			Code: copyDiffers, Severity: plugin.DataDiffers, Remedy: Rebuild,
+			Doc: "A table has changed without records, as when a column is renamed, a partition is truncated, or it had rows before it was captured.",
+		},
+		{
+			Code: copyMayDiffer, Severity: plugin.Advice, Remedy: Rebuild,
+			Doc: "A table may have changed without records, as when a column's type or the key changes, or its snapshot was abandoned.",
+		},
+		{
+			Code: truncationSkipped, Severity: plugin.DataDiffers, Doc: "A table was truncated while skipped.operations has t, which is the default.",
+			Remedy: Rebuild + " To pass on later truncations, set skipped.operations=none, and truncate.enabled=true in the JDBC sink.",
+		},
+		{
+			Code: deletesLost, Severity: plugin.Advice, Remedy: Rebuild,
+			Doc: "A snapshot has replaced changes that were lost. It sends no deletes, so copies keep the rows that were deleted meanwhile.",
+		},
+		{
+			Code: snapshotRetried, Severity: plugin.Advice, Doc: "A requested snapshot makes no progress, because its query fails again and again.",
+			Remedy: "End the transaction that locks the table, or send the signal stop-snapshot.",
+		},
+		{
+			Code: namingNotApplied, Severity: plugin.Advice, Doc: NamingKey + " is not supported, or would change the topics of a connector that has run.",
+			Remedy: `Remove the key. To apply the Unicode strategy, reset the connector's offsets, or add "` + namingField + `": "unicode" to its offset.`,
+		},
+		{
+			Code: tooManyTables, Severity: plugin.Advice, Doc: "The definitions of the captured tables exceed the 512 KiB that the offset has for them.",
+			Remedy: "Divide the tables among several connectors.",
+		},
+	}, lossy.Types(rebuildForNewType), own)
+}
+
+// Status holds the conditions of a task.
+type Status struct {
+	conditions.Set
+
+	Values *lossy.Tracker
+
+	gaps    []Gap // as last shown
+	shown   bool
+	fits    *bool // likewise
+	retries int
+}
+
+// NewStatus returns the status of a task that has just started.
+func NewStatus(t *plugin.Task, types []plugin.ConditionType, n Naming) *Status {
+	set := conditions.Of(t, types)
+	set.Update(n.Problem != "", plugin.TaskCondition{Code: namingNotApplied, Text: n.Problem})
+	set.Replace(snapshotRetried)
+	return &Status{Set: set, Values: lossy.NewTracker(set, rebuildForNewType)}
+}
+
+// ShowQueue makes the conditions follow the gaps and requests of a queue. It is cheap if those have not changed.
+func (s *Status) ShowQueue(q *Queue) {
+	if !q.Running() {
+		s.Progressed()
+	}
+	if s.shown && slices.Equal(s.gaps, q.Gaps) {
+		return
+	}
+	s.gaps, s.shown = q.Gaps, true
+	byCode := map[string][]plugin.TaskCondition{}
+	for _, g := range q.Gaps {
+		c := g.condition()
+		s.Raise(c) // before the one that it replaces is cleared
+		byCode[c.Code] = append(byCode[c.Code], c)
+	}
+	for _, code := range []string{copyDiffers, copyMayDiffer, truncationSkipped, deletesLost} {
+		s.Replace(code, byCode[code]...)
+	}
+}
+
+func (g Gap) condition() plugin.TaskCondition {
+	code, verb := copyMayDiffer, "may differ"
+	switch {
+	case g.Cause == Truncated:
+		code, verb = truncationSkipped, "differ"
+	case g.Cause == LostChanges:
+		code = deletesLost
+	case g.isCertain():
+		code, verb = copyDiffers, "differ"
+	}
+	return plugin.TaskCondition{Code: code, Table: g.Table, Text: fmt.Sprintf("Copies %s from %s (%s).", verb, g.Table, g.Cause)}
+}
+
+// ShowFit says whether the definitions of the tables fit in the offset.
+func (s *Status) ShowFit(fits bool) {
+	if s.fits != nil && *s.fits == fits {
+		return
+	}
+	s.fits = new(fits)
+	s.Update(!fits, plugin.TaskCondition{
+		Code: tooManyTables,
+		Text: "The definitions of the captured tables do not fit in the offset, so a migration while the task is stopped may go unnoticed.",
+	})
+}
+
+// quietRetries is how often a chunk may be retried without a condition.
+const quietRetries = 10
+
+// Retried counts a chunk of a table that has to be read again.
+func (s *Status) Retried(table string, cause error) {
+	if s.retries++; s.retries == quietRetries {
+		s.Replace(snapshotRetried, plugin.TaskCondition{Table: table, Text: fmt.Sprintf("The snapshot of %s makes no progress: %v.", table, cause)})
+	}
+}
+
+// Progressed ends a series of retries.
+func (s *Status) Progressed() {
+	if s.retries >= quietRetries {
+		s.Replace(snapshotRetried)
+	}
+	s.retries = 0
+}
