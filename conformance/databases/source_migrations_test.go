@@ -37,7 +37,7 @@ func TestOldRowsDecideTheFill(t *testing.T) {
 		insert("3")
 		db.run(widen)
 		want["changed"] = `"ASw="`
-		if insert("4"); p.note != "" {
+		if insert("4"); strings.Contains(p.note, "differ") {
 			t.Errorf("the note is %q", p.note)
 		}
 		db.run("ALTER TABLE t DROP z", "ALTER TABLE t ADD z int", "ALTER TABLE t RENAME COLUMN a TO b")

@@ -65,3 +65,16 @@ func TestSnapshotModeOfAConnectorThatTookNone(t *testing.T) {
 	task.Values["snapshot.mode"] = "initial"
 	awaitNote(task.MustStart(), d.name+".a (the connector started without a snapshot")
 }
+
+func TestColumnThatEntersTheFilters(t *testing.T) {
+	d := open(t)
+	d.createTens("a")
+	task := d.task(config{"column.exclude.list": `.*\.v`}).MustStart()
+	task.Next(6)
+	task.Stop()
+	if task.MustStart().Stop(); task.Backlog != "" {
+		t.Errorf("the status is %q", task.Backlog)
+	}
+	delete(task.Values, "column.exclude.list")
+	awaitNote(task.MustStart(), d.name+".a (column v was omitted")
+}

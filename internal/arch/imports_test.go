@@ -66,7 +66,7 @@ func repositoryRules() Rules {
 		Pure: purePackages(),
 		// They define the interfaces through which pure code reaches stores and connectors, or only compute with cached buffers.
 		PureMayImport: list(`statestore connect/plugin connect/connectors/internal/debezium connect/connectors/mysql/internal/config
-			broker/internal/compress streams/internal/fastjson`),
+			connect/connectors/internal/lossy broker/internal/compress streams/internal/fastjson`),
 	}
 }
 

@@ -24,7 +24,9 @@ func (s *source) loadHistory(ctx context.Context) error {
 	if first {
 		s.history = history.New()
 	}
-	s.history.Hide(s.builder.Hides)
+	for _, effect := range s.history.Hide(s.builder.Hides) {
+		s.addGap(effect.Table, effect.Cause)
+	}
 	if s.history.Filters == filters {
 		return nil
 	}
@@ -44,7 +46,7 @@ func (s *source) loadHistory(ctx context.Context) error {
 		if t.KeyKnown {
 			s.history.SetKey(name, t.Key)
 		}
-		if !first && s.takesSnapshots() && s.Snapshots.Includes(name.String()) && s.mayHaveRows(ctx, name) {
+		if !first && s.wantsRows(name.String()) && s.mayHaveRows(ctx, name) {
 			s.addGap(name.String(), "it had rows when it came into the table filters")
 		}
 	}
@@ -70,6 +72,11 @@ func (s *source) unknownTables(ctx context.Context) (names []ddl.Name, err error
 	return slices.DeleteFunc(names, func(n ddl.Name) bool {
 		return s.history.Tables[n.String()] != nil || !s.Captures(n.Database, n.Table)
 	}), nil
+}
+
+// wantsRows reports whether the configuration asks for the existing rows of a table.
+func (s *source) wantsRows(table string) bool {
+	return s.takesSnapshots() && s.Snapshots.Includes(table)
 }
 
 func (s *source) mayHaveRows(ctx context.Context, name ddl.Name) bool {
@@ -148,7 +155,7 @@ func (s *source) learn(ctx context.Context, name ddl.Name, logged *table.Table) 
 func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 	name := ddl.Name{Database: t.Database, Table: t.Name}
 	cause := s.history.CheckTableMap(t.Table)
-	if s.history.Tables[name.String()] == nil && s.takesSnapshots() && s.Snapshots.Includes(name.String()) && s.isHidden(ctx, name) {
+	if s.history.Tables[name.String()] == nil && s.wantsRows(name.String()) && s.isHidden(ctx, name) {
 		cause = "the user lacks the privilege SELECT on it, so the snapshot may have left out its rows"
 	}
 	if !s.history.Knows(t.Table) {

@@ -24,6 +24,7 @@ type Builder struct {
 	version, connector string
 	source             *plugin.Schema
 	skipUnchanged      bool
+	hides              bool // the configuration has column filters or masks
 }
 
 // NewBuilder returns the builder for a task. version appears in the source field.
@@ -34,7 +35,7 @@ func NewBuilder(s *config.Settings, task int, version string) *Builder {
 	}
 	return &Builder{
 		Events: debezium.NewEvents(s.Config, connector, task), settings: s, version: version, connector: connector,
-		source: sourceSchema(connector), skipUnchanged: s.Flag("skip.messages.without.change"),
+		source: sourceSchema(connector), skipUnchanged: s.Flag("skip.messages.without.change"), hides: s.HidesColumns(),
 	}
 }
 
@@ -102,6 +103,9 @@ func (b *Builder) omits(names []string) bool {
 
 // Hides reports whether a column is omitted or masked.
 func (b *Builder) Hides(database, name, column string) bool {
+	if !b.hides {
+		return false
+	}
 	names := columnNames(&table.Table{Database: database, Name: name}, column)
 	return b.omits(names) || b.settings.Edits.ForColumn(names, table.Unlimited).Masks()
 }

@@ -28,6 +28,8 @@ type Column struct {
 	Default       Value      `json:"default,omitzero"`
 	// Fill is what the existing rows got when the column was added, or nil if it is as old as they are.
 	Fill *Value `json:"fill,omitempty"`
+	// Hidden is set in an offset whose connector omitted or masked the column.
+	Hidden bool `json:"hidden,omitempty"`
 }
 
 // Value is a default. The zero value is NULL, none, or an expression.

@@ -93,9 +93,20 @@ func (h *History) Fits() bool {
 	return len(h.encoded) <= maxEncoded
 }
 
-// Hide keeps the defaults of some columns out of the offset.
-func (h *History) Hide(hides func(database, table, column string) bool) {
+// Hide keeps the defaults of some columns out of the offset. It returns an effect for each column that only an earlier run has hidden.
+func (h *History) Hide(hides func(database, table, column string) bool) (effects []Effect) {
 	h.hides, h.encoded = hides, ""
+	for _, name := range h.Names() {
+		t, parts := h.Tables[name], h.Split(name)
+		for i := range t.Columns {
+			c := &t.Columns[i]
+			if c.Hidden && !t.Empty && !hides(parts.Database, parts.Table, c.Name) {
+				effects = append(effects, Effect{name, "column " + c.Name + " was omitted or masked before"})
+			}
+			c.Hidden = false
+		}
+	}
+	return effects
 }
 
 // redacted returns a copy without the hidden defaults.
@@ -108,7 +119,8 @@ func (h *History) redacted() *History {
 		clone, parts := *t, h.Split(name)
 		clone.Columns, stored.Tables[name] = slices.Clone(t.Columns), &clone
 		for i := range clone.Columns {
-			if c := &clone.Columns[i]; (c.Default.Set || c.Fill != nil) && h.hides(parts.Database, parts.Table, c.Name) {
+			c := &clone.Columns[i]
+			if c.Hidden = h.hides(parts.Database, parts.Table, c.Name); c.Hidden && (c.Default.Set || c.Fill != nil) {
 				c.Default, c.Fill = Value{Unknown: true}, nil
 			}
 		}

@@ -31,7 +31,8 @@ func OmissionTypes() []plugin.ConditionType {
 			Doc: "A captured table is UNLOGGED, is not in the publication, or is sent under a name that the table filters exclude.",
 		},
 		{
-			Code: foreignLeftOut, Severity: plugin.Advice, Doc: "A captured table or one of its partitions is a foreign table, whose changes are not in the WAL.",
+			Code: foreignLeftOut, Severity: plugin.Advice,
+			Doc:    "A captured table or one of its partitions is a foreign table, whose changes are not in the WAL.",
 			Remedy: "Capture it on its own server, or exclude it in the table filters.",
 		},
 		{

@@ -38,16 +38,16 @@ const (
 
 func conditionTypes() []plugin.ConditionType {
 	const (
-		reread = "To send them, stop the connector and lower or delete that offset (weir connect offsets)."
-		delay  = "Set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the server that writes the rows."
+		resendAll = "To send all rows again, " + resend + "; if the sink only inserts, empty its table first."
+		reread    = "To send them, stop the connector and lower or delete that offset (weir connect offsets)."
+		delay     = "Set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the server that writes the rows."
 	)
 	var all []plugin.ConditionType
 	add := func(severity plugin.Severity, code, doc, remedy string) {
 		all = append(all, plugin.ConditionType{Code: code, Severity: severity, Doc: doc, Remedy: remedy})
 	}
-	add(plugin.DataDiffers, columnNotSent, "A migration has changed a column in rows that were already sent.",
-		"To send the rows again, "+resend+"; if the sink only inserts, empty its table first.")
-	add(plugin.DataDiffers, rowsSkipped, "A table has new rows with numbers up to its offset.", "To send them, "+resend+"; if the sink only inserts, empty its table first.")
+	add(plugin.DataDiffers, columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll)
+	add(plugin.DataDiffers, rowsSkipped, "A table has new rows with numbers up to its offset.", resendAll)
 	add(plugin.DataDiffers, timesUnreadable, "An SQLite table has rows whose time cannot be read.", "Set their time to the current time.")
 	add(plugin.Advice, columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
 		"If copies need it, make it visible or name it in a query. Then "+resend+".")
