@@ -47,12 +47,13 @@ func TestRepeatedSnapshotKeepsATruncation(t *testing.T) {
 	db := open(t)
 	db.script("a", plainTable)
 	x := db.watching(nil)
-	db.run("TRUNCATE a")
+	db.run("CREATE TABLE unused (id int PRIMARY KEY)", "TRUNCATE unused", "TRUNCATE a")
 	x.readWhile(func() bool { return x.gaps()["a"] == "" })
 	x.Stop()
 	x.Values["snapshot.mode"] = "always"
 	x.mustStart().drain()
 	x.wantNotes(true, "public.a (it was truncated")
+	x.wantNotes(false, "unused")
 }
 
 func TestSnapshotModeOfAConnectorThatTookNone(t *testing.T) {

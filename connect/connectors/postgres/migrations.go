@@ -308,7 +308,7 @@ func (s *source) truncated(oid uint32) {
 		t.Cause = ""
 		s.storeLayouts()
 	}
-	if strings.ContainsRune(s.maker.Skip, debezium.Truncate) {
+	if t != nil && t.Copied > 0 && strings.ContainsRune(s.maker.Skip, debezium.Truncate) { // otherwise copies have no rows
 		s.suspect(t, debezium.Truncated)
 	}
 }

@@ -126,8 +126,8 @@ func (s *Status) ShowFit(fits bool) {
 	})
 }
 
-// quietRetries is how often a chunk may be retried without a condition.
-const quietRetries = 10
+// quietRetries is how often a chunk may be retried without a condition. MySQL needs about ten to halve a chunk down to one row.
+const quietRetries = 30
 
 // Retried counts a chunk of a table that has to be read again.
 func (s *Status) Retried(table string, cause error) {
