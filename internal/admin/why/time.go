@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // taskWindow is the next window of an operator in one task.
@@ -153,7 +154,7 @@ func watermarks(f *Facts) (found []Finding) {
 		if !slices.ContainsFunc(active, func(a appreport.Task) bool { return a.ID == h.Task && a.State == "running" && a.Paused == nil }) {
 			x.Severity, x.Advice = Problem, fmt.Sprintf("Task %s is not processing records. The watermark advances once it does.", h.Task)
 		} else if h.Reason == appreport.Behind {
-			x.Advice = fmt.Sprintf("The watermark advances as %s catches up. If that app is retired, delete its consumer group.", h.App)
+			x.Advice = fmt.Sprintf("The watermark advances as %s catches up. If that app is retired, delete its consumer group and its topic %[1]s%[2]s.", h.App, topology.TopicSuffix)
 		} else if h.Reason == appreport.CatchingUp {
 			x.Advice = "The watermark advances a few seconds after the producer pauses."
 		} else if h.Reason == appreport.Held {

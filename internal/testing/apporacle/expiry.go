@@ -164,6 +164,27 @@ func (r *run) expireOffsets(kill bool) {
 	}
 }
 
+// expireUpstreamOffsets takes the offsets of a relay that is behind, while the other apps run. A deleted group looks like an expired one.
+func (r *run) expireUpstreamOffsets() {
+	a := r.anyRelay()
+	r.stopForBacklog(a)
+	r.await(func() string {
+		if _, err := r.admin.DeleteGroup(r.t.Context(), a.id); err != nil {
+			return fmt.Sprintf("never-expires: the group of %s cannot be deleted: %v", a.id, err)
+		}
+		return ""
+	})
+	if r.rng.IntN(2) == 0 {
+		r.stop(r.main.instances...)
+		r.startApps(r.main)
+	}
+	r.traffic()
+	r.sleep(10 * time.Second)
+	defer r.slowDown(a)()
+	r.startApps(a)
+	r.check()
+}
+
 // resetOffsets sets the offsets of an app to where it stopped. Like weir group reset, it commits no metadata, unless the run has
 // results that must come once: the refusal says that some may be written again.
 func (r *run) resetOffsets(a *app) {

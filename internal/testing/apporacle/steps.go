@@ -39,6 +39,7 @@ func chainSteps() []step {
 		{"upstream-stops", upstream | windows, (*run).stopUpstreamInstance},
 		{"upstream-restores", upstream | windows, (*run).restoreUpstream},
 		{"upstream-runs-nightly", upstream, (*run).runUpstreamTwice},
+		{"upstream-offsets-expire", upstream | windows, (*run).expireUpstreamOffsets},
 		{"outage", 0, (*run).outageInTraffic},
 		{"bounded", windows, (*run).boundedRun},
 		{"bounded-killed", windows, (*run).killedBoundedRun},

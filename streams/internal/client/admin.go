@@ -112,7 +112,8 @@ func classifyLookup(err error) error {
 // Admin is a [runtime.Admin].
 type Admin struct {
 	*offsets
-	cl *kgo.Client
+	cl      *kgo.Client
+	cluster kafka.Cluster
 }
 
 // NewAdmin creates a client for an application's topics and group. It connects on the first request.
@@ -121,7 +122,7 @@ func NewAdmin(ctx context.Context, c kafka.Cluster, group string) (*Admin, error
 	if err != nil {
 		return nil, err
 	}
-	return &Admin{offsets: &offsets{adm: kadm.NewClient(cl), group: group}, cl: cl}, nil
+	return &Admin{offsets: &offsets{adm: kadm.NewClient(cl), group: group}, cl: cl, cluster: c}, nil
 }
 
 // Topics implements runtime.Admin.

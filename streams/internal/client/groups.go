@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/upstream"
 )
@@ -59,6 +63,38 @@ func (o *observer) GroupOffsets(ctx context.Context, groups []string) (all map[s
 }
 
 const groupsPerRequest = 100
+
+// Apps implements upstream.Cluster.
+func (o *observer) Apps(ctx context.Context) (apps []string, _ error) {
+	topics, err := kafka.DescribeTopics(ctx, o.cl, nil)
+	if err != nil {
+		return nil, classify(fmt.Errorf("list topics: %w", err))
+	}
+	for i := range topics {
+		if name := topics[i].Topic; name != nil && strings.HasSuffix(*name, topology.TopicSuffix) {
+			apps = append(apps, strings.TrimSuffix(*name, topology.TopicSuffix))
+		}
+	}
+	return apps, nil
+}
+
+// SavedOffsets implements upstream.Cluster.
+func (o *observer) SavedOffsets(ctx context.Context, app string) (upstream.Offsets, error) {
+	records, err := (&saved.App{ID: app, Cluster: o.cluster, Client: o.cl}).Records(ctx)
+	if err != nil && !isHidden(err) {
+		return nil, classifyLookup(fmt.Errorf("read the saved offsets of %s: %w", app, err))
+	}
+	var position saved.Position
+	records.Get(saved.PositionKey, &position)
+	all := upstream.Offsets{}
+	for topic, t := range position.Topics {
+		for partition, at := range t.Offsets {
+			tp := runtime.TopicPartition{Topic: topic, Partition: partition}
+			all[tp] = runtime.Offset{TopicPartition: tp, Offset: at.Offset, Metadata: at.Metadata}
+		}
+	}
+	return all, nil
+}
 
 // Starting implements upstream.Cluster.
 func (o *observer) Starting(ctx context.Context, groups []string) (starting []string, _ error) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -16,11 +17,13 @@ import (
 type observer struct {
 	offsets
 	process string
+	cluster kafka.Cluster
+	cl      *kgo.Client
 }
 
 // Observer returns the observer of an instance, which uses the connections of a.
 func (a *Admin) Observer(process string, readCommitted bool) runtime.Observer {
-	return &observer{offsets{adm: a.adm, group: a.group, readCommitted: readCommitted}, process}
+	return &observer{offsets{adm: a.adm, group: a.group, readCommitted: readCommitted}, process, a.cluster, a.cl}
 }
 
 // Members implements runtime.Observer.

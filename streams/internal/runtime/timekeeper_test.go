@@ -42,6 +42,12 @@ func (o *oneInput) Members(context.Context) ([]Member, bool, error) { return o.m
 
 func (*oneInput) Groups(context.Context) ([]string, error) { return nil, nil }
 
+func (*oneInput) Apps(context.Context) ([]string, error) { return nil, nil }
+
+func (*oneInput) SavedOffsets(context.Context, string) (upstream.Offsets, error) {
+	return upstream.Offsets{}, nil
+}
+
 func (*oneInput) GroupOffsets(context.Context, []string) (map[string]upstream.Offsets, error) {
 	return map[string]upstream.Offsets{}, nil
 }

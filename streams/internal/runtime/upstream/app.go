@@ -20,12 +20,14 @@ type app struct {
 	changedAt time.Time
 	deploying bool      // some tasks may have yet to commit the newest description
 	foundAt   time.Time // when its newest instance was first seen
+	expired   bool      // the offsets are its saved copy; see expired.go
+	savedAt   time.Time // when that was read
 }
 
 // newApp returns nil if the offsets do not describe an application. old may be nil.
 func newApp(group string, offsets Offsets, old *app, now time.Time) *app {
 	if old != nil && maps.Equal(offsets, old.offsets) {
-		old.deploying = now.Sub(old.foundAt) < hiddenAfter
+		old.deploying, old.expired = now.Sub(old.foundAt) < hiddenAfter, false
 		return old
 	}
 	a := &app{group: group, offsets: offsets, writers: map[task.TopicPartition]*commit.Writer{}, changedAt: now}

@@ -23,6 +23,7 @@ type cut struct {
 // stage is a set of inputs of one application.
 type stage struct {
 	group  string
+	topic  string // that they lead to
 	inputs []commit.Input
 }
 
@@ -32,7 +33,7 @@ type stage struct {
 func (w *Writers) stages(topic string, visiting []string) (all []stage) {
 	for _, group := range slices.Sorted(maps.Keys(w.apps)) {
 		a := w.apps[group]
-		if a.Bit(topic) == 0 || slices.Contains(visiting, group) || w.readsOwnOutput(a, map[string]bool{}) {
+		if a.Bit(topic) == 0 || slices.Contains(visiting, group) || w.isReplaced(a, topic) || w.readsOwnOutput(a, map[string]bool{}) {
 			continue
 		}
 		var levels []stage
@@ -41,7 +42,7 @@ func (w *Writers) stages(topic string, visiting []string) (all []stage) {
 				continue
 			}
 			for len(levels) <= min(in.Depth, len(a.Inputs)) {
-				levels = append(levels, stage{group: group})
+				levels = append(levels, stage{group: group, topic: topic})
 			}
 			level := &levels[min(in.Depth, len(a.Inputs))]
 			level.inputs = append(level.inputs, in)
@@ -104,12 +105,8 @@ func (w *Writers) complete(ctx context.Context, c *cut, now time.Time) (bool, er
 	if err != nil {
 		return false, err
 	}
-	offsets, err := w.cluster.GroupOffsets(ctx, []string{s.group})
-	if err != nil {
-		return false, err
-	}
-	if w.update(s.group, offsets[s.group], now); w.apps[s.group] == nil || !known {
-		return w.apps[s.group] == nil, nil
+	if gone, err := w.refresh(ctx, s, now); gone || err != nil || !known {
+		return gone, err
 	}
 	if c.wanted == nil {
 		c.wanted = ends
@@ -126,6 +123,19 @@ func (w *Writers) complete(ctx context.Context, c *cut, now time.Time) (bool, er
 	}
 	c.next = next
 	return true, nil
+}
+
+// refresh reads the offsets of a stage's application, and reports whether it no longer counts.
+func (w *Writers) refresh(ctx context.Context, s stage, now time.Time) (gone bool, _ error) {
+	offsets, err := w.cluster.GroupOffsets(ctx, []string{s.group})
+	switch {
+	case err != nil:
+	case len(offsets[s.group]) == 0:
+		err = w.useSaved(ctx, s.group, now)
+	default:
+		w.update(s.group, offsets[s.group], now)
+	}
+	return err == nil && (w.apps[s.group] == nil || w.isReplaced(w.apps[s.group], s.topic)), err
 }
 
 // stageTopics returns the topics of a stage that the application still reads. known is false if it has yet to commit an offset for one.

@@ -29,6 +29,10 @@ type Cluster interface {
 	GroupOffsets(ctx context.Context, groups []string) (map[string]Offsets, error)
 	// Starting returns those of the groups that have members which are, or may be, instances of an application.
 	Starting(ctx context.Context, groups []string) ([]string, error)
+	// Apps lists the applications that have a topology topic.
+	Apps(ctx context.Context) ([]string, error)
+	// SavedOffsets returns the copy of its offsets that an application has made when it stopped, if there is one.
+	SavedOffsets(ctx context.Context, app string) (Offsets, error)
 	// TopicEnds returns the high watermarks of all partitions of topics.
 	TopicEnds(ctx context.Context, topics []string) (map[task.TopicPartition]int64, error)
 }
@@ -41,6 +45,8 @@ type Writers struct {
 	apps    map[string]*app // by group
 	others  map[string]bool // the groups that were no applications at the last search of all
 	fullyAt time.Time       // when that was
+	savedAt time.Time       // when it last looked for applications whose offsets have expired
+	expired map[string]bool // those whose copies it has read then
 	unknown []string        // the groups in which no task had committed at the last search
 	silent  bool            // and whether one had tasks that name no outputs
 	cuts    map[string]*cut // by topic
@@ -52,7 +58,7 @@ type Writers struct {
 func New(c Cluster, own string, outputs *commit.App, log *slog.Logger) *Writers {
 	return &Writers{
 		cluster: c, own: own, outputs: outputs, log: log,
-		apps: map[string]*app{}, others: map[string]bool{}, cuts: map[string]*cut{}, warned: map[string]bool{},
+		apps: map[string]*app{}, others: map[string]bool{}, expired: map[string]bool{}, cuts: map[string]*cut{}, warned: map[string]bool{},
 	}
 }
 
@@ -76,12 +82,17 @@ func (w *Writers) Discover(ctx context.Context, now time.Time) error {
 	hasRun := map[string]bool{}
 	w.silent = false
 	for g, own := range offsets {
-		w.update(g, own, now)
+		if len(own) > 0 {
+			w.update(g, own, now)
+		}
 		hasRun[g] = slices.ContainsFunc(slices.Collect(maps.Values(own)), hasMetadata)
 		w.others[g], w.silent = len(own) > 0 && !hasRun[g], w.silent || hasRun[g] && w.apps[g] == nil
 	}
 	w.unknown = slices.DeleteFunc(w.unknown, func(g string) bool { return hasRun[g] })
-	return err
+	if err != nil {
+		return err
+	}
+	return w.findExpired(ctx, func(app string) bool { return len(offsets[app]) > 0 || w.others[app] }, now)
 }
 
 func hasMetadata(o task.Offset) bool { return commit.HasMetadata(o.Metadata) }

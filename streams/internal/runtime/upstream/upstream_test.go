@@ -19,6 +19,7 @@ import (
 type cluster struct {
 	ends    map[string]int64
 	offsets map[string]Offsets
+	saved   map[string]Offsets
 	asked   []string
 	err     error
 	now     time.Time
@@ -38,6 +39,14 @@ func (c *cluster) GroupOffsets(_ context.Context, groups []string) (map[string]O
 
 func (c *cluster) Starting(_ context.Context, groups []string) ([]string, error) {
 	return groups, c.err
+}
+
+func (c *cluster) Apps(context.Context) ([]string, error) {
+	return slices.Collect(maps.Keys(c.saved)), c.err
+}
+
+func (c *cluster) SavedOffsets(_ context.Context, app string) (Offsets, error) {
+	return c.saved[app], c.err
 }
 
 func (c *cluster) TopicEnds(_ context.Context, topics []string) (map[task.TopicPartition]int64, error) {
@@ -196,6 +205,30 @@ func TestTopicOfAnEarlierPatternIsNotAwaited(t *testing.T) {
 	}
 	if c.ends["kept"] = 5; step().Behind != "writer" {
 		t.Error("the topic that it still reads is not awaited")
+	}
+}
+
+func TestWriterWhoseOffsetsHaveExpiredCountsUntilItIsRetired(t *testing.T) {
+	writer := commit.Writer{App: pipeline("in", "out")}
+	for name, end := range map[string]func(c *cluster){
+		"it catches up":         func(c *cluster) { c.commit("writer", "in", 9, writer) },
+		"its topics are gone":   func(c *cluster) { c.saved = nil },
+		"another app writes it": func(c *cluster) { c.commit("successor", "in", 9, writer) },
+	} {
+		c := newCluster()
+		c.ends["in"], c.now = 9, time.Unix(1, 0)
+		c.commit("writer", "in", 5, writer)
+		running, before := c.reader(t, nil)
+		c.saved, c.offsets = c.offsets, map[string]Offsets{}
+		started, after := c.reader(t, nil)
+		if before().Behind != "writer" || after().Behind != "writer" {
+			t.Errorf("%s: time does not wait for the writer", name)
+		}
+		end(c)
+		c.now = c.now.Add(savedInterval)
+		if err := errors.Join(running.Discover(t.Context(), c.now), started.Discover(t.Context(), c.now)); err != nil || before().Behind+after().Behind != "" {
+			t.Errorf("%s: time still waits; %v", name, err)
+		}
 	}
 }
 
