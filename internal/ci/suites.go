@@ -64,6 +64,9 @@ func connectSuites() []suite {
 			{name: "sql", run: "^TestCopyEqualsSource$", seeds: 12, perUnit: 12},
 			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
 		}},
+		{dir: "incidents", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
+			{name: "copy", run: "^TestCopyIsEqualOrSaysSo$", seeds: 50, perUnit: 25},
+		}},
 		{dir: "mongodb/oracle", part: part{components: "connect mongodb", needs: "mongodb"}, parts: []part{
 			{name: "copy", run: "^TestCopyEqualsSource$", seeds: 50, perUnit: 10},
 		}},

@@ -5,6 +5,7 @@ package sinkstate
 import (
 	"context"
 
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -25,6 +26,12 @@ type Store interface {
 // User is a sink that needs a [Store]. The worker calls UseState once, before the task reads any record.
 type User interface {
 	UseState(ctx context.Context, s Store) error
+}
+
+// AssignmentUser is a sink that must know its partitions before it gets their records. A [plugin.Keeper] also learns them from Kept.
+type AssignmentUser interface {
+	// Assigned is called with the partitions that the task has gained. It may be called during a write.
+	Assigned(partitions []plugin.Place)
 }
 
 // LineageUser is a sink that must know from which logs a mirror has copied a topic. The worker calls UseLineage once, before the

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkposition"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -99,6 +100,9 @@ func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	logs, err := s.describe(ctx, committed)
+	if user, ok := s.sink.(sinkstate.AssignmentUser); ok {
+		user.Assigned(slices.Collect(maps.Keys(logs)))
+	}
 	if err == nil {
 		err = s.resume(ctx, logs, committed)
 	}

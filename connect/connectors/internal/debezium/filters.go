@@ -14,15 +14,15 @@ type Filters struct {
 	Schemas, Tables, Columns Filter
 	Snapshots                Filter // tables to snapshot
 
-	wantsOffsets bool // table.include.list names offsetsTable
+	includeList string // table.include.list
 }
 
-// offsetsTable has the positions of the JDBC sink. A sink that got its changes would update it, without end.
-const offsetsTable = "weir_offsets"
+// isSinkTable reports whether the JDBC sink keeps its own state in a table. A sink that got its changes would update it, without end.
+func isSinkTable(table string) bool { return table == "weir_offsets" || table == "weir_positions" }
 
 // IncludesTable reports whether the filters include a table.
 func (f *Filters) IncludesTable(schema, table string) bool {
-	return (table != offsetsTable || f.wantsOffsets) && f.Schemas.Includes(schema) && f.Tables.Includes(schema+"."+table)
+	return (!isSinkTable(table) || strings.Contains(f.includeList, table)) && f.Schemas.Includes(schema) && f.Tables.Includes(schema+"."+table)
 }
 
 // Unmatched returns the expressions in table.include.list that match none of the tables.
@@ -30,7 +30,7 @@ func (f *Filters) Unmatched(tables []string) []string { return unmatched(f.Table
 
 // NewFilters reads the lists.
 func NewFilters(c plugin.Config) (f Filters, err error) {
-	f.wantsOffsets = strings.Contains(c.String("table.include.list"), offsetsTable)
+	f.includeList = c.String("table.include.list")
 	for name, to := range map[string]*Filter{"schema": &f.Schemas, "table": &f.Tables, "column": &f.Columns} {
 		if *to, err = NewFilter(c, name); err != nil {
 			return f, err

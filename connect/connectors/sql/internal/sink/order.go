@@ -110,6 +110,9 @@ func (a *assignment) add(partitions []plugin.Place) {
 	a.counts = counts
 }
 
+// Assigned implements sinkstate.AssignmentUser.
+func (s *sink) Assigned(partitions []plugin.Place) { s.assigned.add(partitions) }
+
 // get returns a map that does not change.
 func (a *assignment) get() map[string]int32 {
 	a.mu.Lock()

@@ -75,7 +75,7 @@ func (s *selection) hasKind(r relation) bool {
 
 // selects reports whether a table is read. Partitions must be listed explicitly, since their parent includes their rows.
 func (s *selection) selects(r relation) bool {
-	if r.Name == database.OffsetsTable || !s.hasKind(r) || r.partition && len(s.include) == 0 {
+	if r.Name == database.OffsetsTable || r.Name == database.PositionsTable || !s.hasKind(r) || r.partition && len(s.include) == 0 {
 		return false
 	}
 	for _, list := range s.include {
