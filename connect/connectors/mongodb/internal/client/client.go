@@ -37,6 +37,8 @@ type Client struct {
 	Options *options.ClientOptions
 	// Close disconnects.
 	Close func() error
+
+	ignored string // a sentence on the options that have no effect, or ""
 }
 
 // Hello is the server's description of itself.
@@ -44,6 +46,10 @@ type Hello struct {
 	SetName        string `bson:"setName"`
 	Message        string `bson:"msg"`
 	MaxWireVersion int    `bson:"maxWireVersion"` // 21 is MongoDB 7.0
+	Me             string `bson:"me"`             // its address in the replica set's configuration
+	Topology       struct {
+		Process bson.ObjectID `bson:"processId"`
+	} `bson:"topologyVersion"`
 }
 
 // IsSharded reports whether the server is a mongos.
@@ -58,18 +64,31 @@ func Connect(ctx context.Context, c plugin.Config, log *slog.Logger) (*Client, e
 	if err != nil {
 		return nil, err
 	}
+	ignored, err := applyOtherOptions(o.GetURI(), o.TLSConfig)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", URIKey, err)
+	}
+	cl, err := openPrimary(ctx, o, log)
+	switch {
+	case err == nil:
+		cl.ignored = ignored
+	case ignored != "":
+		err = fmt.Errorf("%w. %s", err, ignored)
+	}
+	return cl, err
+}
+
+func openPrimary(ctx context.Context, o *options.ClientOptions, log *slog.Logger) (*Client, error) {
 	if len(o.Hosts) > 1 || o.ReplicaSet != nil || o.Direct != nil || o.LoadBalanced != nil || strings.HasPrefix(o.GetURI(), "mongodb+srv") {
 		return open(ctx, o)
 	}
 	// Java's driver connects directly to a single host, which then works behind a mapped port. Only discovery follows an
 	// election, so it is preferred if it works.
-	direct, err := open(ctx, options.MergeClientOptions(o).SetDirect(true))
+	direct, err := open(ctx, new(*o).SetDirect(true))
 	if err != nil || direct.SetName == "" {
 		return direct, err
 	}
-	limited, cancel := context.WithTimeout(ctx, discoveryTimeout)
-	defer cancel()
-	discovered, err := open(limited, o)
+	discovered, err := discover(ctx, o, direct.Hello)
 	if err == nil {
 		_ = direct.Close() // it has no work to lose
 		return discovered, nil
@@ -78,6 +97,24 @@ func Connect(ctx context.Context, c plugin.Config, log *slog.Logger) (*Client, e
 		log.Warn("the replica set's primary cannot be reached under its own name; using only the host of connection.uri", slog.Any("error", err))
 	}
 	return direct, nil
+}
+
+// discover connects to the replica set of a member. Behind a mapped port, the names in the set's configuration may lead to other servers,
+// even to a set of the same name. So the member must be found under its own name first, and without the password.
+func discover(ctx context.Context, o *options.ClientOptions, member Hello) (*Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+	anonymous := new(*o).SetHosts([]string{member.Me}).SetDirect(true)
+	anonymous.Auth = nil
+	named, err := open(ctx, anonymous)
+	if err != nil {
+		return nil, err
+	}
+	_ = named.Close() // it has no work to lose
+	if named.Topology != member.Topology {
+		return nil, fmt.Errorf("%s is another server", member.Me)
+	}
+	return open(ctx, new(*o).SetReplicaSet(member.SetName))
 }
 
 func open(ctx context.Context, o *options.ClientOptions) (*Client, error) {
