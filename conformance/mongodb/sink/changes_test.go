@@ -23,18 +23,33 @@ func TestChangeStream(t *testing.T) {
 		d.expect(`{_id: NumberLong(1), list: [1, 5], "a.b": 2, a: {}, "$[]": "$a"}`)
 
 		misfit := `{operationType: "update", documentKey: {_id: 1}, updateDescription: {updatedFields: {"list.x": 1}}}`
-		k.write(values(misfit, `{operationType: "delete", documentKey: {_id: 1}}`, update(`updatedFields: {n: 1}`))...)
+		k.write(values(misfit, `{operationType: "delete", documentKey: {_id: 1}}`, misfit)...)
 		d.expect()
 		k.expectNote("parts of their updates were skipped")
 		d.open().expectNote("lacks documents")
 
 		d.run(`{drop: "t"}`)
-		k.write(values(`{operationType: "delete", documentKey: {_id: 1}}`, `{operationType: "rename"}`)...)
-		if k = d.open(); strings.Contains(k.note, "skipped") {
-			d.tb.Errorf("a new collection has the note %s", k.note)
+		k.write(insert("1"), record(nil, `{operationType: "rename"}`))
+		if k = d.open(); strings.Contains(k.note(), "skipped") {
+			d.tb.Errorf("a new collection has the note %s", k.note())
 		}
 		k.expectNote("in a rename")
 	}, changeStream)
+}
+
+func TestUpdateWithADocumentThatHasNoID(t *testing.T) {
+	t.Parallel()
+	d := use(t, replicaSet, changeStream)
+	k := d.open()
+	k.write(event("insert", "1", `fullDocument: {_id: 1, a: 1, tag: 1}`), event("insert", "2", `fullDocument: {_id: 2, m: {a: 1, tag: 1}}`),
+		event("insert", "3", `fullDocument: {a: 1, b: 1}`))
+	k.write( // a pipeline tags the first two, and projects the others
+		event("update", "1", `fullDocument: {tag: 1}, updateDescription: {updatedFields: {a: 2}}`),
+		event("update", "2", `fullDocument: {m: {tag: 1}}, updateDescription: {updatedFields: {"m.a": 2}}`),
+		event("update", "3", `fullDocument: {a: 2}, updateDescription: {updatedFields: {a: 2, secret: 1}, removedFields: ["b"]}`),
+		event("update", "4", `fullDocument: {a: 2}, updateDescription: {updatedFields: {a: 2}}`))
+	d.expect(`{_id: 1, a: 2, tag: 1}`, `{_id: 2, m: {a: 2, tag: 1}}`, `{_id: 3, a: 2}`, `{_id: 4, a: 2}`)
+	d.expectCodes()
 }
 
 // table makes the change events of a table with the key id.
@@ -114,8 +129,8 @@ func TestMigrations(t *testing.T) {
 		d.expect(`{_id: {id: 1}, "$c.d": "$x"}`, `{_id: {id: 2}, "$c.d": "$x"}`, `{_id: {id: 3}, "$c.d": null}`,
 			`{_id: {id: 4}, "$c.d": "$x"}`, `{_id: {id: 5}}`)
 
-		if k.write(table{key: plugin.Int64}.event(20, "d", 1)); d.count(`{}`) != 4 || strings.Contains(k.note, "outdated") {
-			d.tb.Errorf("got %v and the note %s", d.documents("t"), k.note)
+		if k.write(table{key: plugin.Int64}.event(20, "d", 1)); d.count(`{}`) != 4 || strings.Contains(k.note(), "outdated") {
+			d.tb.Errorf("got %v and the note %s", d.documents("t"), k.note())
 		}
 		k.partition = 2
 		k.write(old.event(10, "u", 1))
@@ -162,15 +177,14 @@ func TestNotesNeedACollectionThatMayDiffer(t *testing.T) {
 	k, drop := d.open(), `{operationType: "drop"}`
 	k.write(values(drop)...)
 	k.write(values(`{operationType: "insert", documentKey: {_id: 1}, fullDocument: {_id: 1, a: null}}`, update(`updatedFields: {"a.b": 1}`))...)
-	if k.note != "" {
-		t.Errorf("got the note %s", k.note)
-	}
+	d.expectCodes()
 	k.write(values(drop)...)
 	k.expectNote("in a drop")
 	d.run(`{drop: "t"}`)
-	if k = d.open(); k.note != "" {
-		t.Errorf("a dropped collection has the note %s", k.note)
-	}
+	d.open()
+	d.expectCodes()
+	k.write(insert("1"), event("delete", "1", ""), record(nil, drop), record(nil, update(`updatedFields: {n: 1}`)))
+	d.expectCodes() // the copy was empty, and the lookup has found that the source lacks the document too
 }
 
 func TestRejectedUpdateLeavesANote(t *testing.T) {

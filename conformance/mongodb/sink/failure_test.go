@@ -99,6 +99,16 @@ func TestFailures(t *testing.T) {
 	k.expectFailure("read ", values(update(""))...)
 }
 
+// TestShardWithAnArbiter is not parallel either.
+func TestShardWithAnArbiter(t *testing.T) {
+	d := use(t, replicaSet)
+	k := d.open()
+	d.failOnce("commitTransaction", `errorCode: 148`) // ReadConcernMajorityNotEnabled
+	k.write(values(`{_id: 1}`)...)
+	d.expect(`{_id: 1}`)
+	d.expectCodes("shard_has_arbiter")
+}
+
 type lossDetector interface {
 	ResolveMissing(ctx context.Context, p plugin.Place, committed bool) (bool, error)
 }

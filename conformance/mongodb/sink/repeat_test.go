@@ -270,7 +270,7 @@ func (c modelCase) run(d *database, seed uint64) {
 	}
 	slices.Sort(got)
 	if slices.Sort(want); !slices.Equal(got, want) {
-		d.tb.Errorf("got\n%s\nwant\n%s\nnote: %s", strings.Join(got, "\n"), strings.Join(want, "\n"), k.note)
+		d.tb.Errorf("got\n%s\nwant\n%s\nnote: %s", strings.Join(got, "\n"), strings.Join(want, "\n"), k.note())
 	}
 }
 

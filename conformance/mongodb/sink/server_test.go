@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -49,17 +50,36 @@ const (
 // database belongs to one test. The connector c writes the topic t into its collection t.
 type database struct {
 	*mongo.Database
-	tb       testing.TB
-	server   *rig.MongoDB
-	uri      string
-	settings []string
-	state    sinks.MemoryState
+	tb         testing.TB
+	server     *rig.MongoDB
+	uri        string
+	settings   []string
+	state      sinks.MemoryState
+	conditions conditionSet
+}
+
+// conditionSet outlasts the tasks, as a worker's conditions do.
+type conditionSet map[[2]string]plugin.TaskCondition
+
+func (s conditionSet) Raise(c plugin.TaskCondition) { s[[2]string{c.Code, c.Table}] = c }
+func (s conditionSet) Clear(c plugin.TaskCondition) { delete(s, [2]string{c.Code, c.Table}) }
+func (s conditionSet) All() []plugin.TaskCondition  { return slices.Collect(maps.Values(s)) }
+
+func (d *database) expectCodes(want ...string) {
+	d.tb.Helper()
+	var got []string
+	for _, c := range d.conditions {
+		got = append(got, c.Code)
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		d.tb.Errorf("got the conditions %v, want %q", d.conditions, want)
+	}
 }
 
 func use(tb testing.TB, server *rig.MongoDB, settings ...string) *database {
 	tb.Helper()
 	name := fmt.Sprint("d", databases.Add(1))
-	return &database{server.Use(tb).Client.Database(name), tb, server, server.URI() + "&appName=" + name, settings, sinks.MemoryState{}}
+	return &database{server.Use(tb).Client.Database(name), tb, server, server.URI() + "&appName=" + name, settings, sinks.MemoryState{}, conditionSet{}}
 }
 
 // onBoth runs a test with transactions and without.
@@ -138,17 +158,17 @@ func (d *database) count(filter string) int {
 // task plays the worker for one task.
 type task struct {
 	plugin.Keeper
-	tb        testing.TB
-	partition int32
-	next      map[plugin.Place]int64
-	note      string
+	tb         testing.TB
+	partition  int32
+	next       map[plugin.Place]int64
+	conditions conditionSet
 }
 
 func (d *database) open(settings ...string) *task {
 	d.tb.Helper()
-	k, ctx := &task{tb: d.tb}, d.tb.Context()
+	k, ctx := &task{tb: d.tb, conditions: d.conditions}, d.tb.Context()
 	sink, err := mongodb.Sink().Sink(ctx, plugin.Task{
-		Connector: "c", Config: d.pluginConfig(settings...), Log: slog.New(slog.DiscardHandler), Backlog: func(_ int64, note string) { k.note = note },
+		Connector: "c", Config: d.pluginConfig(settings...), Log: slog.New(slog.DiscardHandler), Conditions: d.conditions,
 	})
 	must(d.tb, err)
 	d.tb.Cleanup(func() { sink.Close() })
@@ -235,10 +255,12 @@ func (k *task) expectFailure(want string, records ...*plugin.Record) {
 	}
 }
 
+func (k *task) note() string { return fmt.Sprint(k.conditions.All()) }
+
 func (k *task) expectNote(want string) {
 	k.tb.Helper()
-	if !strings.Contains(k.note, want) {
-		k.tb.Errorf("the status has %q, want %q", k.note, want)
+	if !strings.Contains(k.note(), want) {
+		k.tb.Errorf("the status has %q, want %q", k.note(), want)
 	}
 }
 

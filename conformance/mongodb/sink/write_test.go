@@ -165,5 +165,25 @@ func TestTimeSeries(t *testing.T) {
 	if k.expectNote("is a time series"); d.count(`{at: ISODate("2021-07-12T12:20:35Z")}`) != 2 {
 		t.Errorf("got %v", d.documents("t"))
 	}
+	d.run(`{drop: "t"}`)
+	k.write(values(`{at: 1626092435000}`)...)
+	if found, err := d.ListCollectionSpecifications(t.Context(), parse(t, `{name: "t", type: "timeseries"}`)); len(found) != 1 {
+		t.Errorf("the dropped collection has not come back as a time series: %v", err)
+	}
 	d.open("timeseries.timefield=other").expectFailure("not a time series", values(`{}`)...)
+}
+
+func TestValueThatAnIndexCannotTake(t *testing.T) {
+	t.Parallel()
+	const series = `timeseries: {timeField: "at"}`
+	for _, c := range []struct{ create, index, value, code string }{
+		{series, `{v: 1}`, `[1, 2]`, "5930501"},
+		{series, `{v: "2dsphere"}`, `"unknown"`, "183934"},
+		{"", `{v: 1, "a.$**": 1}`, `[1, 2]`, "7246301"},
+	} {
+		d := use(t, replicaSet, models+"InsertOneDefaultStrategy")
+		d.run(`{create: "t", ` + c.create + `}`)
+		d.run(`{createIndexes: "t", indexes: [{name: "i", key: ` + c.index + `}]}`)
+		d.open().expectDead(map[int]string{0: c.code}, values(`{at: {$date: 1}, a: {b: 1}, v: `+c.value+`}`, `{at: {$date: 1}}`)...)
+	}
 }

@@ -42,6 +42,19 @@ func TestInterruptedSnapshotSendsEachChangeOnce(t *testing.T) {
 	}
 }
 
+func TestOutboxKeepsItsMessagesDuringTheSnapshot(t *testing.T) {
+	f := newFixture(t)
+	f.insert("accounts", `{_id: 1}, {_id: 2}`)
+	f.insert("outbox", `{_id: 1}`)
+	task := f.task(config{"poll.max.batch.size": 1, "pipeline": `[{$match: {operationType: "insert"}}]`}).MustStart()
+	want(t, task, "accounts insert {_id: 1}")
+	task.Stop()
+	f.insert("outbox", `{_id: 2}`)
+	f.run(`{delete: "outbox", deletes: [{q: {}, limit: 0}]}`)
+	f.insert("accounts", `{_id: 3}`)
+	want(t, task.MustStart(), "accounts insert {_id: 2}", "outbox insert {_id: 1}", "outbox insert {_id: 2}", "accounts insert {_id: 3}")
+}
+
 // The cost of a chunk must not grow with the documents before it.
 func TestChunksUseTheIndex(t *testing.T) {
 	const n = 2000

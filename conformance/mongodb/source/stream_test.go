@@ -33,13 +33,24 @@ func TestDropAndRenameLeaveANote(t *testing.T) {
 			} else {
 				want(t, task, "c insert {_id: 2}", "c insert {_id: 3}")
 			}
-			task.Stop()
-			task.Backlog = ""
-			wantNote(t, task.MustStart(), ".c was dropped", ".c was renamed to "+f.Name()+".d", "weir connect offsets shop --reset")
+			wantNote(t, task, ".c was dropped", ".c was renamed to "+f.Name()+".d", "weir connect offsets shop --reset")
 			if strings.Contains(task.Backlog, "other") {
 				t.Errorf("the note names a collection that the pipeline omits: %s", task.Backlog)
 			}
 		})
+	}
+}
+
+func TestDropMattersOnlyWithDocuments(t *testing.T) {
+	f := newFixture(t)
+	f.insert("full", `{_id: 1}`)
+	f.run(`{create: "empty"}`)
+	task := f.streaming(1, nil)
+	f.runIn("admin", `{renameCollection: "%s.empty", to: "%[1]s.emptyToo"}`, f.Name())
+	f.run(`{dropDatabase: 1}`)
+	task.Next(4)
+	if wantNote(t, task, ".full was dropped"); strings.Contains(task.Backlog, "empty") {
+		t.Error(task.Backlog)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ import (
 type fakeServer struct {
 	mu sync.Mutex
 	contents
+	fails func(command bson.Raw) bool // with ChangeStreamHistoryLost; may be nil
+	hello bson.M
 }
 
 // contents is what a real server had at the end of a recording.
@@ -40,6 +43,14 @@ func (s *fakeServer) serve(t *testing.T) string {
 		}
 	}()
 	return "mongodb://" + listener.Addr().String() + "/?directConnection=true"
+}
+
+// describe makes the server a process of its own, with further fields in its response to hello.
+func (s *fakeServer) describe(hello bson.M) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hello = hello
+	s.hello["topologyVersion"] = bson.M{"processId": bson.NewObjectID(), "counter": int64(0)}
 }
 
 // handle responds to OP_MSG, and to the OP_QUERY of a handshake.
@@ -106,11 +117,15 @@ func (s *fakeServer) respond(command bson.Raw, sequence []bson.Raw) bson.Raw {
 	defer s.mu.Unlock()
 	name, response := command.Index(0).Key(), bson.M{"ok": 1, "operationTime": s.now()}
 	collection, _ := command.Index(0).Value().StringValueOK()
+	if s.fails != nil && s.fails(command) {
+		return marshal(bson.M{"ok": 0, "code": 286, "errmsg": "planted"})
+	}
 	switch name {
 	case "hello", "isMaster":
 		response["isWritablePrimary"], response["ismaster"], response["setName"], response["maxWireVersion"] = true, true, "rs", 25
 		response["logicalSessionTimeoutMinutes"], response["maxWriteBatchSize"] = 30, 1000
 		response["maxBsonObjectSize"], response["maxMessageSizeBytes"] = 16<<20, 48<<20
+		maps.Copy(response, s.hello)
 	case "listCollections":
 		response["cursor"] = s.cursor(0, "firstBatch", []bson.Raw{marshal(bson.M{"name": "orders", "type": "collection", "options": bson.M{}})})
 	case "count":

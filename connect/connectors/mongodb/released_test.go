@@ -19,6 +19,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -104,7 +105,7 @@ func TestReleasedSourceOffsets(t *testing.T) {
 				if !slices.Equal(task.orders, want) {
 					t.Errorf("got the orders %v, want %v", task.orders, want)
 				}
-				if name == "gap" && !strings.Contains(task.note, "shop.drafts was dropped") {
+				if strings.Contains(fmt.Sprint(r.Positions[name]), "gaps:") && !strings.Contains(task.note, "shop.drafts was dropped") {
 					t.Errorf("the status is %q, want the recorded gap", task.note)
 				}
 
@@ -121,22 +122,27 @@ func TestReleasedSourceOffsets(t *testing.T) {
 // sourceTask runs a source, and stores its offsets as a worker does.
 type sourceTask struct {
 	plugin.Source
-	t      *testing.T
-	stored []plugin.Position
-	offset map[string]any // the latest
-	orders []int          // the ids that were sent
-	note   string
+	t          *testing.T
+	stored     []plugin.Position
+	offset     map[string]any // the latest
+	orders     []int          // the ids that were sent
+	note       string
+	values     map[string]string // override the configuration
+	conditions *conditions.Memory
 }
 
 func (s *sourceTask) open(uri string) (err error) {
-	config := plugin.NewConfig(Source().Keys, map[string]string{
-		"connection.uri": uri, "database": "shop", "startup.mode": "copy_existing", "poll.max.batch.size": "2",
-	})
+	values := map[string]string{"connection.uri": uri, "database": "shop", "startup.mode": "copy_existing", "poll.max.batch.size": "2"}
+	maps.Copy(values, s.values)
+	config := plugin.NewConfig(Source().Keys, values)
+	if s.conditions == nil {
+		s.conditions = &conditions.Memory{Types: Source().Conditions, Backlog: func(_ int64, note string) { s.note = note }}
+	}
 	for _, p := range s.stored {
 		must(s.t, Source().CheckOffset(config, p))
 	}
 	s.Source, err = Source().Source(s.t.Context(), plugin.Task{
-		Connector: "shop", Config: config, Log: slog.New(slog.DiscardHandler), Backlog: func(_ int64, note string) { s.note = note },
+		Connector: "shop", Config: config, Log: slog.New(slog.DiscardHandler), Conditions: s.conditions,
 		Position: func(partition map[string]any) map[string]any {
 			for _, p := range s.stored {
 				if reflect.DeepEqual(p.Partition, partition) {
@@ -146,8 +152,8 @@ func (s *sourceTask) open(uri string) (err error) {
 			return nil
 		},
 	})
-	if err == nil {
-		s.t.Cleanup(func() { _ = s.Close() })
+	if source := s.Source; err == nil {
+		s.t.Cleanup(func() { _ = source.Close() })
 	}
 	return err
 }
@@ -213,7 +219,7 @@ func recordSource(t *testing.T, db *mongo.Database) recording {
 	at["transaction"] = task.readUntil(func() bool { return slices.Contains(task.orders, 8) })
 	_, err = db.Collection("drafts").InsertOne(ctx, bson.M{"_id": 1})
 	must(t, errors.Join(err, db.Collection("drafts").Drop(ctx)))
-	at["gap"] = task.readUntil(func() bool { return task.offset["gaps"] != nil })
+	at["gap"] = task.readUntil(func() bool { return task.note != "" })
 	insert(ctx, lastOrder)
 
 	server := contents{Collections: readCollections(t, db, "orders")}

@@ -36,9 +36,6 @@ func (b *batch) write(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := b.status.save(ctx, b.state); err != nil {
-		return err
-	}
 	for from := 0; from < len(b.planned); {
 		if b.planned[from].Kind == mapping.Skip {
 			from++
@@ -195,7 +192,7 @@ func (b *batch) reject(at int, err error, certain bool) error {
 	}
 	w := &b.writes[at]
 	if w.Kind == mapping.Patch && b.skipsFailures {
-		b.status.keep(w.Namespace, rejectedNote)
+		b.raise(w.Namespace, updateRejected, "has rejected an update, which later updates do not make up for")
 	}
 	return plugin.BadRecord(w.index, fmt.Errorf("%s rejected the document: %w", w.target.name, err))
 }

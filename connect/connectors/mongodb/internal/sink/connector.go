@@ -23,8 +23,8 @@ const (
 	offsetsKey     = "offsets.namespace"
 	minWireVersion = 13 // MongoDB 5.0, the first that stores names with dots and dollar signs
 
-	standaloneNote = "the server is standalone, and has no transactions: after a crash or a rebalance, records may be written again or " +
-		"out of order, and an update event may undo another writer's change. Use a replica set, which may have one member"
+	standaloneNote = "The server is standalone, and has no transactions: after a crash or a rebalance, records may be written again or " +
+		"out of order, and an update event may undo another writer's change"
 )
 
 // Connector returns the sink connector.
@@ -38,7 +38,7 @@ func Connector() plugin.Connector {
 		Tasks: func(_ context.Context, c plugin.Config, maxTasks int) ([]map[string]string, error) {
 			return slices.Repeat([]map[string]string{c.All()}, maxTasks), nil
 		},
-		Check: check, Move: moveOffsets, Sink: open,
+		Conditions: conditionTypes(), Check: check, Move: moveOffsets, Sink: open,
 	}
 }
 
@@ -71,9 +71,9 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 	if err != nil {
 		return []plugin.Problem{{Key: client.URIKey, Text: err.Error()}}
 	}
-	problems := checkPrivileges(privileges, offsetsNamespace(c), "find", "insert", "update")
+	problems := append(checkPrivileges(privileges, offsetsNamespace(c), "find", "insert", "update"), s.Warnings()...)
 	if s.IsStandalone() {
-		problems = append(problems, plugin.Problem{Key: client.URIKey, Text: standaloneNote, Warning: true})
+		problems = append(problems, plugin.Problem{Key: client.URIKey, Text: standaloneNote + ". Use a replica set, which may have one member", Warning: true})
 	}
 	topics := append(c.List("topics"), slices.Sorted(maps.Keys(m.Overrides))...)
 	if c.Has("topics.regex") || len(topics) == 0 {

@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -34,9 +35,10 @@ type position struct {
 	// Attempted is above every offset that may have been written. It outlasts a reset.
 	Attempted int64 `bson:"attempted"`
 	// Completed is above every offset that was written or failed for certain. It outlasts a reset too.
-	Completed int64    `bson:"completed"`
-	Log       string   `bson:"log"`
-	Session   bson.Raw `bson:"session"` // of the task that has claimed the partition last
+	Completed int64     `bson:"completed"`
+	Log       string    `bson:"log"`
+	Session   bson.Raw  `bson:"session"` // of the task that has claimed the partition last
+	Since     time.Time `bson:"since"`   // the first claim; zero if release a50876c4 has made the last one
 
 	marked bool // the connector's state says that the partition has had an offset
 }
@@ -50,6 +52,7 @@ type offsets struct {
 	inserts    bool // writing a topic again could add documents
 	log        *slog.Logger
 	state      sinkstate.Store
+	conditions conditions.Set
 
 	mu      sync.Mutex // partitions are assigned while others are written
 	claimed map[plugin.Place]position
@@ -89,6 +92,11 @@ func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plug
 	next := map[plugin.Place]int64{}
 	for _, p := range partitions {
 		at := stored[p]
+		if at.Session == nil && !o.inserts && p.Topic != o.retryTopic && wasRead(stored, p.Topic) {
+			o.conditions.Raise(plugin.TaskCondition{
+				Code: partitionsAdded, Table: p.Topic, Text: "The topic " + p.Topic + " has new partitions, so the records of a key may be applied out of order.",
+			})
+		}
 		if string(at.Session) != string(o.session) {
 			if at, err = o.claim(ctx, p, at.Session); err != nil {
 				return nil, o.explain(err)
@@ -104,6 +112,17 @@ func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plug
 	return next, nil
 }
 
+// wasRead reports whether the connector has written records of a topic, other than in the moments in which its first tasks start.
+func wasRead(stored map[plugin.Place]position, topic string) bool {
+	const startTime = 10 * time.Second
+	for p, at := range stored {
+		if p.Topic == topic && at.Completed > 0 && time.Since(at.Since) > startTime {
+			return true
+		}
+	}
+	return false
+}
+
 // claim stores the task's session with a partition. The server keeps the transaction of a killed worker open for a minute, during
 // which nobody can write its documents. Each transaction begins with the offsets, so a claim that has to wait has met one.
 func (o *offsets) claim(ctx context.Context, p plugin.Place, previous bson.Raw) (at position, err error) {
@@ -114,7 +133,7 @@ func (o *offsets) claim(ctx context.Context, p plugin.Place, previous bson.Raw) 
 		}).Stop
 		defer stop()
 	}
-	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"session": o.session}},
+	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"session": o.session}, "$min": bson.M{"since": time.Now()}},
 		options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&at)
 	return at, err
 }

@@ -19,17 +19,11 @@ import (
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
-const (
-	copyAgain    = "; drop the collection and copy it again, as with startup.mode=copy_existing in the source"
-	missingNote  = "lacks documents that the source has updated, and those updates were skipped" + copyAgain
-	rejectedNote = "has rejected an update, which later updates do not make up for; use full documents in the source" + copyAgain
-	mismatchNote = "has documents that differ from the source's, so parts of their updates were skipped" + copyAgain
-)
-
 // version follows one document through a batch. Its bytes are nil while it does not exist.
 type version struct {
-	stored, current []byte
-	reached         int // the writes before this index have led to the stored document
+	stored, current    []byte
+	storedTwins, twins [][]byte // those that are displaced
+	reached            int      // the writes before this index have led to the stored document
 }
 
 // needsStored reports whether a write cannot be sent without the stored document.
@@ -50,10 +44,23 @@ func (t *target) identity(dst []byte, id bsoncore.Value, raw []byte) []byte {
 // It also skips repeated writes up to the last one whose result is the stored document. Writing them again would mostly end in the same
 // document, but an insert would fail or be doubled, and an old value of a unique field may belong to another document by now.
 func (b *batch) plan(ctx context.Context, writes []write) error {
+	if err := b.readIDTypes(ctx, writes); err != nil {
+		return err
+	}
 	versions, err := b.read(ctx, writes)
 	if err != nil || len(versions) == 0 {
 		return err
 	}
+	if err := b.readTwins(ctx, writes[0].target, versions); err != nil {
+		return err
+	}
+	if err := b.followAll(writes, versions); err != nil {
+		return err
+	}
+	return b.writeTwins(ctx, writes[0].target, versions)
+}
+
+func (b *batch) followAll(writes []write, versions map[string]*version) error {
 	var key []byte
 	of, size, opaque, updated := make([]*version, len(writes)), 0, false, false
 	for i := range writes {
@@ -92,10 +99,11 @@ func skipReached(writes []write, of []*version) {
 
 // follow applies the write at an index to a document.
 func (b *batch) follow(w *write, v *version, index int) error {
-	note := resolve(w, v.current)
-	if note != "" && (b.atomic || !w.repeated) { // otherwise the document may be from a later time
-		b.status.keep(w.Namespace, note)
+	if w.mayHaveTwin() && !b.chooseTwin(w, v) {
+		b.raise(w.Namespace, orderUnknown, twinsNote)
 	}
+	b.resolve(w, v.current)
+	restoreTwin(w, v)
 	if w.Kind == mapping.Insert && w.rewound && v.current != nil { // the document is this one, or a successor in a later batch
 		w.Kind = mapping.Skip
 	}
@@ -112,29 +120,51 @@ func (b *batch) follow(w *write, v *version, index int) error {
 	return nil
 }
 
-// resolve gives a write the whole document, and returns a note if that may differ from the source's.
-func resolve(w *write, current []byte) (note string) {
+// resolve gives a write the whole document.
+func (b *batch) resolve(w *write, current []byte) {
 	switch {
 	case w.Kind == mapping.Complete:
 		var missing string
 		if w.Document, missing = document.Complete(w.Document, current); missing != "" {
-			note = mapping.LacksValue
+			b.raiseMisfit(w, valuesMissing, mapping.LacksValue)
 		}
 	case w.Kind != mapping.Patch:
-		return ""
+		return
+	case w.Document != nil && isWhole(w, current):
 	case current == nil:
-		w.Kind = mapping.Skip
-		return missingNote
+		if w.Kind = mapping.Skip; !w.LookupFailed { // otherwise the source lacks it too
+			b.raiseMisfit(w, documentsMissing, "lacks documents that the source has updated, and those updates were skipped")
+		}
+		return
 	default:
 		// MongoDB's update operators cannot name a field that has a dot or a dollar sign, cannot shorten an array and set its items in
 		// one update, and fail as a whole if one path does not fit.
 		var misfit *bsondelta.Misfit
 		if w.Document, misfit = w.Delta.Apply(current); misfit != nil && misfit.Skipped && !w.LookupFailed {
-			note = mismatchNote
+			b.raiseMisfit(w, updateMisfit, "has documents that differ from the source's, so parts of their updates were skipped")
 		}
 	}
 	w.Kind = mapping.Replace
-	return note
+}
+
+// isWhole reports whether the document of an update, which has no _id, is more than the fields that a pipeline has set: it must have each
+// stored field that the update leaves, or without a stored document each one that it sets.
+func isWhole(w *write, current []byte) bool {
+	if current == nil {
+		set, _ := w.Delta.Apply(bsoncore.BuildDocument(nil))
+		return !document.Omits(w.Document, set, set)
+	}
+	patched, _ := w.Delta.Apply(current)
+	return !document.Omits(w.Document, current, patched)
+}
+
+// raiseMisfit reports a write that does not fit the stored document. That of a repeated write may be from a later time.
+func (b *batch) raiseMisfit(w *write, code, text string) {
+	if !w.repeated {
+		b.raise(w.Namespace, code, text)
+	} else if b.atomic { // a user has moved the offsets back
+		b.raise(w.Namespace, orderUnknown, "has documents that do not fit the records that are written again, perhaps because they are newer")
+	}
 }
 
 // read returns the documents that the plan needs, by identity.
@@ -143,7 +173,7 @@ func (b *batch) read(ctx context.Context, writes []write) (map[string]*version, 
 	var wanted []*write
 	var key []byte
 	for i := range writes {
-		if w := &writes[i]; w.needsStored() || w.repeated && w.isComparable() {
+		if w := &writes[i]; w.needsStored() || (w.repeated || w.mayHaveTwin()) && w.isComparable() {
 			if key = t.identity(key[:0], w.ID, w.Document); versions[string(key)] == nil {
 				versions[string(key)], wanted = &version{}, append(wanted, w)
 			}
@@ -165,6 +195,8 @@ func (b *batch) read(ctx context.Context, writes []write) (map[string]*version, 
 		if v := versions[string(key)]; v != nil {
 			v.stored = slices.Clone(cursor.Current)
 			v.current = v.stored
+		} else if t.mixed { // only the server takes the two ids for equal
+			b.raise(t.name, orderUnknown, twinsNote)
 		}
 	}
 	if err := cursor.Err(); err != nil {

@@ -24,6 +24,7 @@ const (
 	namespaceExists     = 48
 	invalidOptions      = 72
 	unknownOption       = 40415
+	cannotPrepare       = 148 // ReadConcernMajorityNotEnabled: a transaction was aborted, because one of its shards has an arbiter
 	invalidNamespace    = 73
 	databaseDiffersCase = 13297
 )
@@ -40,6 +41,7 @@ func isRejection(code int) bool {
 		61, 31025,     // the shard key is missing, or would change
 		10003, 10334, 17280, 17419, 17420, // too large
 		171, 201, 13026, 13027, 13067, 13068, 16746, 16755, 16756, 16766, 16804, 17261, 17262, // an index cannot take a value
+		183493, 183934, 5930501, 7246301, // nor can one of a time series, or a compound wildcard index
 	}, code)
 }
 
@@ -96,8 +98,17 @@ type target struct {
 	*mongo.Collection
 	name           mapping.Namespace
 	exists, capped bool
-	timeField      string          // "" unless it is a time series
-	topics         map[string]bool // those whose route to it is stored
+	timeField      string // "" unless it is a time series
+	collated       bool
+	stale          bool // it must be described again
+	history
+}
+
+// history is the part of a collection's history that a task knows to be stored beside the offsets.
+type history struct {
+	topics    map[string]bool // those whose route to it is stored
+	sightings map[sighting]bool
+	mixed     bool // its documents may have twins
 }
 
 // note returns why the collection cannot be written in a transaction, or "".
@@ -117,11 +128,11 @@ func (s *server) describe(ctx context.Context, n mapping.Namespace, series mappi
 	if err != nil {
 		return nil, fmt.Errorf("describe %s: %w", n, client.Explain(err))
 	}
-	t := &target{Collection: s.collection(n), name: n, timeField: series.TimeField, topics: map[string]bool{}}
+	t := &target{Collection: s.collection(n), name: n, timeField: series.TimeField, history: history{topics: map[string]bool{}, sightings: map[sighting]bool{}}}
 	if len(found) == 0 {
 		return t, nil
 	}
-	t.exists = true
+	t.exists, t.collated = true, !found[0].Options.Lookup("collation").IsZero()
 	t.capped, _ = found[0].Options.Lookup("capped").BooleanOK()
 	t.timeField, _ = found[0].Options.Lookup("timeseries", "timeField").StringValueOK()
 	switch {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +14,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
-	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
@@ -44,8 +43,9 @@ type sink struct {
 	session       *mongo.Session
 	mapper        *mapping.Mapper
 	targets       map[mapping.Namespace]*target
-	status        status
-	skipsFailures bool // errors.tolerance
+	raised        map[finding]bool // in this batch
+	transactional bool             // the server has transactions
+	skipsFailures bool             // errors.tolerance
 
 	// applied has the records of a failed batch that were written without a transaction. The worker delivers them again, and expects
 	// that they were not written.
@@ -63,6 +63,7 @@ type write struct {
 	target   *target
 	repeated bool // it may have been written before
 	rewound  bool // it was written or has failed before
+	numeric  bool // its _id has a number, which has other forms
 }
 
 func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -80,20 +81,19 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	s := &sink{
 		server: server, session: session, mapper: m, targets: map[mapping.Namespace]*target{}, applied: map[plugin.Origin]bool{},
-		status: status{notes: notes.New(t.Log, "the collection may differ from its source", t.Backlog), kept: map[string]bool{}, changes: map[string]bool{}},
+		raised: map[finding]bool{}, transactional: !server.IsStandalone(),
 		offsets: &offsets{
 			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
 			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
-			inserts:    m.Default.Inserts, claimed: map[plugin.Place]position{},
+			inserts:    m.Default.Inserts, claimed: map[plugin.Place]position{}, conditions: conditions.Of(&t, conditionTypes()),
 		},
 	}
 	s.skipsFailures = !strings.EqualFold(cmp.Or(t.Config.String("mongo.errors.tolerance"), t.Config.String("errors.tolerance"), "none"), "none")
 	for _, rules := range m.Overrides {
 		s.inserts = s.inserts || rules.Inserts
 	}
-	if server.IsStandalone() {
-		s.status.show(standaloneNote)
-	}
+	server.Report(s.conditions)
+	s.conditions.Update(server.IsStandalone(), plugin.TaskCondition{Code: noTransactions, Text: standaloneNote + "."})
 	return s, nil
 }
 
@@ -107,8 +107,32 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 	if err := s.claimNew(ctx, spans); err != nil {
 		return err
 	}
+	err := s.writeBatch(ctx, records, spans)
+	if s.transactional && client.Code(err) == cannotPrepare {
+		s.transactional = false
+		s.conditions.Raise(plugin.TaskCondition{
+			Code: shardHasArbiter, Text: "A shard has an arbiter, which rules out transactions across shards: a task that was expelled may still write records a second time.",
+		})
+		err = s.writeBatch(ctx, records, spans)
+	}
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(records) && len(s.applied) > 0; i++ {
+		delete(s.applied, records[i].Origin)
+	}
+	return s.committed(ctx, spans)
+}
+
+func (s *sink) writeBatch(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	clear(s.raised)
 	if err := s.mapRecords(records); err != nil {
 		return err
+	}
+	if len(s.writes) == 1 && s.writes[0].Kind == mapping.Drop {
+		if err := s.skipDrop(ctx, &s.writes[0]); err != nil {
+			return err
+		}
 	}
 	atomic, err := s.findTargets(ctx)
 	if err != nil {
@@ -116,6 +140,9 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 	}
 	b := batch{sink: s, atomic: atomic, splittable: len(records) > 1}
 	if err := b.storeRoutes(ctx); err != nil {
+		return err
+	}
+	if err := b.storeIDTypes(ctx); err != nil {
 		return err
 	}
 	if len(s.writes) == 1 && s.writes[0].Kind == mapping.Truncate {
@@ -126,16 +153,10 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 	if err := b.followMigrations(ctx); err != nil {
 		return err
 	}
-	if err := b.fenced(ctx, spans, true, b.write); err != nil {
-		if atomic && b.splittable && isTooLarge(client.Code(err)) {
-			return errSplit
-		}
-		return err
+	if err = b.fenced(ctx, spans, true, b.write); atomic && b.splittable && isTooLarge(client.Code(err)) {
+		return errSplit
 	}
-	for i := 0; i < len(records) && len(s.applied) > 0; i++ {
-		delete(s.applied, records[i].Origin)
-	}
-	return s.committed(ctx, spans)
+	return err
 }
 
 func (s *sink) mapRecords(records []*plugin.Record) error {
@@ -159,7 +180,7 @@ func (s *sink) mapRecords(records []*plugin.Record) error {
 			bad = append(bad, plugin.BadRecord(i, err))
 			continue
 		}
-		if size += len(w.Document); len(records) > 1 && (size > maxBatchBytes || w.Kind == mapping.Truncate) {
+		if size += len(w.Document); len(records) > 1 && (size > maxBatchBytes || w.Kind == mapping.Truncate || w.Kind == mapping.Drop) {
 			return errSplit
 		}
 		s.writes = append(s.writes, write{
@@ -178,13 +199,8 @@ func checkSize(w *mapping.Write) error {
 
 // findTargets gives each write its collection, and reports whether a transaction can write to all of them.
 func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
-	if len(s.targets) > maxTargets {
-		clear(s.targets)
-	}
-	if len(s.status.kept) > 0 { // a user may follow a note's advice, and drop the collection
-		maps.DeleteFunc(s.targets, func(n mapping.Namespace, _ *target) bool { return len(s.status.about(n)) > 0 })
-	}
-	atomic = !s.server.IsStandalone()
+	s.expireTargets()
+	atomic = s.transactional
 	var t *target
 	for i := range s.writes {
 		w := &s.writes[i]
@@ -195,9 +211,7 @@ func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
 			atomic = atomic && t.note() == ""
 		}
 		w.target = t
-		if err := s.note(ctx, w); err != nil {
-			return false, err
-		}
+		s.raiseNote(w)
 	}
 	s.writes = slices.DeleteFunc(s.writes, func(w write) bool { return w.Kind == mapping.Skip })
 	// Grouping the writes by collection makes the commands larger, and keeps the order of each document's writes.
@@ -209,9 +223,27 @@ func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
 	return atomic, nil
 }
 
+// expireTargets marks the collections whose drop a write would not notice, although it matters. That write would create an ordinary
+// collection in place of a time series, or keep a condition whose remedy the user has followed.
+func (s *sink) expireTargets() {
+	if len(s.targets) > maxTargets {
+		clear(s.targets)
+	}
+	for _, c := range s.conditions.All() {
+		database, collection, _ := strings.Cut(c.Table, ".")
+		if t := s.targets[mapping.Namespace{Database: database, Collection: collection}]; t != nil {
+			t.stale = true
+		}
+	}
+	for _, t := range s.targets {
+		t.stale = t.stale || t.note() != ""
+	}
+}
+
 func (s *sink) target(ctx context.Context, w *write) (*target, error) {
-	if t := s.targets[w.Namespace]; t != nil {
-		return t, nil
+	known := s.targets[w.Namespace]
+	if known != nil && !known.stale {
+		return known, nil
 	}
 	t, err := s.server.prepare(ctx, w.Namespace, w.Rules.TimeSeries)
 	if code := client.Code(err); w.Rules.FromFields && (code == databaseDiffersCase || code == invalidNamespace) {
@@ -220,11 +252,12 @@ func (s *sink) target(ctx context.Context, w *write) (*target, error) {
 		return nil, err
 	}
 	if !t.exists {
-		s.status.forget(t.name)
+		s.forget(t.name.String())
 	}
-	if s.targets[w.Namespace] = t; t.note() != "" {
-		s.status.show(t.name.String() + " " + t.note())
+	if s.targets[w.Namespace] = t; known != nil {
+		t.history = known.history
 	}
+	s.conditions.Update(t.note() != "", plugin.TaskCondition{Code: noTransactions, Table: t.name.String(), Text: t.name.String() + " " + t.note() + "."})
 	return t, nil
 }
 

@@ -106,8 +106,8 @@ func (b *batch) followKey(ctx context.Context, w *write, t *table, id tableID) e
 	}
 	if t.KeyTypes != "" && at.mayPrecede(t.KeySince) {
 		if at.Partition != t.KeySince.Partition { // within a partition, it is read a second time
-			b.status.keep(w.Namespace, fmt.Sprintf("needs a snapshot: table %s may have outdated rows, because the type of its key changed while "+
-				"the sink was behind on several partitions. Let it catch up, drop the collection, and take a snapshot", w.Namespace.Collection))
+			b.raise(w.Namespace, keyTypeChanged, "needs a snapshot: table "+w.Namespace.Collection+" may have outdated rows, because the type "+
+				"of its key changed while the sink was behind on several partitions")
 		}
 		return nil
 	}
@@ -152,9 +152,9 @@ func (b *batch) fill(ctx context.Context, w *write, c column) error {
 	case topics > 1:
 		n, err := w.target.CountDocuments(ctx, lacking, options.Count().SetLimit(1))
 		if n > 0 {
-			b.status.keep(w.Namespace, "has the rows of several tables, so the old rows of a table do not get the default of a new column")
+			b.raise(w.Namespace, defaultMissing, "has the rows of several tables, so the old rows of a table do not get the default of a new column")
 		}
-		return errors.Join(err, b.status.save(ctx, b.state))
+		return err
 	}
 	set := bson.M{"field": name, "input": "$$ROOT", "value": bson.M{"$literal": c.Value}}
 	_, err := w.target.UpdateMany(ctx, lacking, bson.A{bson.M{"$replaceWith": bson.M{"$setField": set}}})
@@ -229,9 +229,8 @@ func (b *batch) truncate(ctx context.Context, w *write, spans []plugin.Span) err
 	case err != nil:
 		return err
 	case partitions > 1:
-		b.status.keep(w.Namespace, "keeps rows that the source has truncated, because its records come from several partitions, whose "+
-			"order is unknown; drop the collection, and take a snapshot")
-		return nil
+		return b.skipRemoval(ctx, w, truncationSkipped, "keeps rows that the source has truncated, because its records come from several "+
+			"partitions, whose order is unknown", true)
 	}
 	for found := piece; found == piece; {
 		err := b.fenced(ctx, spans, false, func(ctx context.Context) error {

@@ -63,7 +63,7 @@ func (s *source) aggregate(ctx context.Context, name string, at clusterTime, pip
 	}
 	found, err := read(bson.M{"level": "snapshot", "atClusterTime": at.timestamp()})
 	if client.Code(err) == snapshotUnavailable && strings.Contains(err.Error(), "capped") {
-		s.addGap(name + " is capped, which this server cannot read at a past time, so changes during its snapshot may be sent twice")
+		s.reportRepeats(name, isCapped+"which this server cannot read at a past time, so changes during its snapshot may be sent twice.")
 		return read(bson.M{"level": "majority", "afterClusterTime": at.timestamp()})
 	}
 	return found, err

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // The server's error codes.
@@ -67,18 +68,18 @@ func (s *source) checkContinuity(ctx context.Context) error {
 	if s.lastRead <= s.lastEvent {
 		return nil
 	}
-	if err := s.findLastRead(ctx); !errors.Is(err, errNoOplog) {
+	if err := s.findLastRead(ctx); err == nil {
+		s.conditions.Clear(plugin.TaskCondition{Code: restoreUnverified})
+		return nil
+	} else if !errors.Is(err, errNoOplog) {
 		return err
 	}
 	if s.lastEvent == 0 && s.hasCopied() {
-		s.unverified = true
-		s.reportGaps()
+		s.verifiable = false
+		s.raise(restoreUnverified, "The task cannot tell whether the server was restored from a backup since the snapshot, because it knows of no change to look for.")
 	}
 	return nil
 }
-
-const unverifiedNote = "The task cannot tell whether the server was restored from a backup since the snapshot, because it knows of no " +
-	"change to look for. Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."
 
 // newTokenCursor returns a stream of all events of the scope, with nothing but their tokens.
 func (s *source) newTokenCursor(from clusterTime, wait time.Duration) *cursor {
@@ -148,7 +149,7 @@ func (s *source) explain(err error) error {
 	switch loss := s.lossIn(err); {
 	case loss != "":
 		return fmt.Errorf("%s. To rebuild the copies, %s. To go on with copies that differ, set mongo.errors.tolerance=all. "+
-			"The oplog must outlast the longest stop; see replSetResizeOplog", loss, s.howToCopyAgain())
+			"The oplog must outlast the longest stop; see replSetResizeOplog", loss, howToCopyAgain(s.task.Connector))
 	case client.Code(err) == noMatchingDocument:
 		advice = "the event has no pre- or post-image; enable changeStreamPreAndPostImages with collMod, and use whenAvailable " +
 			"instead of required until the connector has passed the changes before that"

@@ -53,7 +53,7 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 	if err != nil {
 		warnings = append(warnings, warning("", "the collections were not checked: "+client.Explain(err).Error()))
 	}
-	return append(warnings, s.checkSettings(cl.Hello)...)
+	return slices.Concat(warnings, cl.Warnings(), s.checkSettings(cl.Hello))
 }
 
 func (s *settings) checkPrivileges(ctx context.Context, cl *client.Client) error {
@@ -109,6 +109,12 @@ func warning(key, text string) plugin.Problem {
 func (s *settings) checkSettings(server client.Hello) (warnings []plugin.Problem) {
 	if s.Has(startAtKey) && s.startAt == 0 {
 		warnings = append(warnings, warning(startAtKey, "it has no effect without startup.mode=timestamp"))
+	}
+	if text := futureStart(s.startAt); text != "" {
+		warnings = append(warnings, warning(startAtKey, text))
+	}
+	if text := s.incompleteDocuments(); text != "" {
+		warnings = append(warnings, warning("pipeline", text))
 	}
 	if s.copies && s.collation != nil {
 		warnings = append(warnings, warning("collation", "it applies to changes only; the snapshot uses the collation of each collection"))

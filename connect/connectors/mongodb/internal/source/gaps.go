@@ -3,34 +3,26 @@ package source
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 const (
-	maxGaps = 10
 	// maxSent limits the namespaces in an offset. Beyond it, all count as sent.
 	maxSent      = 100
 	anyNamespace = "*"
 )
 
-// gaps are the changes for which there are no records, so that copies of the collections differ from them. They stay in the offset,
-// and in the task's status, until an operator removes them.
+// gaps is the state for the changes that have no records, so that copies of the collections differ from them.
 type gaps struct {
-	causes []string
+	storedGaps []string // from an offset of release a50876c4; they become conditions, and are not stored again
 	// sent has the namespaces that records were sent for. It is kept only with a pipeline, which may exclude a collection so
 	// that its drop does not matter. Otherwise it has anyNamespace.
 	sent []string
-}
-
-func (g *gaps) addGapsTo(offset map[string]any) {
-	if len(g.causes) > 0 {
-		offset["gaps"] = strings.Join(g.causes, "\n") // Kafka Connect allows no lists in an offset
-	}
-	if !g.allSent() {
-		offset["namespaces"] = strings.Join(g.sent, "\n")
-	}
 }
 
 func parseGaps(offset map[string]any) gaps {
@@ -39,9 +31,9 @@ func parseGaps(offset map[string]any) gaps {
 		return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 	}
 	if offset["namespaces"] == nil {
-		return gaps{causes: lines("gaps"), sent: []string{anyNamespace}}
+		return gaps{storedGaps: lines("gaps"), sent: []string{anyNamespace}}
 	}
-	return gaps{causes: lines("gaps"), sent: lines("namespaces")}
+	return gaps{storedGaps: lines("gaps"), sent: lines("namespaces")}
 }
 
 func (g *gaps) allSent() bool { return len(g.sent) == 1 && g.sent[0] == anyNamespace }
@@ -59,45 +51,59 @@ func (g *gaps) markSent(namespace string) {
 	}
 }
 
-// addGap logs a gap, and keeps it unless there are many.
-func (s *source) addGap(cause string) {
-	if slices.Contains(s.causes, cause) {
-		return
-	}
-	s.task.Log.Warn("copies of a collection may differ from it", slog.String("cause", cause))
-	if len(s.causes) < maxGaps {
-		s.causes = append(s.causes, cause)
-	} else if len(s.causes) == maxGaps {
-		s.causes = append(s.causes, "the task's log has more")
-	}
-	s.unsaved = true
-	s.reportGaps()
-}
-
 // gapsOf describes the drops and renames that concern a copy. passed has the events that the pipeline has let through.
-func (s *source) gapsOf(ctx context.Context, removals, passed []change) (causes []string, err error) {
+func (s *source) gapsOf(ctx context.Context, removals, passed []change) (found []plugin.TaskCondition, err error) {
 	for _, c := range removals {
 		from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
-		isCopied := func(namespace string) bool {
-			return namespace != "" && s.watches(namespace) && !s.isUncopied(namespace)
+		gap := plugin.TaskCondition{Code: collectionDropped, Text: fmt.Sprint(from, wasDropped, at, ", which sends no deletes.")}
+		if to != "" {
+			gap = plugin.TaskCondition{Code: collectionRenamed, Text: fmt.Sprint(from, wasRenamed, to, " at ", at, ", which sends no deletes or inserts.")}
 		}
-		hasRecords := func(namespace string) bool {
-			return isCopied(namespace) && (s.wasSent(namespace) ||
-				slices.ContainsFunc(passed, func(p change) bool { return p.token == c.token || namespaceIn(p.event, "ns") == namespace }))
+		// $out renames a collection that has a new name each time.
+		if s.hasRecords(from, c, passed) && !strings.Contains(from, ".tmp.agg_out.") && !s.wasEmpty(ctx, from, at) {
+			gap.Table = from
+			found = append(found, gap)
 		}
-		matters := hasRecords(from) || hasRecords(to)
-		if !matters && isCopied(to) {
+		matters := s.hasRecords(to, c, passed)
+		if !matters && s.isCopied(to) {
 			if matters, err = s.wouldSend(ctx, to); err != nil {
 				return nil, fmt.Errorf("read %s: %w", to, err)
 			}
 		}
-		if matters && to == "" {
-			causes = append(causes, fmt.Sprintf("%s was dropped at %s, which sends no deletes", from, at))
-		} else if matters {
-			causes = append(causes, fmt.Sprintf("%s was renamed to %s at %s, which sends no deletes or inserts", from, to, at))
+		if matters && (!s.wasEmpty(ctx, from, at) || !s.wasEmpty(ctx, to, at)) {
+			gap.Table, gap.Text = to, fmt.Sprintf("%s has not sent the documents that it has had since %s, when %s%s%[1]s.", to, at, from, wasRenamed)
+			found = append(found, gap)
 		}
 	}
-	return causes, nil
+	return found, nil
+}
+
+// isCopied reports whether a namespace is in the scope, and may have records. A snapshot that omits no events may send them ahead.
+func (s *source) isCopied(namespace string) bool {
+	return namespace != "" && s.watches(namespace) && (!s.isUncopied(namespace) || s.copier.repeats[namespace])
+}
+
+func (s *source) hasRecords(namespace string, removal change, passed []change) bool {
+	return s.isCopied(namespace) && (s.wasSent(namespace) ||
+		slices.ContainsFunc(passed, func(p change) bool { return p.token == removal.token || namespaceIn(p.event, "ns") == namespace }))
+}
+
+// wasEmpty reports whether a collection is known to have had no documents just before a time. The server keeps that state for a few
+// minutes, and a mongos forgets it with the database.
+func (s *source) wasEmpty(ctx context.Context, name string, at clusterTime) bool {
+	database, collection, _ := strings.Cut(name, ".")
+	var response struct {
+		Cursor struct {
+			Batch []bson.Raw `bson:"firstBatch"`
+		}
+	}
+	return !s.client.IsSharded() && s.client.Run(ctx, database, bson.D{
+		{Key: "find", Value: collection},
+		{Key: "filter", Value: bson.D{}},
+		{Key: "projection", Value: stage("_id", 1)},
+		{Key: "limit", Value: 1},
+		{Key: "readConcern", Value: bson.M{"level": "snapshot", "atClusterTime": (at - 1).timestamp()}},
+	}, &response) == nil && len(response.Cursor.Batch) == 0
 }
 
 // wouldSend reports whether the pipeline lets through the insert of one of the first documents of a namespace.
@@ -110,23 +116,4 @@ func (s *source) wouldSend(ctx context.Context, namespace string) (bool, error) 
 // watches reports whether a namespace is in the scope. A rename may cross its border.
 func (s *settings) watches(namespace string) bool {
 	return s.database == "" || namespace == s.scope() || s.collection == "" && strings.HasPrefix(namespace, s.database+".")
-}
-
-func (s *source) reportGaps() {
-	var notes []string
-	if len(s.causes) > 0 {
-		notes = append(notes, "Copies may differ from their collections: "+strings.Join(s.causes, "; ")+". To rebuild them, "+s.howToCopyAgain()+
-			". To accept the difference, remove the field gaps from the connector's offset.")
-	}
-	if s.unverified {
-		notes = append(notes, unverifiedNote)
-	}
-	if len(notes) > 0 && s.task.Backlog != nil {
-		s.task.Backlog(0, strings.Join(notes, " "))
-	}
-}
-
-func (s *source) howToCopyAgain() string {
-	return "stop the connector, let its sinks catch up, drop the copies, run weir connect offsets " + s.task.Connector +
-		" --reset, and resume it with startup.mode=copy_existing"
 }

@@ -23,6 +23,7 @@ type state struct {
 	// A server that lacks them is not the one that the records came from.
 	lastEvent, lastRead clusterTime
 	copied              *progress // nil unless a snapshot is unfinished
+	origin
 	gaps
 }
 
@@ -51,7 +52,7 @@ func (s *state) offset() map[string]any {
 	offset := map[string]any{"_id": s.position.json()}
 	for name, t := range map[string]clusterTime{"last_event": s.lastEvent, "last_read": s.lastRead} {
 		if t != 0 {
-			offset[name] = fmt.Sprintf("%d:%d", t>>32, uint32(t))
+			offset[name] = t.format()
 		}
 	}
 	if p := s.copied; p != nil {
@@ -61,7 +62,15 @@ func (s *state) offset() map[string]any {
 			offset["copy_last_id"] = base64.StdEncoding.EncodeToString(bsoncore.NewDocumentBuilder().AppendValue("_id", p.lastID).Build())
 		}
 	}
-	s.addGapsTo(offset)
+	if s.startup != "" {
+		offset["startup"], offset["selection"] = s.startup, s.selection
+	}
+	if s.unsent {
+		offset["unsent"] = "true"
+	}
+	if !s.allSent() {
+		offset["namespaces"] = strings.Join(s.sent, "\n") // Kafka Connect allows no lists in an offset
+	}
 	return offset
 }
 
@@ -72,7 +81,7 @@ func parseOffset(offset map[string]any) (s *state, err error) {
 	if offset == nil || offset["copy"] != nil && offset["copy_namespace"] == nil {
 		return nil, nil
 	}
-	s = &state{gaps: parseGaps(offset)}
+	s = &state{origin: origin{text("startup"), text("selection"), text("unsent") != ""}, gaps: parseGaps(offset)}
 	if s.position, err = parseToken(text("_id")); err != nil {
 		return nil, fmt.Errorf("_id must be a string: %w", err)
 	}

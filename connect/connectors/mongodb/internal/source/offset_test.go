@@ -43,7 +43,7 @@ func TestOffsetRoundTrip(t *testing.T) {
 	id.Data[len(id.Data)-3] = 0xff // MongoDB stores invalid UTF-8
 	before := &state{
 		position: markAt(9), lastEvent: 1<<32 + 7, lastRead: 8, copied: &progress{"a.b", id, []string{"x", "y"}},
-		gaps: gaps{causes: []string{"one", "two"}, sent: []string{"a.b"}},
+		origin: origin{"latest", "x", true}, gaps: gaps{storedGaps: []string{}, sent: []string{"a.b"}},
 	}
 	if after, err := parseOffset(before.offset()); err != nil || !reflect.DeepEqual(after, before) {
 		t.Errorf("got %+v, %v; want %+v", after, err, before)

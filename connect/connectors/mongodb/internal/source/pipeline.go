@@ -65,27 +65,54 @@ func (p pipeline) keepsDocumentKey() bool {
 	})
 }
 
-// keepsInserts reports whether a document's insert is certain to pass if any of its events does.
-func (p pipeline) keepsInserts() bool {
-	reshaped := false
-	return p.all(func(name string, argument bsoncore.Value) bool {
-		reshaped = reshaped || reshapes(name)
-		return reshapes(name) || name == "$match" && !reshaped && filterKeepsInserts(argument)
+// setsDocumentField reports whether a stage adds a field to fullDocument, which creates that in an event without one.
+func (p pipeline) setsDocumentField() bool {
+	return !p.all(func(name string, argument bsoncore.Value) bool {
+		if name != "$addFields" && name != "$set" {
+			return true
+		}
+		for path, v := range bsonjson.Elements(argument.Data) {
+			nested := string(path) == "fullDocument" && v.Type == bsoncore.TypeEmbeddedDocument && !bytes.HasPrefix(v.Data[5:], []byte("$")) // not an expression
+			if nested || bytes.HasPrefix(path, []byte("fullDocument.")) {
+				return false
+			}
+		}
+		return true
 	})
 }
 
-// filterKeepsInserts reports whether a filter tests only which document has changed, and for operations that include insert.
-func filterKeepsInserts(filter bsoncore.Value) bool {
+// rejects reports whether a filter seems to leave out all events of an operation.
+func (p pipeline) rejects(operation string) bool {
+	return !p.all(func(name string, argument bsoncore.Value) bool {
+		if name != "$match" {
+			return true
+		}
+		condition := bsonjson.Field(argument.Data, "operationType")
+		return condition.Type == 0 || matchesOperation(condition, operation)
+	})
+}
+
+// keeps reports whether a document's events of an operation are certain to pass if any of its events does.
+func (p pipeline) keeps(operation string) bool {
+	reshaped := false
+	return p.all(func(name string, argument bsoncore.Value) bool {
+		reshaped = reshaped || reshapes(name)
+		return reshapes(name) || name == "$match" && !reshaped && filterKeeps(argument, operation)
+	})
+}
+
+// filterKeeps reports whether a filter tests only which document has changed, and for operations that include the given one.
+func filterKeeps(filter bsoncore.Value, operation string) bool {
 	for name, condition := range bsonjson.Elements(filter.Data) {
 		switch field := string(name); {
 		case strings.HasPrefix(field+".", "ns.") || strings.HasPrefix(field+".", "documentKey._id."): // a snapshot has no shard key
 		case field == "operationType":
-			if !matchesInsert(condition) {
+			if !matchesOperation(condition, operation) {
 				return false
 			}
 		case field == "$and" || field == "$or":
 			for _, part := range bsonjson.Elements(condition.Data) {
-				if !filterKeepsInserts(part) {
+				if !filterKeeps(part, operation) {
 					return false
 				}
 			}
@@ -96,16 +123,16 @@ func filterKeepsInserts(filter bsoncore.Value) bool {
 	return true
 }
 
-func matchesInsert(condition bsoncore.Value) bool {
-	isInsert := func(v bsoncore.Value) bool { return string(bsonjson.Text(v)) == "insert" }
+func matchesOperation(condition bsoncore.Value, operation string) bool {
+	isWanted := func(v bsoncore.Value) bool { return string(bsonjson.Text(v)) == operation }
 	if condition.Type != bsoncore.TypeEmbeddedDocument {
-		return isInsert(condition)
+		return isWanted(condition)
 	}
 	for operator, operand := range bsonjson.Elements(condition.Data) {
-		found := isInsert(operand)
+		found := isWanted(operand)
 		if operand.Type == bsoncore.TypeArray {
 			for _, item := range bsonjson.Elements(operand.Data) {
-				found = found || isInsert(item)
+				found = found || isWanted(item)
 			}
 		}
 		if op := string(operator); found && op != "$eq" && op != "$in" || !found && op != "$ne" {

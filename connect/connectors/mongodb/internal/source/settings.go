@@ -27,6 +27,8 @@ type settings struct {
 	collation              bson.Raw
 	copies                 bool
 	selective              bool // the snapshot may leave out a document whose events are sent
+	documentsOnly          bool
+	wantsEvents            bool // deletes or updates are not sent, so the records do not describe a state
 	copyFilter             *regexp.Regexp
 	startAt                clusterTime // 0 for now
 	postImages, preImages  string
@@ -42,7 +44,7 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 		postImages: c.String(postImagesKey), preImages: c.String(preImagesKey),
 		expanded: c.Flag("change.stream.show.expanded.events"), maxBatch: int(c.Int("poll.max.batch.size")),
 	}
-	if c.Flag(event.FullDocumentOnlyKey) && s.postImages != "required" {
+	if s.documentsOnly = c.Flag(event.FullDocumentOnlyKey); s.documentsOnly && s.postImages != "required" {
 		s.postImages = "updateLookup" // otherwise an update might send nothing
 	}
 	if s.database == "" && s.collection != "" {
@@ -64,13 +66,22 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 			}
 		}
 	}
-	s.selective = len(s.copyPipeline) > 0 || !s.pipeline.keepsInserts()
 	if s.records, err = event.NewBuilder(c); err != nil {
 		return nil, err
 	}
 	s.records.LooksUp = s.postImages == "updateLookup"
+	s.readPipelines()
 	return s, nil
 }
+
+func (s *settings) readPipelines() {
+	s.selective = len(s.copyPipeline) > 0 || !s.pipeline.keeps("insert")
+	s.wantsEvents = !s.pipeline.keeps("delete") || !s.pipeline.keeps("update") ||
+		s.documentsOnly && !s.Flag(event.FullDocumentOnlyKey+".tombstone.on.delete")
+}
+
+// sendsDeltas reports whether the server sends updates without their documents.
+func (s *settings) sendsDeltas() bool { return s.postImages == "" || s.postImages == "default" }
 
 func (s *settings) parseCollation(text string) error {
 	v, err := event.ParseSetting(text)

@@ -14,14 +14,16 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // A snapshot alternates with the change stream. It picks a time, reads the stream up to that time, and then reads documents as they
 // were at that time. Events of documents that it has not reached are omitted, since a later read includes their effect. So a document
 // has one insert and then each later change, and neither the oplog nor the server's history has to last for the whole snapshot.
 //
-// A selective pipeline may leave a document out of that later read, so nothing can be omitted. The snapshot then keeps its first time
-// for as long as the server has it. Only after that are changes sent ahead of the insert that includes them.
+// A selective pipeline may leave a document out of that later read, and the reader of an outbox wants a message that is deleted before it.
+// Then nothing can be omitted, and the snapshot keeps its first time for as long as the server has it. Only after that are changes sent
+// ahead of the insert that includes them.
 const (
 	minCopyInterval = 2 * time.Second
 	maxCopyInterval = time.Minute // the server keeps five minutes of history by default
@@ -31,10 +33,11 @@ const (
 type copier struct {
 	at         clusterTime // 0 if a new time is due
 	pickedAt   time.Time
-	expired    bool      // the server can no longer read at the last time
-	until      time.Time // the end of the reads at this time; zero until the stream has reached it
-	namespaces []string  // those that remain, sorted
-	searched   bool      // [source.ensureLastEvent] has run
+	expired    bool            // the server can no longer read at the last time
+	until      time.Time       // the end of the reads at this time; zero until the stream has reached it
+	namespaces []string        // those that remain, sorted
+	repeats    map[string]bool // the namespaces whose changes were sent ahead
+	searched   bool            // [source.ensureLastEvent] has run
 
 	span      int    // documents in a chunk
 	chunk     *chunk // nil between chunks
@@ -62,15 +65,30 @@ func (s *source) planSnapshot(ctx context.Context, at clusterTime) (*progress, e
 	return p, nil
 }
 
+// omitsEvents reports whether the snapshot replaces the events of the documents that it has not reached. One that release a50876c4 has
+// begun keeps that release's rule, since it may be past its first time, and would send documents twice.
+func (s *source) omitsEvents() bool { return !s.selective && (!s.wantsEvents || s.startup == "") }
+
+// reportRepeats raises the condition for a namespace whose snapshot includes changes that are also sent as events.
+func (s *source) reportRepeats(name, cause string) {
+	if s.copier.repeats == nil {
+		s.copier.repeats = map[string]bool{}
+	}
+	if !s.copier.repeats[name] {
+		s.copier.repeats[name] = true
+		s.conditions.Raise(plugin.TaskCondition{Code: changesRepeated, Table: name, Text: name + cause})
+	}
+}
+
 // readSnapshot takes one step of the snapshot.
 func (s *source) readSnapshot(ctx context.Context) (err error) {
 	c := &s.copier
 	switch {
 	case c.chunk != nil:
 		return s.readChunk(ctx)
-	case c.at == 0 && s.selective && !c.expired && s.lastEvent <= s.lastRead:
+	case c.at == 0 && !s.omitsEvents() && !c.expired && s.lastEvent <= s.lastRead:
 		c.at, c.until = s.lastRead, time.Time{}
-	case c.at == 0 || !s.selective && !c.until.IsZero() && time.Now().After(c.until):
+	case c.at == 0 || s.omitsEvents() && !c.until.IsZero() && time.Now().After(c.until):
 		if err := s.pickTime(ctx); err != nil {
 			return err
 		}
@@ -193,7 +211,7 @@ func (s *source) markUncopied(ctx context.Context, changes []change) error {
 	if err != nil {
 		return fmt.Errorf("compare ids in %s: %w", s.copied.namespace, err)
 	}
-	for _, r := range results { // a mongos returns none after the database was dropped, which is noted as a gap
+	for _, r := range results { // a mongos returns none after the database was dropped, which raises a condition
 		for i, ahead := range r.Ahead {
 			undecided[i].uncopied = ahead
 		}

@@ -2,11 +2,13 @@
 //
 //	source.go      the lifecycle of a task
 //	offset.go      the state that a task stores
+//	start.go       settings that have changed since
 //	stream.go      batches of events
 //	snapshot.go    the copy of the existing documents, which alternates with the stream
 //	continuity.go  lost history and restored servers
 //	lastevent.go   the search for an event by which to recognize the server
 //	gaps.go        drops and renames
+//	conditions.go  what the status may say
 //	doctor.go      the checks of the server and the user
 package source
 
@@ -22,6 +24,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
@@ -33,8 +36,8 @@ func Connector() plugin.Connector {
 		Class:   "com.mongodb.kafka.connect.MongoSourceConnector",
 		Aliases: []string{"mongodb-cdc"},
 		Doc:     "Copies MongoDB collections, then streams their changes.",
-		Keys:    keys(),
-		Check:   check, CheckOffset: checkOffset,
+		Keys:    keys(), Conditions: conditionTypes("NAME"),
+		Check: check, CheckOffset: checkOffset,
 		Source: open,
 	}
 }
@@ -50,7 +53,8 @@ const (
 type source struct {
 	*settings
 	state
-	task plugin.Task
+	task       plugin.Task
+	conditions conditions.Set
 	// The context of a Read may end with each batch, and canceling a request would close its cursor.
 	lifetime context.Context //nolint:containedctx // see above
 	client   *client.Client
@@ -69,7 +73,9 @@ type source struct {
 	partial bool  // the worker has a part of a chunk
 	missing bool  // the status says that the scope has no collection
 
-	unverified bool // the task has resumed without a way to detect a restore
+	failedAt   place // of the last error that was retried
+	waits      bool  // the position may be in the future
+	verifiable bool  // the task has found a way to detect a restore
 
 	unsaved     bool // the offset is to be stored without waiting for a record
 	filled      debezium.LargeField
@@ -89,6 +95,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s := &source{
 		settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}, deltaTopics: map[string]bool{},
+		conditions: conditions.Of(&t, conditionTypes(t.Connector)), waits: true,
 	}
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
@@ -110,6 +117,9 @@ func (s *source) start(ctx context.Context, stored *state) error {
 	} else if s.missing = cause.Text != ""; s.missing {
 		stall.Report(ctx, cause)
 	}
+	s.client.Report(s.conditions)
+	incomplete := s.incompleteDocuments()
+	s.conditions.Update(incomplete != "", plugin.TaskCondition{Code: documentIncomplete, Text: incomplete})
 	if stored != nil {
 		s.state = *stored
 	}
@@ -119,12 +129,7 @@ func (s *source) start(ctx context.Context, stored *state) error {
 	if stored == nil {
 		return s.begin(ctx, s.startAt)
 	}
-	s.reportGaps()
-	if s.copied != nil && !s.copies {
-		s.copied = nil
-		s.addGap("the snapshot was unfinished when startup.mode was changed")
-	}
-	return s.handleLoss(ctx, s.resume(ctx))
+	return s.handleLoss(ctx, s.follow(ctx))
 }
 
 // begin starts at a time, or now if that is 0, as if there were no offset.
@@ -133,16 +138,16 @@ func (s *source) begin(ctx context.Context, at clusterTime) error {
 	if err != nil {
 		return err
 	}
-	next := state{position: markAt(cmp.Or(at, now.latest+1))}
+	next := state{position: markAt(cmp.Or(at, now.latest+1)), origin: s.newOrigin(), gaps: s.gaps}
 	if s.copies {
 		if next.copied, err = s.planSnapshot(ctx, now.committed); err != nil {
 			return err
 		}
 		next.position, next.lastRead = markAt(now.committed+1), now.committed
 	}
-	next.gaps = s.gaps
+	next.unsent = s.unsent || s.position == ""
 	s.copier.closeChunk()
-	s.state, s.copier, s.unsaved = next, copier{}, true
+	s.state, s.copier, s.unsaved, s.failedAt = next, copier{}, true, place{}
 	s.openStreams()
 	return nil
 }
@@ -165,7 +170,7 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 	if err := s.begin(ctx, 0); err != nil {
 		return err
 	}
-	s.addGap(loss)
+	s.raise(changesLost, sentence(loss))
 	return nil
 }
 
@@ -187,11 +192,27 @@ func (s *source) nextBatch(ctx context.Context) (plugin.Batch, error) {
 	return s.takeBatch(ctx), nil
 }
 
-// read takes one step. It repeats a step that fails once, so that an election does not fail the task.
+// place is how far a task has come. The stream advances between the reads of a snapshot, even if those always fail.
+type place struct {
+	position          token
+	namespace, lastID string
+	copying           bool
+}
+
+func (s *source) place() place {
+	if p := s.copied; p != nil {
+		return place{namespace: p.namespace, lastID: string(p.lastID.Data), copying: true}
+	}
+	return place{position: s.position}
+}
+
+// read takes one step. It retries once at each place, so that an election does not fail the task. A step that succeeds is not enough
+// for another retry: it may only pick a time, or get the empty first response of a mongos.
 func (s *source) read(ctx context.Context) error {
 	defer stall.Watch(ctx, "a request to MongoDB")()
 	err := s.step(ctx)
-	if err != nil && ctx.Err() == nil && !s.partial {
+	if err != nil && ctx.Err() == nil && !s.partial && s.failedAt != s.place() {
+		s.failedAt = s.place()
 		s.task.Log.Info("reading again after an error", slog.Any("error", client.Explain(err)))
 		s.copier.expired = isExpired(err)
 		if s.out, err = nil, s.resume(ctx); err == nil {
@@ -218,7 +239,7 @@ func (s *source) send(event []byte) *plugin.Record {
 	if r == nil {
 		return nil
 	}
-	s.out = append(s.out, r)
+	s.out, s.unsent = append(s.out, r), false
 	if s.allSent() {
 		return r
 	}
@@ -232,7 +253,8 @@ func (s *source) send(event []byte) *plugin.Record {
 // isDelta reports whether an event has only the changed fields of its document. If updateLookup finds none, a delete follows.
 func (s *source) isDelta(event []byte) bool {
 	document := bsonjson.Field(event, "fullDocument").Type
-	return (document == 0 || document == bsoncore.TypeNull && s.postImages == "whenAvailable") && bsonjson.Field(event, "updateDescription").Type != 0
+	lacks := document == 0 || s.sendsDeltas() || document == bsoncore.TypeNull && s.postImages == "whenAvailable"
+	return lacks && bsonjson.Field(event, "updateDescription").Type != 0
 }
 
 // DeltaAdvice implements sourcestate.DeltaSender.
@@ -257,6 +279,7 @@ func (s *source) takeBatch(ctx context.Context) plugin.Batch {
 	if interval := s.Duration("heartbeat.interval.ms"); interval > 0 && len(batch.Records) == 0 && s.copied == nil && time.Since(s.heartbeatAt) >= interval {
 		s.heartbeatAt, batch.Records = time.Now(), []*plugin.Record{s.heartbeat()}
 	}
+	s.reportStart()
 	if s.savedAt.IsZero() && !s.Has("offset.partition.name") {
 		batch.Positions = append(batch.Positions, s.scopePosition())
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -94,30 +95,29 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		return false, err
 	}
 	defer clear(changes) // they refer to the server's response
-	causes, err := s.examine(ctx, changes)
+	found, err := s.examine(ctx, changes)
 	if err != nil {
 		return false, err
 	}
 	for i := range changes {
 		c := &changes[i]
-		if c.uncopied && s.selective {
-			s.addGap("the snapshot has outlasted minSnapshotHistoryWindowInSeconds, so with this pipeline, some changes were sent " +
-				"before the inserts that include them")
+		if c.uncopied && !s.omitsEvents() {
+			s.reportRepeats(c.namespace("ns"), " has changes that were sent before the inserts that include them, because the snapshot could not keep its first time.")
 		}
-		if !c.uncopied || s.selective {
+		if !c.uncopied || !s.omitsEvents() {
 			s.sendChange(c)
 		}
 		s.lastEvent = c.token.time()
 	}
-	for _, cause := range causes {
-		s.addGap(cause)
+	for _, gap := range found {
+		s.conditions.Raise(gap)
 	}
 	s.position = s.events.position
 	return reached, nil
 }
 
 // examine marks or replaces the changes that cannot be sent as they are, and returns the gaps up to the position of the events.
-func (s *source) examine(ctx context.Context, changes []change) (causes []string, err error) {
+func (s *source) examine(ctx context.Context, changes []change) (_ []plugin.TaskCondition, err error) {
 	var removals []change
 	if s.outlines == nil {
 		removals = useEventsAsOutlines(changes)

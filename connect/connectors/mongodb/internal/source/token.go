@@ -29,6 +29,9 @@ func (t clusterTime) timestamp() bson.Timestamp {
 // String implements fmt.Stringer.
 func (t clusterTime) String() string { return time.Unix(int64(t>>32), 0).UTC().Format(time.RFC3339) }
 
+// format returns a time as offsets have it.
+func (t clusterTime) format() string { return fmt.Sprintf("%d:%d", t>>32, uint32(t)) }
+
 // token is the _data of a resume token: hexadecimal digits that sort in the order of the events. They begin with the cluster time,
 // the version of the format, and the token's type. A high-water mark is a token without an event, before the events of its time.
 type token string

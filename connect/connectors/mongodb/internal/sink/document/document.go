@@ -158,9 +158,14 @@ func Validate(raw []byte) error {
 }
 
 // AppendIdentity appends bytes that are the same for two values if MongoDB takes them for the same _id. So 1 is the same in
-// 32 bits, in 64 bits and as a double. Decimals and collations are not considered.
+// 32 bits, in 64 bits, as a double and as a decimal. Other decimals, such as 1.0 and -1, and collations are not considered.
 func AppendIdentity(dst []byte, v bsoncore.Value) []byte {
-	switch n, isNumber := v.AsInt64OK(); {
+	const wholeDecimal = 0x3040 << 48 // the upper half of a small positive one with the exponent 0
+	n, isNumber := v.AsInt64OK()
+	if high, low, ok := v.Decimal128OK(); ok && high == wholeDecimal && low <= math.MaxInt64 {
+		n, isNumber = int64(low), true
+	}
+	switch {
 	case v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray:
 		dst = append(dst, byte(v.Type))
 		for name, field := range bsonjson.Elements(v.Data) {
@@ -171,6 +176,41 @@ func AppendIdentity(dst []byte, v bsoncore.Value) []byte {
 		return bsoncore.AppendInt64(append(dst, byte(bsoncore.TypeInt64)), n)
 	}
 	return append(append(dst, byte(v.Type)), v.Data...)
+}
+
+// Types is a set of BSON types.
+type Types int32
+
+// The types of which MongoDB takes different values for equal, the strings under a collation.
+const (
+	Numbers Types = 1<<bsoncore.TypeInt32 | 1<<bsoncore.TypeInt64 | 1<<bsoncore.TypeDouble | 1<<bsoncore.TypeDecimal128
+	Strings Types = 1 << bsoncore.TypeString
+)
+
+// TypesIn returns the types of the scalars in a value, except for MinKey and MaxKey.
+func TypesIn(v bsoncore.Value) (types Types) {
+	if v.Type != bsoncore.TypeEmbeddedDocument && v.Type != bsoncore.TypeArray {
+		return 1 << v.Type
+	}
+	for _, field := range bsonjson.Elements(v.Data) {
+		types |= TypesIn(field)
+	}
+	return types
+}
+
+// Omits reports whether a document lacks a field, at any depth, that both before and after have. Their _id does not count.
+func Omits(raw, before, after []byte) bool {
+	for name, old := range bsonjson.Elements(before) {
+		own, kept := bsonjson.Field(raw, string(name)), bsonjson.Field(after, string(name))
+		switch {
+		case kept.Type == 0 || string(name) == "_id":
+		case own.Type == 0:
+			return true
+		case own.Type == bsoncore.TypeEmbeddedDocument && old.Type == own.Type && kept.Type == own.Type && Omits(own.Data, old.Data, kept.Data):
+			return true
+		}
+	}
+	return false
 }
 
 // NeedsEq reports whether a query would not take a value literally without $eq: as a pattern, or as operators.

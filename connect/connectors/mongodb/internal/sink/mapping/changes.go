@@ -24,8 +24,9 @@ func (m *Mapper) mapChangeStream(w *Write) error {
 	switch name := bsonjson.Text(operation.Value); string(name) {
 	case "insert", "replace", "update", "delete":
 		return m.mapDocumentChange(w, string(name))
-	case "drop", "dropDatabase", "rename":
-		w.Note = "keeps documents that the source has lost in a " + string(name) + "; drop or rename it too, and restart the task"
+	case "drop", "rename": // dropDatabase follows the drops of its collections
+		w.Kind, w.Note = Drop, "keeps documents that the source has lost in a "+string(name)
+		return nil
 	}
 	w.Kind = Skip
 	return nil
@@ -45,12 +46,21 @@ func (m *Mapper) mapDocumentChange(w *Write, operation string) error {
 	case err != nil:
 		return fmt.Errorf("fullDocument: %w", err)
 	case full.IsDocument() && (operation != "update" || !hasOtherID(full, w.ID)):
-		w.Document = full.Data
-		return nil
+		// A pipeline may have removed the _id from the server's document, or have made one up with only the fields that it sets.
+		if w.Document, w.Creates = full.Data, operation == "insert"; operation != "update" || !m.mayBePart(full) {
+			return nil
+		}
 	case operation != "update" || !full.IsNull() && !full.IsDocument():
 		return errors.New("the event has no document in fullDocument")
+	default:
+		w.LookupFailed = full.IsDocument() // it has found a successor
 	}
 	return m.mapDelta(w)
+}
+
+func (m *Mapper) mayBePart(full document.Value) bool {
+	description := m.value.Get("updateDescription")
+	return full.Get(idName).Type == 0 && !description.IsNull()
 }
 
 func (m *Mapper) mapDelta(w *Write) error {
@@ -60,7 +70,7 @@ func (m *Mapper) mapDelta(w *Write) error {
 			lookup, _ = h.Value.Data.(string)
 		}
 	}
-	w.LookupFailed = bsondelta.LookupFailed(lookup, m.value.Get("fullDocument").Type, m.value.Get("documentKey").Type)
+	w.LookupFailed = w.LookupFailed || bsondelta.LookupFailed(lookup, m.value.Get("fullDocument").Type, m.value.Get("documentKey").Type)
 	description, err := eventPart(m.value.Get("updateDescription"))
 	switch {
 	case err != nil:
@@ -177,7 +187,7 @@ func (m *Mapper) setRow(w *Write, key document.Value) error {
 		fields.List = slices.Insert(fields.List, 0, document.Field{Name: m.idName, Value: document.Value{Value: w.ID}})
 	}
 	if m.rules.values.Rounded {
-		w.Note = "has times that were cut to milliseconds; " + datesKey + "=exact keeps all digits, as numbers or text"
+		w.Note = RoundsTimes
 	}
 	return m.setDocument(w, row)
 }

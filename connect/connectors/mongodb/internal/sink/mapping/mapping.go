@@ -27,9 +27,10 @@ const (
 	Update        // sets the top-level fields of Document
 	Delete        // deletes one document
 	Complete      // replaces, but keeps the stored values of the unchanged fields
-	Patch         // applies Delta
+	Patch         // applies Delta. A Document replaces that if it proves to be the whole one.
 	Truncate      // deletes all documents
 	Skip          // changes nothing
+	Drop          // changes nothing, but the source has dropped or renamed the collection
 )
 
 // Write is the effect of one record.
@@ -44,6 +45,7 @@ type Write struct {
 	Delta     bsondelta.Delta
 	// LookupFailed marks a Patch whose document updateLookup did not find. The stored one may be newer, and a delete follows.
 	LookupFailed bool
+	Creates      bool   // it is the event of an insert
 	Table        *Table // nil unless it is a row with a schema
 	Note         string // why the collection may differ from its source; the same for all records with that cause
 }
@@ -301,9 +303,11 @@ func (m *Mapper) setDocument(w *Write, v document.Value) error {
 	return nil
 }
 
-// LacksValue is the note for a new document whose record leaves out an unchanged value.
-const LacksValue = "may lack long values: a record omits one that did not change, and a new document, also one whose key changed, " +
-	"does not get it. Set REPLICA IDENTITY FULL on the source table, and take a snapshot"
+// The notes of writes.
+const (
+	LacksValue  = "may lack long values: a record omits one that did not change, and a new document, also one whose key changed, does not get it"
+	RoundsTimes = "has times that were cut to milliseconds"
+)
 
 // filter returns the query for the documents that have the fields of key. With nested, inner documents may have further fields.
 func (m *Mapper) filter(key document.Value, nested bool) ([]byte, error) {

@@ -56,7 +56,7 @@ func describe(t *testing.T, settings string, r *plugin.Record) string {
 	if err != nil {
 		return "error: " + err.Error()
 	}
-	parts := []string{[]string{"replace", "insert", "update", "delete", "complete", "patch", "truncate", "skip"}[w.Kind], w.Namespace.String()}
+	parts := []string{[]string{"replace", "insert", "update", "delete", "complete", "patch", "truncate", "skip", "drop"}[w.Kind], w.Namespace.String()}
 	compact := strings.NewReplacer(" ", "", `"`, "")
 	if w.ID.Type != 0 {
 		parts = append(parts, compact.Replace(string(bsonjson.Legacy.AppendValue(nil, w.ID))))
@@ -260,8 +260,10 @@ func TestChangeStream(t *testing.T) {
 		{changeStream, nil, event + `"update", fullDocument: null, updateDescription: {}}`, "patch d.t 1"},
 		{changeStream, nil, event + `"update", fullDocument: null}`, "skip d.t"},
 		{changeStream, nil, event + `"update", fullDocument: {_id: 1.0}, updateDescription: {}}`, "patch d.t 1"},
+		{changeStream, nil, event + `"update", fullDocument: {tag: 1}, updateDescription: {}}`, "patch d.t 1 {tag:1}"},
+		{changeStream, nil, event + `"update", fullDocument: {a: 1}}`, "replace d.t 1 {a:1}"},
 		{changeStream, nil, event + `"delete"}`, "delete d.t 1"},
-		{changeStream, nil, `{operationType: "drop"}`, "skip d.t keeps documents"},
+		{changeStream, nil, `{operationType: "drop"}`, "drop d.t keeps documents"},
 		{changeStream, nil, `{operationType: "createIndexes"}`, "skip"},
 		{changeStream, "k", nil, "skip"},
 		{changeStream, nil, `{}`, "error: no operationType"},

@@ -50,6 +50,9 @@ type Rules struct {
 // TakesRows reports whether the records are change events of SQL tables.
 func (r *Rules) TakesRows() bool { return r.handler != "" && r.handler != changeStreamHandler }
 
+// TakesEvents reports whether the records are the events of a MongoDB change stream.
+func (r *Rules) TakesEvents() bool { return r.handler == changeStreamHandler }
+
 // TimeSeries has the options for a new collection. TimeField is empty for an ordinary one.
 type TimeSeries struct {
 	TimeField, MetaField, Granularity string

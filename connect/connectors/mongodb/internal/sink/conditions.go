@@ -1,0 +1,183 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// The codes of the conditions.
+const (
+	documentsMissing  = "documents_missing"
+	updateMisfit      = "update_misfit"
+	updateRejected    = "update_rejected"
+	dropSkipped       = "drop_skipped"
+	truncationSkipped = "truncation_skipped"
+	valuesMissing     = "values_missing"
+	timesRounded      = "times_rounded"
+	defaultMissing    = "default_missing"
+	keyTypeChanged    = "key_type_changed"
+	orderUnknown      = "order_unknown"
+	removalUnordered  = "removal_unordered"
+	partitionsAdded   = "partitions_added"
+	noTransactions    = "no_transactions"
+	shardHasArbiter   = "shard_has_arbiter"
+)
+
+func conditionTypes() []plugin.ConditionType {
+	const (
+		// A reset of the MongoDB source skips the pending changes of all its collections.
+		copyAgain = "stop the source, let the sink catch up, rename or drop all collections that the source feeds (but not weir_offsets), " +
+			"restart the sink's tasks, reset the source's offsets, and resume it with startup.mode=copy_existing."
+		snapshot = "let the sink catch up, rename or drop the collection, restart the sink's tasks, and take a snapshot of each table that it has."
+		either   = "If the copy differs, let the sink catch up, rename or drop the collection, and have the source send all of it again. " +
+			"Otherwise dismiss this condition."
+	)
+	differs := func(code, doc, remedy string) plugin.ConditionType {
+		return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: remedy}
+	}
+	advice := func(code, doc, remedy string) plugin.ConditionType {
+		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
+	}
+	return []plugin.ConditionType{
+		differs(documentsMissing, "An update without a fullDocument has found no document.", "To rebuild the copy, "+copyAgain),
+		differs(updateMisfit, "The changed fields of an update do not fit the stored document.", "To rebuild the copy, "+copyAgain),
+		differs(updateRejected, "errors.tolerance has skipped an update without a fullDocument.",
+			"Remove the cause, which the dead letter names, and use full documents in the source. Then "+copyAgain),
+		differs(dropSkipped, "The source has dropped or renamed a collection, whose copy the sink leaves as it is.", "To rebuild the copy, "+copyAgain),
+		differs(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.", "To rebuild the copy, "+snapshot),
+		differs(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
+			"Set REPLICA IDENTITY FULL on the source table. Then "+snapshot),
+		advice(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
+			"change.data.capture.dates=exact keeps all digits, as numbers or text. Take a snapshot after you set it."),
+		advice(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
+			"Take a snapshot of the table."),
+		advice(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.", "To rebuild the copy, "+snapshot),
+		advice(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.", either),
+		advice(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.", either),
+		advice(partitionsAdded, "A topic has new partitions, so a key's later records may be applied before its earlier ones.",
+			"Nothing differs if the sink had caught up, and no records were written meanwhile. "+either),
+		advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
+			"Transactions need a replica set, which may have one member, and an ordinary collection."),
+		advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
+			"Replace the arbiter with a member that has data, and restart the sink's tasks."),
+		client.OptionIgnored(),
+	}
+}
+
+// finding is a condition of a collection. Its text follows the collection's name.
+type finding struct {
+	namespace  mapping.Namespace
+	code, text string
+}
+
+// raise raises a condition at most once in a batch, of which each record may repeat it.
+func (s *sink) raise(n mapping.Namespace, code, text string) {
+	if f := (finding{n, code, text}); !s.raised[f] {
+		s.raised[f] = true
+		s.conditions.Raise(plugin.TaskCondition{Code: code, Table: n.String(), Text: n.String() + " " + text + "."})
+	}
+}
+
+// raiseNote raises the condition for the note of a write, if it has one.
+func (s *sink) raiseNote(w *write) {
+	switch w.Note {
+	case mapping.LacksValue:
+		s.raise(w.Namespace, valuesMissing, w.Note)
+	case mapping.RoundsTimes:
+		s.raise(w.Namespace, timesRounded, w.Note)
+	}
+}
+
+// endsWithCollection reports whether a condition is gone once its collection is.
+func endsWithCollection(c plugin.TaskCondition) bool {
+	own := slices.ContainsFunc(conditionTypes(), func(t plugin.ConditionType) bool { return t.Code == c.Code }) // the worker names topics
+	return own && c.Table != "" && c.Code != removalUnordered && c.Code != partitionsAdded
+}
+
+// forget clears the conditions of a collection that does not exist.
+func (s *sink) forget(name string) {
+	s.conditions.ClearFunc(func(c plugin.TaskCondition) bool { return c.Table == name && endsWithCollection(c) })
+}
+
+// skipRemoval reports a drop or a truncation that is not applied. An empty collection is equal so far.
+func (s *sink) skipRemoval(ctx context.Context, w *write, code, text string, unordered bool) error {
+	w.Kind = mapping.Skip
+	switch err := s.server.collection(w.Namespace).FindOne(ctx, bson.D{}, options.FindOne().SetProjection(bson.M{"_id": 1})).Err(); {
+	case err == nil:
+		s.raise(w.Namespace, code, text)
+	case !errors.Is(err, mongo.ErrNoDocuments):
+		return fmt.Errorf("read %s: %w", w.Namespace, client.Explain(err))
+	case unordered:
+		s.raise(w.Namespace, removalUnordered, "may get documents from other partitions that the source has removed since, all at once")
+	}
+	return nil
+}
+
+// skipDrop reports a drop or a rename. Applying it could delete later documents from other partitions, or those of another source.
+func (s *sink) skipDrop(ctx context.Context, w *write) error {
+	stored, err := s.all(ctx)
+	if err != nil {
+		return err
+	}
+	unordered := false
+	for p := range stored {
+		unordered = unordered || p.Topic == w.record.Origin.Topic && p != w.record.Origin.Place
+	}
+	return s.skipRemoval(ctx, w, dropSkipped, w.Note, unordered)
+}
+
+// UseState implements sinkstate.User.
+func (s *sink) UseState(ctx context.Context, state sinkstate.Store) error {
+	s.state = state
+	if err := s.adoptNotes(ctx); err != nil {
+		return err
+	}
+	for _, c := range s.conditions.All() {
+		if !endsWithCollection(c) {
+			continue
+		}
+		database, collection, _ := strings.Cut(c.Table, ".")
+		names, err := s.server.database(database).ListCollectionNames(ctx, bson.M{"name": collection})
+		if err != nil {
+			return fmt.Errorf("list the collections of %s: %w", database, client.Explain(err))
+		}
+		if len(names) == 0 {
+			s.conditions.Clear(c)
+		}
+	}
+	return nil
+}
+
+// adoptNotes turns the notes that release a50876c4 has stored into conditions. Each is a line with a collection, a cause and a remedy.
+func (s *sink) adoptNotes(ctx context.Context) error {
+	const key = "mongodb notes"
+	lines, err := s.state.Get(ctx, key)
+	if err != nil || lines == "" {
+		return err
+	}
+	for line := range strings.SplitSeq(lines, "\n") {
+		for words, code := range map[string]string{
+			" lacks documents that": documentsMissing, " has documents that differ": updateMisfit, " has rejected an update": updateRejected,
+			" keeps documents that": dropSkipped, " keeps rows that": truncationSkipped, " may lack long values": valuesMissing,
+			" has times that": timesRounded, " has the rows of several": defaultMissing, " needs a snapshot:": keyTypeChanged,
+		} {
+			if name, rest, found := strings.Cut(line, words); found {
+				cause, _, _ := strings.Cut(strings.Replace(rest, ". ", "; ", 1), "; ")
+				s.conditions.Raise(plugin.TaskCondition{Code: code, Table: name, Text: name + words + cause + "."})
+			}
+		}
+	}
+	return s.state.Set(ctx, key, "")
+}

@@ -1,0 +1,104 @@
+package source
+
+import (
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// The codes of the conditions.
+const (
+	changesLost        = "changes_lost"
+	snapshotAbandoned  = "snapshot_abandoned"
+	collectionDropped  = "collection_dropped"
+	collectionRenamed  = "collection_renamed"
+	changesRepeated    = "changes_repeated"
+	restoreUnverified  = "restore_unverified"
+	startIgnored       = "start_ignored"
+	startInFuture      = "start_in_future"
+	selectionChanged   = "selection_changed"
+	documentIncomplete = "document_incomplete"
+)
+
+// howToCopyAgain names all copies, since the reset skips the changes that no collection has sent yet. If their database were dropped,
+// a sink would lose its offsets, and write the old records again.
+func howToCopyAgain(connector string) string {
+	return "stop the connector, let its sinks catch up, rename or drop all collections that it feeds (but not weir_offsets), " +
+		"run weir connect offsets " + connector + " --reset, and resume it with startup.mode=copy_existing"
+}
+
+func conditionTypes(connector string) []plugin.ConditionType {
+	again := howToCopyAgain(connector) + "."
+	differs := func(code, doc string) plugin.ConditionType {
+		return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: "Copies may differ from their collections. To rebuild them, " + again}
+	}
+	advice := func(code, doc, remedy string) plugin.ConditionType {
+		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
+	}
+	return []plugin.ConditionType{
+		differs(changesLost, "The position has left the oplog, or the server was restored, and mongo.errors.tolerance=all has started the connector again."),
+		differs(snapshotAbandoned, "startup.mode was changed during the snapshot."),
+		differs(collectionDropped, "A collection with documents was dropped, which sends no deletes."),
+		differs(collectionRenamed, "A collection with documents was renamed or replaced, which sends no deletes or inserts."),
+		advice(changesRepeated, "A snapshot could not read a collection at the time that it needed, so it repeats changes that were sent as events.",
+			"A copy ends equal if updates have their whole documents. To send each change once, raise minSnapshotHistoryWindowInSeconds, "+again),
+		advice(restoreUnverified, "The task knows of no change by which to recognize a server that was restored from a backup.",
+			"Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."),
+		advice(startIgnored, "startup.mode or its keys were changed after the connector had sent records.", "Set them back. To apply them instead, "+again),
+		advice(startInFuture, "The connector skips all changes until a time in the future.",
+			"Correct "+startAtKey+". If this condition stays, also reset the connector's offsets."),
+		advice(selectionChanged, "The pipeline or the scope was changed after the snapshot had begun.",
+			"Dismiss this condition, unless the copies need other documents or fields now. In that case, "+again),
+		advice(documentIncomplete, "The pipeline sets a field in the fullDocument of events that have no document.",
+			"Set "+postImagesKey+", or use $cond to leave such events without a fullDocument. If a copy has lost fields or deletes, "+again),
+		client.OptionIgnored(),
+	}
+}
+
+// The words by which [storedGap] knows the texts of release a50876c4.
+const (
+	wasDropped = " was dropped at "
+	wasRenamed = " was renamed to "
+	isCapped   = " is capped, "
+)
+
+// storedGap returns the condition for a line of the field gaps, in which release a50876c4 kept them.
+func storedGap(line string) plugin.TaskCondition {
+	c := plugin.TaskCondition{Code: changesLost, Text: sentence(line)}
+	for _, known := range [][2]string{{wasDropped, collectionDropped}, {wasRenamed, collectionRenamed}, {isCapped, changesRepeated}} {
+		if name, _, found := strings.Cut(line, known[0]); found {
+			return plugin.TaskCondition{Code: known[1], Table: name, Text: line + "."}
+		}
+	}
+	if strings.HasPrefix(line, "the snapshot has outlasted") {
+		c.Code = changesRepeated
+	} else if strings.HasPrefix(line, "the snapshot was unfinished") {
+		c.Code = snapshotAbandoned
+	}
+	return c
+}
+
+// sentence turns the text of an error, which must not be empty, into a sentence.
+func sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
+
+// raise raises a condition that concerns the whole scope.
+func (s *source) raise(code, text string) {
+	s.conditions.Raise(plugin.TaskCondition{Code: code, Text: text})
+}
+
+// incompleteDocuments returns a sentence if the pipeline makes a fullDocument that a reader would take for the server's, and otherwise "".
+func (s *settings) incompleteDocuments() string {
+	var operation string
+	switch {
+	case !s.pipeline.setsDocumentField():
+	case s.sendsDeltas() && !s.pipeline.rejects("update"):
+		operation = "update"
+	case s.documentsOnly && !s.pipeline.rejects("delete"):
+		operation = "delete"
+	}
+	if operation == "" {
+		return ""
+	}
+	return "The pipeline gives each " + operation + " a fullDocument with only the fields that it sets, which readers may take for the whole document."
+}
