@@ -30,7 +30,7 @@ func TestChangeStream(t *testing.T) {
 
 		d.run(`{drop: "t"}`)
 		k.write(insert("1"), record(nil, `{operationType: "rename"}`))
-		if k = d.open(); strings.Contains(k.note(), "skipped") {
+		if k = d.open(); strings.Contains(k.note(), "were skipped") {
 			d.tb.Errorf("a new collection has the note %s", k.note())
 		}
 		k.expectNote("in a rename")

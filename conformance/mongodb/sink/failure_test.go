@@ -96,7 +96,7 @@ func TestFailures(t *testing.T) {
 	d := use(t, standalone, changeStream)
 	k := d.open()
 	d.failOnce("find", `errorCode: 13`)
-	k.expectFailure("read ", values(update(""))...)
+	k.expectFailure("read ", event("update", `"a"`, `updateDescription: {}`))
 }
 
 // TestShardWithAnArbiter is not parallel either.

@@ -78,10 +78,10 @@ func TestIDsThatCannotBeFollowedLeaveACondition(t *testing.T) {
 	write(d, []*plugin.Record{record(`{_id: 1.0}`, `{}`)}, []*plugin.Record{record(`{_id: 1}`, `{}`), record(`{_id: 1}`, nil)})
 	d.expectCodes("order_unknown")
 
+	// Under a collation, the server rejects the second form, so that a late delete does not remove it in silence.
 	d = use(t, replicaSet, changeStream)
 	d.run(`{create: "t", collation: {locale: "en", strength: 2}}`)
-	write(d, []*plugin.Record{insert(`"a"`)}, []*plugin.Record{insert(`"A"`), event("delete", `"A"`, "")})
-	d.expectCodes("order_unknown")
+	d.open().expectDead(map[int]string{1: "immutable"}, insert(`"a"`), insert(`"A"`))
 }
 
 func TestDropAheadOfAnotherPartition(t *testing.T) {

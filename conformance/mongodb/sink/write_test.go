@@ -170,6 +170,9 @@ func TestTimeSeries(t *testing.T) {
 	if found, err := d.ListCollectionSpecifications(t.Context(), parse(t, `{name: "t", type: "timeseries"}`)); len(found) != 1 {
 		t.Errorf("the dropped collection has not come back as a time series: %v", err)
 	}
+	d.expectCodes("no_transactions")
+	d.open("timeseries.expire.after.seconds=5").write(values(`{at: 1626092435000}`)...)
+	d.expectCodes("no_transactions", "time_series_differs")
 	d.open("timeseries.timefield=other").expectFailure("not a time series", values(`{}`)...)
 }
 

@@ -55,6 +55,20 @@ func TestOutboxKeepsItsMessagesDuringTheSnapshot(t *testing.T) {
 	want(t, task.MustStart(), "accounts insert {_id: 2}", "outbox insert {_id: 1}", "outbox insert {_id: 2}", "accounts insert {_id: 3}")
 }
 
+func TestSnapshotAtALaterTimeSendsInsertsAhead(t *testing.T) {
+	f := newFixture(t)
+	f.insert("c", `{_id: 1}, {_id: 2}`)
+	task := f.task(config{"poll.max.batch.size": 1, "pipeline": `[{$match: {operationType: {$ne: "delete"}}}]`}).MustStart()
+	want(t, task, "c insert {_id: 1}")
+	task.Stop()
+	delete(task.Offset, "last_read") // as if that time had expired
+	f.update("c", "2", `{$set: {n: 1}}`)
+	f.insert("c", `{_id: 3}`)
+	f.run(`{delete: "c", deletes: [{q: {_id: 3}, limit: 1}]}`)
+	want(t, task.MustStart(), "c insert {_id: 3}", "c insert {_id: 2, n: 1}")
+	wantNote(t, task, "before the inserts that include them")
+}
+
 // The cost of a chunk must not grow with the documents before it.
 func TestChunksUseTheIndex(t *testing.T) {
 	const n = 2000

@@ -54,6 +54,12 @@ func TestDropMattersOnlyWithDocuments(t *testing.T) {
 	}
 }
 
+func TestTimeSeriesIsReported(t *testing.T) {
+	f := newFixture(t)
+	f.run(`{create: "readings", timeseries: {timeField: "at"}}`)
+	wantNote(t, f.task(nil).MustStart(), ".readings is a time series")
+}
+
 func TestRestartAtEachEventOfADroppedDatabase(t *testing.T) {
 	f := newFixture(t)
 	f.insert("c", `{_id: 1}`)

@@ -106,8 +106,9 @@ func TestStoredGapsBecomeConditionsOnce(t *testing.T) {
 }
 
 func TestStoredNotesBecomeConditionsOnce(t *testing.T) {
+	const note = " keeps documents that the source has lost in a drop; drop or rename it too, and restart the task"
 	uri := newShop().serve(t)
-	state := memoryState{"mongodb notes": "shop.orders keeps documents that the source has lost in a drop; drop or rename it too, and restart the task"}
+	state := memoryState{"mongodb notes": "shop.orders" + note + "\nshop.gone" + note}
 	for _, want := range [][]string{{"drop_skipped shop.orders"}, nil} {
 		set := &conditions.Memory{}
 		sink, err := Sink().Sink(t.Context(), plugin.Task{

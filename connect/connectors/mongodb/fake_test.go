@@ -127,7 +127,11 @@ func (s *fakeServer) respond(command bson.Raw, sequence []bson.Raw) bson.Raw {
 		response["maxBsonObjectSize"], response["maxMessageSizeBytes"] = 16<<20, 48<<20
 		maps.Copy(response, s.hello)
 	case "listCollections":
-		response["cursor"] = s.cursor(0, "firstBatch", []bson.Raw{marshal(bson.M{"name": "orders", "type": "collection", "options": bson.M{}})})
+		var found []bson.Raw
+		if orders := marshal(bson.M{"name": "orders", "type": "collection", "options": bson.M{}}); matches(orders, command.Lookup("filter").Document()) {
+			found = append(found, orders)
+		}
+		response["cursor"] = s.cursor(0, "firstBatch", found)
 	case "count":
 		response["n"] = len(s.Collections[collection])
 	case "find":

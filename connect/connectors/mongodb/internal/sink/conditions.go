@@ -33,6 +33,7 @@ const (
 	partitionsAdded   = "partitions_added"
 	noTransactions    = "no_transactions"
 	shardHasArbiter   = "shard_has_arbiter"
+	seriesDiffers     = "time_series_differs"
 )
 
 func conditionTypes() []plugin.ConditionType {
@@ -72,6 +73,8 @@ func conditionTypes() []plugin.ConditionType {
 			"Transactions need a replica set, which may have one member, and an ordinary collection."),
 		advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
 			"Replace the arbiter with a member that has data, and restart the sink's tasks."),
+		advice(seriesDiffers, "A time series exists with another expiry, granularity or meta field than the configured one.",
+			"Change the collection with collMod, or the keys."),
 		client.OptionIgnored(),
 	}
 }

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,8 +100,8 @@ type target struct {
 	name           mapping.Namespace
 	exists, capped bool
 	timeField      string // "" unless it is a time series
-	collated       bool
-	stale          bool // it must be described again
+	otherOptions   bool   // it is a time series with other options than the configured ones
+	stale          bool   // it must be described again
 	history
 }
 
@@ -132,9 +133,10 @@ func (s *server) describe(ctx context.Context, n mapping.Namespace, series mappi
 	if len(found) == 0 {
 		return t, nil
 	}
-	t.exists, t.collated = true, !found[0].Options.Lookup("collation").IsZero()
+	t.exists = true
 	t.capped, _ = found[0].Options.Lookup("capped").BooleanOK()
 	t.timeField, _ = found[0].Options.Lookup("timeseries", "timeField").StringValueOK()
+	t.otherOptions = hasOtherOptions(found[0].Options, series)
 	switch {
 	case found[0].Type == "view":
 		return nil, fmt.Errorf("%s is a view; set collection to another name", n)
@@ -142,6 +144,14 @@ func (s *server) describe(ctx context.Context, n mapping.Namespace, series mappi
 		return nil, fmt.Errorf("%s exists, but is not a time series with the time field %s; drop it, or set collection to another name", n, series.TimeField)
 	}
 	return t, nil
+}
+
+// hasOtherOptions reports whether a time series differs from the options that are set.
+func hasOtherOptions(stored bson.Raw, series mapping.TimeSeries) bool {
+	meta, _ := stored.Lookup("timeseries", "metaField").StringValueOK()
+	granularity, _ := stored.Lookup("timeseries", "granularity").StringValueOK()
+	expiry, _ := stored.Lookup("expireAfterSeconds").AsInt64OK()
+	return cmp.Or(series.MetaField, meta) != meta || cmp.Or(series.Granularity, granularity) != granularity || cmp.Or(series.ExpireSeconds, expiry) != expiry
 }
 
 // prepare creates a missing collection, which a transaction across shards could not do.

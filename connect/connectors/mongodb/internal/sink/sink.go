@@ -258,6 +258,9 @@ func (s *sink) target(ctx context.Context, w *write) (*target, error) {
 		t.history = known.history
 	}
 	s.conditions.Update(t.note() != "", plugin.TaskCondition{Code: noTransactions, Table: t.name.String(), Text: t.name.String() + " " + t.note() + "."})
+	s.conditions.Update(t.otherOptions, plugin.TaskCondition{
+		Code: seriesDiffers, Table: t.name.String(), Text: t.name.String() + " has other options than the keys timeseries.*, which apply only to a new collection.",
+	})
 	return t, nil
 }
 

@@ -33,7 +33,7 @@ type idTypesID struct {
 // sighting says that a partition has had an id with some types of numbers.
 type sighting struct {
 	place plugin.Place
-	types document.Types
+	types int32
 }
 
 // twinsID is the _id of [twins].
@@ -58,11 +58,7 @@ func (b *batch) storeIDTypes(ctx context.Context) error {
 		if !w.Rules.Deletes || w.Rules.TakesRows() {
 			continue
 		}
-		types := document.TypesIn(w.ID)
-		if w.target.collated && w.Kind == mapping.Delete && w.record.Origin.Partition > 0 && types&document.Strings != 0 {
-			b.raise(w.Namespace, orderUnknown, `has a collation that may take ids such as "a" and "A" for equal, although they are in different partitions`)
-		}
-		seen := sighting{w.record.Origin.Place, types & document.Numbers}
+		seen := sighting{w.record.Origin.Place, document.NumberTypes(w.ID)}
 		w.numeric = seen.types != 0
 		if !w.numeric || !w.showsIDType() || w.target.sightings[seen] {
 			continue

@@ -1,6 +1,8 @@
 package source
 
 import (
+	"context"
+	"log/slog"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
@@ -19,6 +21,7 @@ const (
 	startInFuture      = "start_in_future"
 	selectionChanged   = "selection_changed"
 	documentIncomplete = "document_incomplete"
+	timeSeriesOmitted  = "time_series_omitted"
 )
 
 // howToCopyAgain names all copies, since the reset skips the changes that no collection has sent yet. If their database were dropped,
@@ -52,6 +55,8 @@ func conditionTypes(connector string) []plugin.ConditionType {
 			"Dismiss this condition, unless the copies need other documents or fields now. In that case, "+again),
 		advice(documentIncomplete, "The pipeline sets a field in the fullDocument of events that have no document.",
 			"Set "+postImagesKey+", or use $cond to leave such events without a fullDocument. If a copy has lost fields or deletes, "+again),
+		advice(timeSeriesOmitted, "The scope has a time series, for which MongoDB sends no change events.",
+			"Copy it in another way, such as mongodump. A pipeline that names the wanted collections ends this condition."),
 		client.OptionIgnored(),
 	}
 }
@@ -85,6 +90,25 @@ func sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] 
 // raise raises a condition that concerns the whole scope.
 func (s *source) raise(code, text string) {
 	s.conditions.Raise(plugin.TaskCondition{Code: code, Text: text})
+}
+
+// reportSettings updates the conditions that follow from the configuration.
+func (s *source) reportSettings(ctx context.Context) {
+	s.client.Report(s.conditions)
+	incomplete := s.incompleteDocuments()
+	s.conditions.Update(incomplete != "", plugin.TaskCondition{Code: documentIncomplete, Text: incomplete})
+	var omitted []plugin.TaskCondition
+	if len(s.pipeline) == 0 {
+		names, err := s.listType(ctx, s.client, "timeseries")
+		if err != nil { // a stream does not need the list
+			s.task.Log.Warn("cannot list the time series", slog.Any("error", client.Explain(err)))
+			return
+		}
+		for _, name := range names {
+			omitted = append(omitted, plugin.TaskCondition{Table: name, Text: name + " is a time series, and is not sent."})
+		}
+	}
+	s.conditions.Replace(timeSeriesOmitted, omitted...)
 }
 
 // incompleteDocuments returns a sentence if the pipeline makes a fullDocument that a reader would take for the server's, and otherwise "".

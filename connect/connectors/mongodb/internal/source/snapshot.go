@@ -153,8 +153,12 @@ func (s *source) catchUp(ctx context.Context) error {
 }
 
 // listNamespaces returns the collections of the scope that have change events, sorted.
-func (s *settings) listNamespaces(ctx context.Context, cl *client.Client) (names []string, err error) {
-	databases, filter := []string{s.database}, stage("type", "collection")
+func (s *settings) listNamespaces(ctx context.Context, cl *client.Client) ([]string, error) {
+	return s.listType(ctx, cl, "collection")
+}
+
+func (s *settings) listType(ctx context.Context, cl *client.Client, kind string) (names []string, err error) {
+	databases, filter := []string{s.database}, stage("type", kind)
 	if s.collection != "" {
 		filter = append(filter, bson.E{Key: "name", Value: s.collection})
 	} else if s.database == "" {

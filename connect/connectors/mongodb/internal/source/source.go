@@ -117,9 +117,7 @@ func (s *source) start(ctx context.Context, stored *state) error {
 	} else if s.missing = cause.Text != ""; s.missing {
 		stall.Report(ctx, cause)
 	}
-	s.client.Report(s.conditions)
-	incomplete := s.incompleteDocuments()
-	s.conditions.Update(incomplete != "", plugin.TaskCondition{Code: documentIncomplete, Text: incomplete})
+	s.reportSettings(ctx)
 	if stored != nil {
 		s.state = *stored
 	}

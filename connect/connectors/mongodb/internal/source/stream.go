@@ -101,10 +101,12 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 	}
 	for i := range changes {
 		c := &changes[i]
-		if c.uncopied && !s.omitsEvents() {
+		// A delta is of no use ahead of its document, so it is left to the snapshot unless that may leave the document out.
+		ahead := c.uncopied && !s.omitsEvents() && (s.selective || !s.isDelta(c.event))
+		if ahead {
 			s.reportRepeats(c.namespace("ns"), " has changes that were sent before the inserts that include them, because the snapshot could not keep its first time.")
 		}
-		if !c.uncopied || !s.omitsEvents() {
+		if !c.uncopied || ahead {
 			s.sendChange(c)
 		}
 		s.lastEvent = c.token.time()

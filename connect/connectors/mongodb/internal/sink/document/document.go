@@ -178,22 +178,15 @@ func AppendIdentity(dst []byte, v bsoncore.Value) []byte {
 	return append(append(dst, byte(v.Type)), v.Data...)
 }
 
-// Types is a set of BSON types.
-type Types int32
-
-// The types of which MongoDB takes different values for equal, the strings under a collation.
-const (
-	Numbers Types = 1<<bsoncore.TypeInt32 | 1<<bsoncore.TypeInt64 | 1<<bsoncore.TypeDouble | 1<<bsoncore.TypeDecimal128
-	Strings Types = 1 << bsoncore.TypeString
-)
-
-// TypesIn returns the types of the scalars in a value, except for MinKey and MaxKey.
-func TypesIn(v bsoncore.Value) (types Types) {
-	if v.Type != bsoncore.TypeEmbeddedDocument && v.Type != bsoncore.TypeArray {
+// NumberTypes returns a bit for each type of number in a value.
+func NumberTypes(v bsoncore.Value) (types int32) {
+	if v.IsNumber() {
 		return 1 << v.Type
 	}
-	for _, field := range bsonjson.Elements(v.Data) {
-		types |= TypesIn(field)
+	if v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray {
+		for _, field := range bsonjson.Elements(v.Data) {
+			types |= NumberTypes(field)
+		}
 	}
 	return types
 }
