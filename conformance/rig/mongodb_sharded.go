@@ -16,12 +16,13 @@ import (
 )
 
 // StartShardedMongoDB starts a config server, the shards "s0" and "s1" of one member each, and a mongos, and kills them when the test
-// ends. The only member of the result is the mongos, which cannot be started again.
-func StartShardedMongoDB(t testing.TB) *MongoDB {
+// ends. The only member of the result is the mongos, which cannot be started again. args are for the shards.
+func StartShardedMongoDB(t testing.TB, args ...string) *MongoDB {
 	t.Helper()
 	m := NewMongoDB(0).withMongos(t, startNamedSet(t, "config0", "--configsvr"))
 	for _, name := range []string{"s0", "s1"} {
-		retryAdmin(t, m.Client, bson.D{{Key: "addShard", Value: startNamedSet(t, name, "--shardsvr", "--setParameter=orphanCleanupDelaySecs=1")}})
+		shard := startNamedSet(t, name, append([]string{"--shardsvr", "--setParameter=orphanCleanupDelaySecs=1"}, args...)...)
+		retryAdmin(t, m.Client, bson.D{{Key: "addShard", Value: shard}})
 	}
 	return m
 }

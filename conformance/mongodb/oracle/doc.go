@@ -13,7 +13,11 @@
 //   - An update event without the full document does not say that a field has moved. On that route, the order of fields is ignored
 //     in documents whose last change was an update.
 //   - MongoDB treats the ids 1 and 1.0 as equal, and under a collation also "a" and "A", but as keys they may go to different
-//     partitions. A deleted document returns under another form of its id only if the topics have one partition.
+//     partitions. A deleted document returns under another form of its id only if the topics have one partition, or if the sink gets events
+//     and has transactions.
+//
+// A second test runs through a mongos, loses history, drops collections and adds partitions. Each copy must then be equal, or have a
+// condition whose remedy makes it equal.
 //
 // The flags -seed and -seeds choose the seeds. A seed fixes the route, the faults and the sequence of writes, but not their timing.
 package oracle

@@ -73,7 +73,7 @@ func TestCopyEqualsSource(t *testing.T) {
 	c := newCounts(t)
 	for seed := *first; seed < *first+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := startSite(t, newRoute(seed), c)
+			s := startSite(t, newRoute(seed), source, c)
 			// The first round begins with the snapshot. The second has only the stream.
 			s.disturb(3)
 			s.awaitMarker(s.mark())

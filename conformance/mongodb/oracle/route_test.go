@@ -44,6 +44,8 @@ type route struct {
 	replicatedTarget       bool
 	copyPipeline           bool // the snapshot then keeps its first time
 	interval               bool // the source commits by time
+	twins                  bool // a deleted document may return under another form of its id
+	skipsLoss              bool
 }
 
 // newRoute returns a seed's route. Any twelve consecutive seeds have all pairs of a format and a way for updates.
@@ -57,6 +59,7 @@ func newRoute(seed uint64) route {
 	}
 	r.preImages = r.updates == postImages && random.IntN(2) == 0
 	r.copyPipeline, r.interval = random.IntN(4) == 0, random.IntN(4) == 0
+	r.twins = r.partitions == 1 || r.replicatedTarget && r.updates != documents
 	return r
 }
 
@@ -66,6 +69,7 @@ func (r route) steps() []string {
 	for name, set := range map[string]bool{
 		"pipeline": r.filtered, "pre-images": r.preImages, "several partitions": r.partitions > 1, "several sink tasks": r.sinkTasks > 1,
 		"replicated target": r.replicatedTarget, "copy pipeline": r.copyPipeline, "commit interval": r.interval,
+		"forms of an id in several partitions": r.twins && r.partitions > 1,
 	} {
 		if set {
 			steps = append(steps, "route: "+name)
@@ -131,6 +135,9 @@ func (r route) sourceConfig(uri string) config {
 	}
 	if r.interval {
 		c["transaction.boundary"], c["transaction.boundary.interval.ms"] = "interval", 20
+	}
+	if r.skipsLoss {
+		c["mongo.errors.tolerance"] = "all"
 	}
 	if r.preImages {
 		c["change.stream.full.document.before.change"] = "required"

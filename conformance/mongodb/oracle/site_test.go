@@ -35,7 +35,7 @@ type site struct {
 }
 
 // startSite creates the documents, a worker and the connectors.
-func startSite(t *testing.T, r route, c *counts) *site {
+func startSite(t *testing.T, r route, from *rig.MongoDB, c *counts) *site {
 	t.Helper()
 	t.Logf("%+v", r)
 	s := &site{target: standaloneTarget, faultRand: rand.New(rand.NewPCG(r.seed, 3))}
@@ -44,7 +44,7 @@ func startSite(t *testing.T, r route, c *counts) *site {
 	}
 	s.target.Use(t)
 	t.Cleanup(func() { dropDatabases(t, s.target.Client, r) })
-	s.workload = newWorkload(t, r, source.Client, c, 120*r.batch)
+	s.workload = newWorkload(t, r, from.Client, c, 120*r.batch)
 	s.created = s.now()
 	// The groups wait for a killed worker until its session expires.
 	broker := rig.StartWeir(t, "group.min.session.timeout.ms=500")
@@ -52,7 +52,7 @@ func startSite(t *testing.T, r route, c *counts) *site {
 	s.kafka = rig.NewClient(t, []string{broker.Addr()})
 	// By default, a driver may take 10 seconds to notice that a server is back.
 	s.worker.Create("sink", r.sinkConfig(s.target.URI()+"&heartbeatFrequencyMS=500"))
-	s.worker.Create("source", r.sourceConfig(source.URI()+"&heartbeatFrequencyMS=500"))
+	s.worker.Create("source", r.sourceConfig(from.URI()+"&heartbeatFrequencyMS=500"))
 	return s
 }
 
@@ -181,6 +181,7 @@ func (s *site) check(marker string) {
 	if problems, s.reordered = s.reference.compare(copied, original); problems != nil {
 		s.t.Fatal("the copy differs from its source: ", summary(problems))
 	}
+	s.checkNoneDiffers()
 }
 
 // checkTopics returns the records once they are right. A marker can arrive before the snapshot has ended, so it allows them some time.

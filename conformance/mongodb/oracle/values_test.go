@@ -120,7 +120,7 @@ type generator struct {
 }
 
 func newGenerator(r route) generator {
-	g := generator{rand: rand.New(rand.NewPCG(r.seed, 2)), values: slices.Clone(edgeValues), twins: r.partitions == 1}
+	g := generator{rand: rand.New(rand.NewPCG(r.seed, 2)), values: slices.Clone(edgeValues), twins: r.twins}
 	if r.format == rawBSON {
 		g.values = append(g.values, binaryValues...)
 	}

@@ -1,0 +1,204 @@
+package oracle
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/weirstream/weir/internal/testing/testkit"
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+// TestRemediesThroughAMongos does what the records cannot carry. Each collection must then be equal, or have a condition whose remedy
+// makes it equal. The ids change their types on all routes.
+func TestRemediesThroughAMongos(t *testing.T) {
+	testkit.Soak(t, "it runs five servers, and waits for them to truncate their oplogs")
+	cluster, c := rig.StartShardedMongoDB(t, "--oplogSize=1", "--syncdelay=1", "--setParameter=minSnapshotHistoryWindowInSeconds=10"), newCounts(t)
+	for seed := *first; seed < *first+*seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := newRoute(seed)
+			r.partitions, r.twins, r.skipsLoss = 3, true, true
+			s := startSite(t, r, cluster, c)
+			s.settle()
+			for _, step := range []fault{
+				{"sink is behind", func(s *site) { s.whileStopped("sink", func() { s.writeSome(300) }) }},
+				{"history lost", (*site).loseHistory},
+				{"collection dropped", (*site).dropCollection},
+				{"partitions added", (*site).addPartitions},
+			} {
+				step.inject(s)
+				s.checkOrRepair(step.name)
+			}
+		})
+	}
+}
+
+func (s *site) writeSome(steps int) {
+	for range steps {
+		s.step()
+	}
+}
+
+// request repeats a request until the worker accepts it.
+func (s *site) request(method, path string) {
+	s.t.Helper()
+	rig.Eventually(s.t, method+" "+path, func(context.Context) error {
+		if status, text := s.worker.Request(method, "/connectors/"+path, nil); status == 0 || status >= http.StatusMultipleChoices {
+			return fmt.Errorf("%d %s", status, text)
+		}
+		return nil
+	})
+}
+
+func (s *site) whileStopped(connector string, do func()) {
+	s.t.Helper()
+	s.request("PUT", connector+"/stop")
+	rig.Wait(s.t, "the stop", func() bool {
+		status := s.worker.Status(connector)
+		return strings.Contains(status, "STOPPED") && strings.Contains(status, `"tasks":[]`)
+	})
+	do()
+	s.request("PUT", connector+"/resume")
+}
+
+func (s *site) loseHistory() {
+	s.whileStopped("source", func() {
+		const historyLost = 286
+		s.writeSome(200)
+		stopped, filler := s.now(), doc("text", strings.Repeat("x", 100_000))
+		rig.Wait(s.t, "the oplog to roll over", func() bool {
+			ctx, database := s.t.Context(), s.client.Database(s.database("a"))
+			_, err := database.Collection("weir_offsets").InsertMany(ctx, []bson.D{filler, filler, filler}) // no source reads it
+			stream, failed := database.Watch(ctx, bson.A{doc("$match", doc("none", true))}, options.ChangeStream().SetStartAtOperationTime(&stopped))
+			if failed == nil {
+				_, _ = stream.TryNext(ctx), stream.TryNext(ctx) // the first response of a mongos is empty
+				failed = errors.Join(err, stream.Err(), stream.Close(ctx))
+			}
+			lost, ok := errors.AsType[mongo.ServerError](failed)
+			return ok && lost.HasErrorCode(historyLost)
+		})
+	})
+}
+
+func (s *site) drop(c *mongo.Collection) {
+	rig.Eventually(s.t, "drop "+c.Name(), func(ctx context.Context) error { return c.Drop(ctx) })
+}
+
+func (s *site) dropCollection() {
+	n := pick(s.faultRand, s.captured()...)
+	s.drop(s.collection(n))
+	s.collections = slices.DeleteFunc(s.collections, func(other namespace) bool { return other == n })
+	s.create(n, s.sizes[n])
+	s.writeSome(100)
+}
+
+func (s *site) addPartitions() {
+	s.whileStopped("sink", func() {
+		// A sink takes no partition for a new one in its first seconds.
+		must(s.target.Client.Database(s.database("copy")).Collection("weir_offsets").UpdateMany(s.t.Context(), doc(), doc("$unset", doc("since", ""))))
+		s.writeSome(200)
+		rig.Eventually(s.t, "add partitions", func(ctx context.Context) error {
+			var topics []string
+			for _, n := range s.captured() {
+				topics = append(topics, n.topic())
+			}
+			_, err := kadm.NewClient(s.kafka).UpdatePartitions(ctx, s.partitions+2, topics...)
+			return err
+		})
+		s.request("POST", "source/restart?includeTasks=true") // its producer would notice them only after minutes
+		s.writeSome(200)
+	})
+}
+
+// settle waits until the sink has written all changes so far, and the snapshot.
+func (s *site) settle() {
+	s.t.Helper()
+	s.awaitMarker(s.mark())
+	s.await(func(context.Context) error {
+		if _, offsets := s.worker.Request("GET", "/connectors/source/offsets", nil); strings.Contains(offsets, `"copy"`) {
+			return errors.New("the snapshot is unfinished")
+		}
+		return nil
+	})
+	s.awaitSink(s.read("seed"))
+}
+
+type condition struct{ Code, Table, Severity string }
+
+func (s *site) conditions() (all []condition) {
+	s.t.Helper()
+	for _, connector := range []string{"source", "sink"} {
+		var status struct{ Conditions []condition }
+		if err := json.Unmarshal([]byte(s.worker.Status(connector)), &status); err != nil {
+			s.t.Fatal(err)
+		}
+		for _, c := range status.Conditions {
+			c.Table = strings.TrimPrefix(c.Table, s.database("copy")+".")
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// differences returns a document that differs for each topic that has one. It ignores the order of fields.
+func (s *site) differences() map[string]identity {
+	s.t.Helper()
+	copied, original, found := must(s.readCopy(s.t.Context(), s.target.Client)), must(s.readSource(s.t.Context())), map[string]identity{}
+	for _, documents := range []content{copied, original} {
+		for id := range documents {
+			if copied[id] == nil || original[id] == nil || !bytes.Equal(sorted(copied[id]), sorted(original[id])) {
+				found[id.topic] = id
+			}
+		}
+	}
+	return found
+}
+
+// checkNoneDiffers fails if the status says of a copy that it differs.
+func (s *site) checkNoneDiffers() {
+	s.t.Helper()
+	if all := s.conditions(); slices.ContainsFunc(all, func(c condition) bool { return c.Severity == "data_differs" }) {
+		s.t.Fatalf("the copies are equal, but have the conditions %v", all)
+	}
+}
+
+func (s *site) checkOrRepair(step string) {
+	s.t.Helper()
+	s.settle()
+	differences, conditions := s.differences(), s.conditions()
+	s.t.Logf("%s: %v differ, with the conditions %v", step, differences, conditions)
+	for topic, id := range differences {
+		if !slices.ContainsFunc(conditions, func(c condition) bool { return c.Table == topic || c.Code == "changes_lost" }) {
+			s.t.Fatalf("%v differs in silence", id)
+		}
+	}
+	if len(differences) == 0 {
+		s.checkNoneDiffers()
+		s.counts.add(step + ": equal")
+		return
+	}
+	s.whileStopped("source", func() {
+		s.awaitSink(s.read("seed"))
+		for _, n := range s.captured() {
+			s.drop(s.target.Client.Database(s.database("copy")).Collection(n.topic()))
+		}
+		s.request("POST", "sink/restart?includeTasks=true")
+		s.request("DELETE", "source/offsets")
+	})
+	if s.settle(); len(s.differences()) > 0 {
+		s.t.Fatalf("after the remedy, %v differ", s.differences())
+	}
+	s.checkNoneDiffers()
+	s.counts.add(step + ": repaired")
+}
