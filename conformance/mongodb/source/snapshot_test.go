@@ -56,12 +56,12 @@ func TestOutboxKeepsItsMessagesDuringTheSnapshot(t *testing.T) {
 }
 
 func TestSnapshotAtALaterTimeSendsInsertsAhead(t *testing.T) {
-	f := newFixture(t)
+	f := fixtureOn(t, rig.StartMongoDB(t, 1))
 	f.insert("c", `{_id: 1}, {_id: 2}`)
 	task := f.task(config{"poll.max.batch.size": 1, "pipeline": `[{$match: {operationType: {$ne: "delete"}}}]`}).MustStart()
 	want(t, task, "c insert {_id: 1}")
 	task.Stop()
-	delete(task.Offset, "last_read") // as if that time had expired
+	f.runIn("admin", `{configureFailPoint: "failCommand", mode: {times: 1}, data: {failCommands: ["aggregate"], errorCode: 239}}`) // SnapshotTooOld
 	f.update("c", "2", `{$set: {n: 1}}`)
 	f.insert("c", `{_id: 3}`)
 	f.run(`{delete: "c", deletes: [{q: {_id: 3}, limit: 1}]}`)

@@ -42,8 +42,8 @@ func conditionTypes() []plugin.ConditionType {
 		copyAgain = "stop the source, let the sink catch up, rename or drop all collections that the source feeds (but not weir_offsets), " +
 			"restart the sink's tasks, reset the source's offsets, and resume it with startup.mode=copy_existing."
 		snapshot = "let the sink catch up, rename or drop the collection, restart the sink's tasks, and take a snapshot of each table that it has."
-		either   = "If the copy differs, let the sink catch up, rename or drop the collection, and have the source send all of it again. " +
-			"Otherwise dismiss this condition."
+		either   = "If the copy differs, let the sink catch up, rename or drop the collection, and have the source send all of it again; " +
+			"before a reset of the source, do that for all collections that it feeds. Then dismiss this condition."
 	)
 	differs := func(code, doc, remedy string) plugin.ConditionType {
 		return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: remedy}

@@ -108,3 +108,14 @@ func TestManyNamespacesAllCountAsSent(t *testing.T) {
 		t.Error(g.sent)
 	}
 }
+
+// A change of the rule would send the documents twice that were inserted since the snapshot's last read.
+func TestSnapshotOfAnEarlierReleaseStillOmitsEvents(t *testing.T) {
+	s := &source{settings: mustSettings(t, map[string]string{"startup.mode": "copy_existing", "publish.full.document.only": "true"})}
+	if !s.omitsEvents() {
+		t.Error("an offset without the field startup keeps the events")
+	}
+	if s.origin = s.newOrigin(); s.omitsEvents() {
+		t.Error("a new snapshot omits the events")
+	}
+}
