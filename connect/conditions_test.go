@@ -18,7 +18,7 @@ type reporter chan plugin.Conditions
 func (r reporter) connector() plugin.Connector {
 	return plugin.Connector{
 		Class: "Reporter", Keys: []plugin.Key{{Name: "password", Type: plugin.Secret}, {Name: "other"}},
-		Conditions: []plugin.ConditionType{{Code: "lost", Severity: plugin.DataDiffers, Remedy: "Copy it again."}},
+		Conditions: []plugin.ConditionType{{Code: "lost", Severity: plugin.DataDiffers, Remedy: "Copy it again."}, {Code: "past", Lasting: true}},
 		Source: func(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 			select {
 			case r <- t.Conditions:
@@ -75,11 +75,13 @@ func TestConditionsLastUntilTheirCauseIsGone(t *testing.T) {
 	nextRun("lost/a lost/b lost/c").Raise(advice)
 	config["other"] = "x"
 	u.want(200, "PUT", "/connectors/c/config", config)
-	nextRun("lost/a lost/b lost/c")
+	nextRun("lost/a lost/b lost/c").Raise(plugin.TaskCondition{Code: "past"})
+	u.want(204, "POST", "/connectors/c/tasks/0/restart", nil)
+	nextRun("lost/a lost/b lost/c past/")
 	u.want(404, "DELETE", "/connectors/c/conditions?code=lost&table=z", nil)
 	u.want(404, "DELETE", "/connectors/none/conditions?code=lost", nil)
 	u.want(200, "DELETE", "/connectors/c/conditions?code=lost&table=b", nil)
-	nextRun("lost/a lost/c")
+	nextRun("lost/a lost/c past/")
 
 	u.want(204, "PUT", "/connectors/c/stop", nil)
 	u.waitForStatus("c", "STOPPED", `"note":"Table a differs`)

@@ -17,6 +17,8 @@ type ConditionType struct {
 	Severity Severity
 	Doc      string // one sentence on the cause
 	Remedy   string // what to do, in whole sentences
+	// Lasting marks [Advice] about something past, which a task cannot find again. Like [DataDiffers], it outlasts a restart by the user.
+	Lasting bool
 }
 
 // TaskCondition is something that a user must know about a task although it runs. Code, Table and Column identify it within the connector.
@@ -31,7 +33,7 @@ type TaskCondition struct {
 // Conditions holds the conditions of a connector, which all of its tasks share. It may be used from any goroutine.
 //
 // A condition outlasts restarts, so a task must clear it when it finds that the cause is gone. The worker clears all when the connector's
-// offsets are reset. It also clears the advice when a user restarts the task or changes the configuration, so a task raises that again in each run.
+// offsets are reset. It also clears advice that is not lasting when a user restarts the task or changes the configuration, so a task raises that again in each run.
 type Conditions interface {
 	// Raise adds a condition or replaces its texts, and returns when that is durable. Call it before the records that caused it are
 	// committed. It is cheap if nothing changes.

@@ -23,11 +23,11 @@ func Common() []plugin.ConditionType {
 			Remedy: "Raise the topic's retention.ms or retention.bytes. If it has the changes of a table, " + rebuild,
 		},
 		{
-			Code: TopicStartsLate, Severity: plugin.Advice, Doc: "A sink has begun to read a topic from which retention had already deleted records.",
+			Code: TopicStartsLate, Severity: plugin.Advice, Lasting: true, Doc: "A sink has begun to read a topic from which retention had already deleted records.",
 			Remedy: "If the target must have those records, send them again, as with a new snapshot. Then dismiss this condition.",
 		},
 		{
-			Code: TopicRecreated, Severity: plugin.Advice, Doc: "A sink reads a topic from its start again, because it was re-created or truncated.",
+			Code: TopicRecreated, Severity: plugin.Advice, Lasting: true, Doc: "A sink reads a topic from its start again, because it was re-created or truncated.",
 			Remedy: "If the sink had not read all of the old records, send them again, as with a new snapshot. Then dismiss this condition.",
 		},
 		{
@@ -49,9 +49,6 @@ func Common() []plugin.ConditionType {
 		},
 	}
 }
-
-// IsAboutThePast reports whether a code is advice that a task cannot find again, so that a restart must not clear it.
-func IsAboutThePast(code string) bool { return code == TopicStartsLate || code == TopicRecreated }
 
 // Remark is a [plugin.RemarkError] with which a transform also raises a condition.
 type Remark struct {

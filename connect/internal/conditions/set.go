@@ -60,8 +60,8 @@ func ID(c plugin.TaskCondition) condition.ID {
 func Complete(c plugin.TaskCondition, types []plugin.ConditionType) condition.Condition {
 	whole := condition.Condition{ID: ID(c), Severity: condition.Advice, Text: c.Text, Remedy: c.Remedy}
 	if i := slices.IndexFunc(types, func(t plugin.ConditionType) bool { return t.Code == c.Code }); i >= 0 {
-		if types[i].Severity == plugin.DataDiffers {
-			whole.Severity = condition.DataDiffers
+		if whole.Lasting = types[i].Lasting; types[i].Severity == plugin.DataDiffers {
+			whole.Severity, whole.Lasting = condition.DataDiffers, true
 		}
 		if c.Remedy == "" {
 			whole.Remedy = types[i].Remedy

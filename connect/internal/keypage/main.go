@@ -130,7 +130,11 @@ func connectorPage(x *plugin.Connector) string {
 func (p *page) conditions(types []plugin.ConditionType) {
 	p.text.WriteString("\n| code | severity | cause | remedy |\n|---|---|---|---|\n")
 	for _, t := range types {
-		fmt.Fprintf(&p.text, "| `%s` | %s | %s | %s |\n", t.Code, strings.ReplaceAll(string(t.Severity), "_", " "), markdown.Escape(t.Doc), markdown.Escape(t.Remedy))
+		severity := strings.ReplaceAll(string(t.Severity), "_", " ")
+		if t.Lasting {
+			severity = "lasting " + severity
+		}
+		fmt.Fprintf(&p.text, "| `%s` | %s | %s | %s |\n", t.Code, severity, markdown.Escape(t.Doc), markdown.Escape(t.Remedy))
 	}
 }
 

@@ -151,7 +151,7 @@ func (w *Worker) clearConditions(ctx context.Context, name string, match func(co
 // clearAdvice must precede the request that restarts the tasks, which raise again what still applies.
 func (w *Worker) clearAdvice(ctx context.Context, name string, restarts func(task int) bool) error {
 	_, err := w.clearConditions(ctx, name, func(c condition.Condition) bool {
-		return c.Severity == condition.Advice && !conditions.IsAboutThePast(c.Code) && restarts(c.Task)
+		return !c.Lasting && restarts(c.Task)
 	})
 	return err
 }

@@ -22,6 +22,7 @@ type Condition struct {
 	Text     string `json:"text"`
 	Remedy   string `json:"remedy,omitempty"`
 	Task     int    `json:"task"` // that has raised it
+	Lasting  bool   `json:"lasting,omitempty"`
 }
 
 // ID identifies a condition within its connector.

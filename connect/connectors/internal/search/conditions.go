@@ -24,7 +24,7 @@ func conditionTypes() []plugin.ConditionType {
 			Remedy: "Write to a new index, take a snapshot of the source table, and dismiss this condition.",
 		},
 		{
-			Code: sameDimensions, Severity: plugin.Advice, Doc: "A time series has skipped records as duplicates.",
+			Code: sameDimensions, Severity: plugin.Advice, Lasting: true, Doc: "A time series has skipped records as duplicates.",
 			Remedy: "Unless they were redelivered, add a dimension that tells them apart.",
 		},
 		{Code: narrowMapping, Severity: plugin.Advice, Doc: "A column was widened after its field was mapped.", Remedy: "Write to a new index."},

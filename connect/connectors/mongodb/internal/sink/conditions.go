@@ -51,6 +51,9 @@ func conditionTypes() []plugin.ConditionType {
 	advice := func(code, doc, remedy string) plugin.ConditionType {
 		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
 	}
+	lasting := func(code, doc, remedy string) plugin.ConditionType {
+		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy, Lasting: true}
+	}
 	return []plugin.ConditionType{
 		differs(documentsMissing, "An update without a fullDocument has found no document.", "To rebuild the copy, "+copyAgain),
 		differs(updateMisfit, "The changed fields of an update do not fit the stored document.", "To rebuild the copy, "+copyAgain),
@@ -60,14 +63,14 @@ func conditionTypes() []plugin.ConditionType {
 		differs(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.", "To rebuild the copy, "+snapshot),
 		differs(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
 			"Set REPLICA IDENTITY FULL on the source table. Then "+snapshot),
-		advice(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
+		lasting(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
 			"change.data.capture.dates=exact keeps all digits, as numbers or text. Take a snapshot after you set it."),
-		advice(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
+		lasting(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
 			"Take a snapshot of the table."),
-		advice(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.", "To rebuild the copy, "+snapshot),
-		advice(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.", either),
-		advice(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.", either),
-		advice(partitionsAdded, "A topic has new partitions, so a key's later records may be applied before its earlier ones.",
+		lasting(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.", "To rebuild the copy, "+snapshot),
+		lasting(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.", either),
+		lasting(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.", either),
+		lasting(partitionsAdded, "A topic has new partitions, so a key's later records may be applied before its earlier ones.",
 			"Nothing differs if the sink had caught up, and no records were written meanwhile. "+either),
 		advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
 			"Transactions need a replica set, which may have one member, and an ordinary collection."),

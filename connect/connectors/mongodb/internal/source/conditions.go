@@ -44,8 +44,11 @@ func conditionTypes(connector string) []plugin.ConditionType {
 		differs(snapshotAbandoned, "startup.mode was changed during the snapshot."),
 		differs(collectionDropped, "A collection with documents was dropped, which sends no deletes."),
 		differs(collectionRenamed, "A collection with documents was renamed or replaced, which sends no deletes or inserts."),
-		advice(changesRepeated, "A snapshot could not read a collection at the time that it needed, so it repeats changes that were sent as events.",
-			"A copy ends equal if updates have their whole documents. To send each change once, raise minSnapshotHistoryWindowInSeconds, "+again),
+		{
+			Code: changesRepeated, Severity: plugin.Advice, Lasting: true,
+			Doc:    "A snapshot could not read a collection at the time that it needed, so it repeats changes that were sent as events.",
+			Remedy: "A copy ends equal if updates have their whole documents. To send each change once, raise minSnapshotHistoryWindowInSeconds, " + again,
+		},
 		advice(restoreUnverified, "The task knows of no change by which to recognize a server that was restored from a backup.",
 			"Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."),
 		advice(startIgnored, "startup.mode or its keys were changed after the connector had sent records.", "Set them back. To apply them instead, "+again),

@@ -53,6 +53,10 @@ func advice(code, doc, remedy string) plugin.ConditionType {
 	return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
 }
 
+func lasting(code, doc, remedy string) plugin.ConditionType {
+	return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy, Lasting: true}
+}
+
 // Types returns all conditions.
 func Types() []plugin.ConditionType { return append(rowConditions(), setupConditions()...) }
 
@@ -72,17 +76,17 @@ func rowConditions() []plugin.ConditionType {
 		differs(TextAsNumber, "A column of integers has stored text such as 007 as a number.",
 			"Give the column a text type, take a snapshot of the source table, and then dismiss this condition."),
 		differs(LongValueMissing, "A new row lacks a long value that its record omitted as unchanged.", fullIdentityAdvice),
-		advice(LongValueUncertain, "A record omits a long value, and the sink cannot check that its row has it.", fullIdentityAdvice),
-		advice(ColumnNotFilled, "A column was added, and the records do not say what the older rows have in it.",
+		lasting(LongValueUncertain, "A record omits a long value, and the sink cannot check that its row has it.", fullIdentityAdvice),
+		lasting(ColumnNotFilled, "A column was added, and the records do not say what the older rows have in it.",
 			"If the source's rows have values, take a snapshot."),
-		advice(KeyCollation, "The collation of a key column takes different texts for equal.",
+		lasting(KeyCollation, "The collation of a key column takes different texts for equal.",
 			"If the source has such keys, give the column a binary collation without padding, and take a snapshot."),
-		advice(Base64AsBytes, "A binary column gets the characters of text that looks like base64.",
+		lasting(Base64AsBytes, "A binary column gets the characters of text that looks like base64.",
 			"To store the bytes, set schemas.enable=true for the converters, and take a snapshot."),
-		advice(Base64AsText, "A text column gets text without a schema that looks like an encoded decimal or bytes.",
+		lasting(Base64AsText, "A text column gets text without a schema that looks like an encoded decimal or bytes.",
 			"If it is, set schemas.enable=true for the converters or decimal.handling.mode=string for the source, "+
 				"drop the table and take a snapshot."),
-		advice(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
+		lasting(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
 			rebuildAdvice),
 	}
 }
