@@ -125,7 +125,7 @@ func TestExtractNewRecordState(t *testing.T) {
 		for range 2 { // the second time from the cache
 			r := *c.record
 			next, err := x(&r)
-			if _, raised := errors.AsType[conditions.Remark](err); raised != (c.name == "truncate") || err != nil && !raised {
+			if _, raised := errors.AsType[conditions.RemarkError](err); raised != (c.name == "truncate") || err != nil && !raised {
 				t.Errorf("%s %q: %v", c.name, c.settings, err)
 			} else if got := show(t, next); got != c.want {
 				t.Errorf("%s %q:\n got %s\nwant %s", c.name, c.settings, got, c.want)

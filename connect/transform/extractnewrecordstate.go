@@ -153,7 +153,7 @@ func droppedTruncation(r *plugin.Record, change plugin.Struct) error {
 		return nil
 	}
 	text := "The table of topic " + r.Topic + " was truncated, and ExtractNewRecordState has dropped that event, so copies keep the old rows."
-	return conditions.Remark{
+	return conditions.RemarkError{
 		RemarkError: plugin.RemarkError{Level: slog.LevelWarn, Text: text},
 		Condition:   plugin.TaskCondition{Code: conditions.TruncationDropped, Table: r.Topic, Text: text},
 	}

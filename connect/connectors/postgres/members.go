@@ -48,7 +48,7 @@ func (s *source) checkMembers(ctx context.Context) error {
 	// The stream reports a missing publication as soon as it loses a change, and start may still create it.
 	// After a gap, offsets keep the old members until the snapshot starts, so that a restart detects the gap too.
 	if p == nil || s.pendingGap != nil {
-		return nil
+		return nil //nolint:nilerr // the snapshot that follows deals with the gap
 	}
 	s.recordNames(p.Tables)
 	members, changes := s.members.Update(p.OID, p.Tables)

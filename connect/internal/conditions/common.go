@@ -50,12 +50,12 @@ func Common() []plugin.ConditionType {
 	}
 }
 
-// Remark is a [plugin.RemarkError] with which a transform also raises a condition.
-type Remark struct {
+// RemarkError is a [plugin.RemarkError] with which a transform also raises a condition.
+type RemarkError struct {
 	plugin.RemarkError
 
 	Condition plugin.TaskCondition
 }
 
 // Unwrap returns the plain remark.
-func (r Remark) Unwrap() error { return r.RemarkError }
+func (r RemarkError) Unwrap() error { return r.RemarkError }

@@ -34,7 +34,7 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 		next, err := s.Process(r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
 			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
-			if raised := (conditions.Remark{}); errors.As(err, &raised) {
+			if raised := (conditions.RemarkError{}); errors.As(err, &raised) {
 				p.raise(raised.Condition)
 			}
 			err = nil

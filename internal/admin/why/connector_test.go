@@ -4,9 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/kafka/condition"
-
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
 func TestConditionsAreFindingsInAnyState(t *testing.T) {

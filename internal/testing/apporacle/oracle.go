@@ -131,6 +131,9 @@ func Run(t *testing.T, world World, seed uint64, options Options) {
 	if len(chain)+len(lone) == 0 {
 		t.Fatalf("there is no step in %q", options.Steps)
 	}
+	if seed%10 == 0 && options.Steps == "" { // or hardly any app would run alone
+		chain = slices.DeleteFunc(chain, func(s step) bool { return s.needs&upstream != 0 })
+	}
 	if len(chain) > 0 {
 		rng.Shuffle(len(chain), func(i, j int) { chain[i], chain[j] = chain[j], chain[i] })
 		chain = chain[:min(len(chain), stepsPerRun)]
@@ -258,6 +261,9 @@ func (r *run) relayedQueries() []query {
 // chooseApps puts relays before the main app, and the rollup behind it.
 func (r *run) chooseApps(needs need) {
 	relays, input := r.rng.IntN(5)/2, events
+	if needs&upstream == 0 && r.rng.IntN(2) == 0 {
+		relays = 0
+	}
 	if needs&upstream != 0 || len(r.relayedQueries()) > 0 {
 		relays = max(relays, 1)
 	}

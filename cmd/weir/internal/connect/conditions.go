@@ -27,10 +27,10 @@ func countConditions(sorted []condition.Condition) string {
 // appendConditions prints the conditions of connectors below their table. In JSON, the statuses have them.
 func (c *commands) appendConditions(all ...connectorStatus) error {
 	var lines []string
-	for i := range all {
-		for n, x := range all[i].Conditions {
-			lines = append(lines, "", fmt.Sprintf("%s: %s (%s): %s", all[i].Name, strings.ReplaceAll(x.Severity, "_", " "), x.Code, x.Text))
-			if rest := all[i].Conditions[n+1:]; x.Remedy != "" && (len(rest) == 0 || rest[0].Remedy != x.Remedy) {
+	for _, s := range all {
+		for n, x := range s.Conditions {
+			lines = append(lines, "", fmt.Sprintf("%s: %s (%s): %s", s.Name, strings.ReplaceAll(x.Severity, "_", " "), x.Code, x.Text))
+			if rest := s.Conditions[n+1:]; x.Remedy != "" && (len(rest) == 0 || rest[0].Remedy != x.Remedy) {
 				lines = append(lines, "  "+x.Remedy)
 			}
 		}

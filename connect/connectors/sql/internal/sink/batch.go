@@ -184,7 +184,7 @@ func (s *sink) appendRow(ctx context.Context, b *batch, t *table, r *record, rem
 			b.changes = append(b.changes, c)
 		}
 	}
-	if err == nil && r.placed.check && r.kind != truncate {
+	if err == nil && r.placed.store && r.kind != truncate {
 		s.addPosition(b, b.changes[len(b.changes)-1], r)
 	}
 	return err

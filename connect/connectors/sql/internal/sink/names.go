@@ -54,12 +54,19 @@ func (s *sink) claimForSource(ctx context.Context, t database.Table, target stri
 	if err := s.loadState(ctx, key, &merged); err != nil {
 		return err
 	}
-	if !merged && slices.Contains(s.history.resumed, from.Origin.SourceTopic) {
+	if !merged && s.hasMerged(from.Origin.SourceTopic) {
 		if merged, err = true, s.saveState(ctx, key, true); err != nil {
 			return err
 		}
 	}
 	return s.shareTable(t, from, other, name, !merged && len(s.names.SourceFields) > 0 && from.Topic == from.Origin.SourceTopic)
+}
+
+// hasMerged reports whether an earlier release has written a topic into its table beside others, or two with the same table name.
+func (s *sink) hasMerged(topic string) bool {
+	table := topic[max(strings.LastIndexByte(topic, '.'), 0):]
+	alike := slices.DeleteFunc(slices.Clone(s.history.resumed), func(other string) bool { return !strings.HasSuffix(other, table) })
+	return len(alike) > 1 || slices.Contains(alike, topic)
 }
 
 // mergedKey is followed by a table. The value is true if an earlier release has written several source tables into it.

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
@@ -85,10 +87,11 @@ type tableOrder struct {
 	keySchema *plugin.Schema
 	keyTypes  string
 
-	opened    bool                // the positions table has been read
-	newest    position            // the greatest of each field among the stored positions
-	truncated map[string]position // by source table
-	unpruned  int                 // positions that were stored since the last pruning
+	opened    bool                   // the positions table has been read
+	newest    position               // the greatest of each field among the stored positions
+	truncated map[string]rowPosition // by source table
+	emptied   map[string]bool        // the source tables whose last event was a truncation
+	unpruned  int                    // positions that were stored since the last pruning
 
 	rows []placedRow // of the batch
 }
@@ -138,14 +141,14 @@ func (s *sink) orderOf(ctx context.Context, b *batch, name database.Table, from 
 	}
 	committed := s.orders[name]
 	if committed == nil {
-		committed = &tableOrder{name: name, tableSources: tableSources{Partitions: map[string]int32{}}, truncated: map[string]position{}}
+		committed = &tableOrder{name: name, tableSources: tableSources{Partitions: map[string]int32{}}, truncated: map[string]rowPosition{}, emptied: map[string]bool{}}
 		if err := s.loadSources(ctx, committed, from); err != nil {
 			return nil, err
 		}
 	}
 	o := new(*committed)
 	o.inputs, o.Tables = slices.Clone(o.inputs), slices.Clone(o.Tables)
-	o.Partitions, o.truncated = maps.Clone(o.Partitions), maps.Clone(o.truncated)
+	o.Partitions, o.truncated, o.emptied = maps.Clone(o.Partitions), maps.Clone(o.truncated), maps.Clone(o.emptied)
 	assigned := s.assigned.get()
 	for topic, before := range o.Partitions {
 		// The producer may have used the new number before the task heard of it. A multiple moves rows only to new partitions.
@@ -252,8 +255,7 @@ type placement struct {
 	source string // the source table; only with truncate.enabled
 	at     position
 	exact  bool // keyorder.go is not needed
-	check  bool // a newer change of the row may have been applied
-	store  bool
+	store  bool // and compare it, since a newer change of the row may have been applied
 }
 
 // place sets r.placed. It reports whether the record is older than a truncation that has been applied.
@@ -269,11 +271,15 @@ func (s *sink) place(
 	}
 	in, p := s.inputOf(o, from), &r.placed
 	p.order, p.input = o, in.name
+	if len(o.inputs) > 1 && in.isSetBack(from, e) {
+		s.raise(codes.RowsOutOfOrder, name, "", "may have outdated rows or lack some, because the clock of the source's worker has gone back")
+	}
 	p.at, p.exact = o.advance(in, from, e)
 	if s.truncates {
-		p.source = s.sourceOf(ctx, o, e)
+		p.source = s.sourceOf(ctx, o, in.Topic, e)
+		delete(o.emptied, p.source)
 	}
-	if err := s.chooseStorage(ctx, e, r); err != nil {
+	if err := s.chooseStorage(ctx, r); err != nil {
 		return false, err
 	}
 	if !p.store && r.kind != truncate {
@@ -282,29 +288,37 @@ func (s *sink) place(
 	if p.at.before(o.doubtful) {
 		s.raise(codes.RowsOutOfOrder, name, "", "may have outdated rows, because partitions were added while the sink was behind on several")
 	}
-	return s.truncates && e.Envelope && p.at.before(o.truncated[p.source]), nil
+	mark := o.truncated[p.source] // its own partition has the true order
+	return s.truncates && e.Envelope && mark.input != p.input && p.at.before(mark.at), nil
+}
+
+// isSetBack reports whether a new event is so much older than the last one that their order among other partitions is unknown.
+func (in *input) isSetBack(from *plugin.Record, e *changeevent.Event) bool {
+	created, _ := e.Created()
+	return created != 0 && from.Offset > in.offset && in.at.created-created > time.Second.Nanoseconds()
 }
 
 // chooseStorage decides whether the position of a placed record is compared and stored.
-func (s *sink) chooseStorage(ctx context.Context, e *changeevent.Event, r *record) error {
+func (s *sink) chooseStorage(ctx context.Context, r *record) error {
 	p, o := &r.placed, r.placed.order
 	if !s.needsPositions(o) && (r.movedKey.IsNull() || len(o.inputs) == 1) { // see [sink.hasPassedKey]
 		return nil
 	}
 	err := s.openPositions(ctx, o)
-	p.check = s.positions != nil
-	p.exact = p.exact && p.check
-	// The changes before a snapshot end with the row that it has read, so their order does not matter to it.
-	p.store = p.check && (s.truncates || !e.IsRead || o.isMerged())
+	p.store = s.positions != nil
+	p.exact = p.exact && p.store
 	return err
 }
 
-// sourceOf returns the source table of an event, or "" if it does not name one.
-func (s *sink) sourceOf(ctx context.Context, o *tableOrder, e *changeevent.Event) string {
+// sourceOf returns the source table of an event, or "" if it does not name one. A topic that is named after the table stands for it, since
+// the topic outlasts a move to a database with another name.
+func (s *sink) sourceOf(ctx context.Context, o *tableOrder, topic string, e *changeevent.Event) string {
 	if !e.Envelope {
 		return ""
 	}
-	s.route = e.AppendTable(s.route[:0])
+	if s.route = e.AppendTable(s.route[:0]); isNamedAfter(topic, s.route) {
+		s.route = append(s.route[:0], topic...)
+	}
 	for _, known := range o.Tables {
 		if known == string(s.route) {
 			return known
@@ -315,6 +329,18 @@ func (s *sink) sourceOf(ctx context.Context, o *tableOrder, e *changeevent.Event
 	}
 	o.Tables, o.unsaved = append(o.Tables, string(s.route)), true
 	return string(s.route)
+}
+
+// isNamedAfter reports whether a topic ends with a table and its schema or database, which are the last parts of a path.
+func isNamedAfter(topic string, path []byte) bool {
+	for range 2 {
+		dot, slash := strings.LastIndexByte(topic, '.'), bytes.LastIndexByte(path, '/')
+		if dot < 0 || topic[dot+1:] != string(path[slash+1:]) {
+			return false
+		}
+		topic, path = topic[:dot], path[:max(slash, 0)]
+	}
+	return true
 }
 
 // saveSources stores the sources that a batch has added. It is called before the batch is written.

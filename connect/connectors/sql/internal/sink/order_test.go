@@ -209,8 +209,7 @@ func TestTablesOfTwoSchemasShareATableOnlyOnRequest(t *testing.T) {
 		var err error
 		for id, schema := range []string{"public", "auth"} {
 			r := l.add(schema, 0, "c", id, "x")
-			source := structOf("", "schema", schema, "table", "users")
-			r.Value.Schema.Fields[2].Schema, r.Value.Data.(plugin.Struct)[2] = source.Schema, source.Data
+			setSource(r, "schema", schema, "table", "users")
 			if c.route != "" {
 				r.Topic = c.route
 			}
@@ -219,5 +218,87 @@ func TestTablesOfTwoSchemasShareATableOnlyOnRequest(t *testing.T) {
 		if (err != nil) != c.stops || c.stops && !strings.Contains(err.Error(), "of both public/users and auth/users") || e.codes() != c.codes {
 			t.Errorf("%s: got %v and the conditions %q", name, err, e.codes())
 		}
+	}
+}
+
+// setSource replaces the source of an event.
+func setSource(r *plugin.Record, fields ...any) *plugin.Record {
+	source := structOf("", fields...)
+	r.Value.Schema.Fields[2].Schema, r.Value.Data.(plugin.Struct)[2] = source.Schema, source.Data
+	return r
+}
+
+func TestOrderKeepsWhatArrivalHasGotRight(t *testing.T) {
+	t.Parallel()
+	const merged, truncating = "topics.to.tables.mapping=db.a:t,db.b:t,db.s.a:t", "truncate.enabled=true"
+	for name, c := range map[string]struct {
+		settings []string
+		records  func(l *changeLog) []*plugin.Record
+		want     string
+	}{
+		"topics with different columns": {[]string{merged}, func(l *changeLog) []*plugin.Record {
+			older, newer := l.add("a", 0, "c", 1, "x"), l.add("b", 0, "c", 1, "y")
+			newer.Value.Schema.Fields[1].Schema.Fields[1].Name = "w"
+			return []*plugin.Record{newer, older}
+		}, "t(id,w,v): 1 y x"},
+		"a database with another name": {[]string{merged, truncating}, func(l *changeLog) []*plugin.Record {
+			in := func(db string, r *plugin.Record) *plugin.Record {
+				return setSource(r, "db", db, "schema", "s", "table", "a")
+			}
+			return []*plugin.Record{in("old", l.add("s.a", 0, "c", 1, "x")), in("new", l.add("s.a", 0, "t", 0, "")), in("new", l.add("s.a", 0, "c", 2, "y"))}
+		}, "t(id,v): 2 y"},
+		"all sources of a table without a key": {
+			[]string{merged, truncating, "insert.mode=insert", "primary.key.mode=none", "delete.enabled=false"}, func(l *changeLog) []*plugin.Record {
+				return []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("b", 0, "c", 2, "x"), l.add("a", 0, "t", 0, ""), l.add("b", 0, "t", 0, ""), l.add("a", 0, "c", 3, "y")}
+			}, "t(id,v): 3 y",
+		},
+		"a snapshot before an older change": {[]string{merged}, func(l *changeLog) []*plugin.Record {
+			older := l.add("a", 0, "u", 1, "old")
+			return []*plugin.Record{l.add("a", 1, "r", 1, "new"), older}
+		}, "t(id,v): 1 new"},
+	} {
+		l, e := newChangeLog(), newEventSink(t)
+		records := c.records(l)
+		if strings.Contains(c.want, "w,") {
+			e = newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, w TEXT, v TEXT)")
+		}
+		e.resume(l, c.settings...)
+		for _, r := range records {
+			e.mustWrite(r)
+		}
+		if e.dump() != c.want || e.codes() != "" {
+			t.Errorf("%s: got %s with the conditions %q", name, e.dump(), e.codes())
+		}
+	}
+}
+
+func TestClockThatGoesBackAfterATruncation(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t)
+	l.clock = int64(time.Hour)
+	before := []*plugin.Record{l.add("a", 1, "c", 1, "x"), l.add("a", 0, "t", 0, "")}
+	l.clock = 0
+	e.resume(l, "truncate.enabled=true", "table.name.format=t")
+	e.mustWrite(before...)
+	if e.mustWrite(l.add("a", 1, "c", 2, "y")); e.codes() != codes.RowsOutOfOrder {
+		t.Errorf("got the conditions %q", e.codes())
+	}
+	e.resume(l, "truncate.enabled=true", "table.name.format=t")
+	if e.mustWrite(l.add("a", 0, "c", 3, "z")); !strings.Contains(e.dump(), "3 z") {
+		t.Errorf("a row that follows the truncation in its partition is missing: %s", e.dump())
+	}
+}
+
+func TestChangeOfKeyLeavesANewRowWithTheOldKey(t *testing.T) {
+	t.Parallel()
+	l := newChangeLog()
+	e := newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT)", "INSERT INTO t VALUES (1, 'one'), (2, 'two')",
+		"CREATE TABLE child (parent INTEGER REFERENCES t ON UPDATE CASCADE)")
+	freed, left, arrived, reused := l.add("a", 1, "d", 2, ""), l.add("a", 0, "d", 1, ""), l.add("a", 1, "c", 2, "one"), l.add("a", 0, "c", 1, "new")
+	left.Headers, arrived.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: arrived.Key}}, []plugin.Header{{Name: "__debezium.oldkey", Value: left.Key}}
+	e.url += "?foreign_keys=on"
+	e.resume(l, "table.name.format=t")
+	if e.mustWrite(left, reused, freed, arrived); !strings.Contains(e.dump(), "1 new; 2 one") {
+		t.Errorf("got %s", e.dump())
 	}
 }

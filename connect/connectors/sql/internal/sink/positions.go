@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/storedkey"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -21,7 +23,7 @@ import (
 const positionsTable = database.PositionsTable
 
 const (
-	positionColumns = "row_id, input, source, sent, created, log_position, is_partial, row_key"
+	positionColumns = "row_id, input, source, sent, created, log_position, is_partial, shape, row_key"
 
 	// The values of row_key that are not keys.
 	truncationMark = "truncation"
@@ -39,7 +41,7 @@ func positionsStatement(db *conn) string {
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + positionsTable + ` (connector VARCHAR(200)` + text + ` NOT NULL, target VARCHAR(200)` + text +
 		` NOT NULL, row_id VARCHAR(32) NOT NULL, input VARCHAR(260) NOT NULL, source TEXT` + text + ` NOT NULL, sent BIGINT NOT NULL, ` +
-		`created BIGINT NOT NULL, log_position BIGINT NOT NULL, is_partial INT NOT NULL, row_key TEXT` + text + ` NOT NULL, ` +
+		`created BIGINT NOT NULL, log_position BIGINT NOT NULL, is_partial INT NOT NULL, shape BIGINT NOT NULL, row_key TEXT` + text + ` NOT NULL, ` +
 		`PRIMARY KEY (connector, target, row_id))` + end
 }
 
@@ -48,13 +50,27 @@ type rowPosition struct {
 	id, input, source string
 	at                position
 	partial           int64  // 1 if the change lacks a long value that an older one may have
-	key               string // see [encodeKey]; "" for a deleted row, and without truncate.enabled
+	shape             int64  // a hash of the names of its fields; 0 for a deletion, and unless several topics write the table
+	key               string // see [storedkey.Encode]; "" for a deleted row, and without truncate.enabled
 }
 
 // overtakes reports whether p makes a change of the same row obsolete. Within a partition, an older change is a redelivery, and the
 // newer one follows it again.
 func (p *rowPosition) overtakes(change *rowPosition) bool {
 	return p.input != change.input && change.at.before(p.at) && change.key != truncationMark
+}
+
+// complements reports whether two changes are from topics that write different columns of a row, so that neither replaces the other.
+func (p *rowPosition) complements(change *rowPosition) bool {
+	topicOf := func(input string) string { return input[:strings.LastIndexByte(input, ':')+1] }
+	return p.shape != 0 && change.shape != 0 && p.shape != change.shape && topicOf(p.input) != topicOf(change.input)
+}
+
+func shapeOf(names []string) (hash int64) {
+	for _, name := range names { // in any order
+		hash += int64(crc32.ChecksumIEEE([]byte(name))) + 1
+	}
+	return hash
 }
 
 // repeats reports whether p is a tombstone whose delete event, which has the more exact position, was read before a restart.
@@ -66,7 +82,6 @@ func (p *rowPosition) repeats(stored *rowPosition) bool {
 type placedRow struct {
 	rowPosition
 	index int // of its record
-	store bool
 }
 
 func rowID(text []byte) string {
@@ -82,7 +97,7 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 	}
 	if s.positions == nil {
 		switch err := s.createPositions(ctx); {
-		case err != nil && s.db.PingContext(ctx) == nil:
+		case isRefusal(err):
 			s.lacksPositions = true
 			s.conditions.Raise(plugin.TaskCondition{Code: codes.OrderNotStored, Text: fmt.Sprintf("The sink cannot use the table %s (%v), so a "+
 				"truncation or added partitions can make a copy differ. Its definition is: %s.", positionsTable, err, positionsStatement(s.db))})
@@ -97,7 +112,7 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 		return err
 	}
 	for _, mark := range marks {
-		o.truncated[mark.source] = mark.at
+		o.truncated[mark.source] = mark
 	}
 	o.opened = true
 	return s.db.QueryRowContext(ctx, "SELECT coalesce(max(sent), 0), coalesce(max(created), 0)"+s.fromTarget(),
@@ -149,7 +164,7 @@ func (s *sink) readPositions(ctx context.Context, o *tableOrder, condition strin
 	rows, err := s.db.QueryContext(ctx, "SELECT "+positionColumns+s.fromTarget()+" AND "+condition,
 		append([]any{s.connector, o.target()}, params...)...)
 	all, err := database.Collect(rows, err, func(r *sql.Rows, p *rowPosition) error {
-		return r.Scan(&p.id, &p.input, &p.source, &p.at.sent, &p.at.created, &p.at.log, &p.partial, &p.key)
+		return r.Scan(&p.id, &p.input, &p.source, &p.at.sent, &p.at.created, &p.at.log, &p.partial, &p.shape, &p.key)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", positionsTable, err)
@@ -161,7 +176,7 @@ func (s *sink) readPositions(ctx context.Context, o *tableOrder, condition strin
 // which are the same whatever type the source's key had.
 func (s *sink) addPosition(b *batch, c *change, r *record) {
 	p := &r.placed
-	row := placedRow{rowPosition{input: p.input, source: p.source, at: p.at}, b.index, p.store}
+	row := placedRow{rowPosition{input: p.input, source: p.source, at: p.at}, b.index}
 	var key map[string]string
 	if s.truncates && r.kind != remove {
 		key = map[string]string{}
@@ -174,14 +189,17 @@ func (s *sink) addPosition(b *batch, c *change, r *record) {
 		}
 		value := c.valuesOf(c.rows-1, 1)[i]
 		if s.route = append(coerce.AppendText(s.route, value), 0); key != nil {
-			key[c.params[i].column.Name] = encodeParam(value)
+			key[c.params[i].column.Name] = storedkey.EncodeParam(value)
 		}
 	}
-	if row.id, row.key = rowID(s.route), encodeKey(key); len(s.route) == 0 {
+	if row.id, row.key = rowID(s.route), storedkey.Encode(key); len(s.route) == 0 {
 		row.id, row.key = rowID([]byte(keylessMark+p.input)), keylessMark
 	}
 	if r.partial {
 		row.partial = 1
+	}
+	if r.kind != remove && len(p.order.Partitions) > 1 {
+		row.shape = shapeOf(r.names)
 	}
 	p.order.rows = append(p.order.rows, row)
 }
@@ -219,10 +237,13 @@ func (s *sink) orderRows(ctx context.Context, b *batch) error {
 		for _, row := range o.rows {
 			newer, found := latest[row.id]
 			if found && s.mode != insert && newer.overtakes(&row.rowPosition) {
+				if newer.complements(&row.rowPosition) {
+					continue
+				}
 				if b.overtaken[row.index] = true; newer.partial != 0 {
 					s.raise(codes.RowsOutOfOrder, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
 				}
-			} else if row.store && !row.repeats(&newer) {
+			} else if !row.repeats(&newer) {
 				latest[row.id], changed[row.id] = row.rowPosition, true
 				o.newest.sent, o.newest.created = max(o.newest.sent, row.at.sent), max(o.newest.created, row.at.created)
 			}
@@ -244,14 +265,14 @@ func (s *sink) storePositions(b *batch, o *tableOrder, latest map[string]rowPosi
 	connector, target := any(s.connector), any(o.target())
 	for id := range ids {
 		p := latest[id]
-		c.values = append(c.values, connector, target, id, p.input, p.source, p.at.sent, p.at.created, p.at.log, p.partial, p.key)
+		c.values = append(c.values, connector, target, id, p.input, p.source, p.at.sent, p.at.created, p.at.log, p.partial, p.shape, p.key)
 	}
 	b.positions, o.unpruned = append(b.positions, c), o.unpruned+c.rows
 }
 
-// hasPassedKey reports whether the create event for the new key of a delete event may have been applied, and its row deleted since.
+// hasPassedKey reports whether the other half of a change of key, or a later change of that key, may have been applied.
 func (s *sink) hasPassedKey(ctx context.Context, p *placement, key []any) (bool, error) {
-	if !p.check {
+	if !p.store {
 		return p.order != nil && len(p.order.inputs) > 1, nil
 	}
 	var text []byte

@@ -77,10 +77,11 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 	if newKey == nil {
 		return nil
 	}
+	if passed, err := s.hasPassedKey(ctx, &r.placed, newKey); passed || err != nil { // that key may now belong to another row
+		return err
+	}
 	if r.kind != remove {
 		oldKey, newKey = newKey, oldKey
-	} else if passed, err := s.hasPassedKey(ctx, &r.placed, newKey); passed || err != nil {
-		return err
 	}
 	st, name := &statement{table: t, kind: update}, database.Quoted(s.db, t.Table)
 	key, sets := make([]field, len(r.key)), make([]string, len(r.key))

@@ -2,17 +2,13 @@ package sink
 
 import (
 	"context"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/storedkey"
 )
 
 // A truncation removes the rows that its source table had then. Other partitions may have brought newer rows already, and other source
@@ -28,21 +24,28 @@ func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record)
 	if o == nil {
 		return s.deleteAll(ctx, b, t, r)
 	}
-	o.truncated[p.source] = p.at
-	if p.store {
-		mark := rowPosition{id: rowID([]byte(truncationMark + p.source)), input: p.input, source: p.source, at: p.at, key: truncationMark}
-		o.rows = append(o.rows, placedRow{mark, b.index, true})
+	mark := rowPosition{id: rowID([]byte(truncationMark + p.source)), input: p.input, source: p.source, at: p.at, key: truncationMark}
+	if o.truncated[p.source], o.emptied[p.source] = mark, true; p.store {
+		o.rows = append(o.rows, placedRow{mark, b.index})
 	}
 	if t == nil { // older records must not create it
 		return nil
 	}
+	return s.deleteOlder(ctx, b, t, r)
+}
+
+// deleteOlder plans to delete the rows that the placed truncation r removes.
+func (s *sink) deleteOlder(ctx context.Context, b *batch, t *table, r *record) error {
+	p, o := &r.placed, r.placed.order
 	all := o.ownsUnstoredRows(p.source)
 	keys, exact, err := s.truncationKeys(ctx, p, all)
 	switch {
 	case err != nil:
 		return err
 	case o.isMerged() && (!exact || !p.store): // better to leave rows than to delete those of another table
-		exact = false
+		if exact = o.isEmptied(); exact {
+			all, err = true, s.deleteAll(ctx, b, t, r)
+		}
 	case len(keys) > 0:
 		err = s.deleteByKeys(b, t, keys, all)
 	case all:
@@ -55,6 +58,9 @@ func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record)
 	s.reportTruncation(t, p, exact && (all || !o.Mixed))
 	return err
 }
+
+// isEmptied reports whether each input has ended with the truncation of its source table.
+func (o *tableOrder) isEmptied() bool { return len(o.emptied) >= max(len(o.inputs), len(o.Tables)) }
 
 func (s *sink) reportTruncation(t *table, p *placement, exact bool) {
 	lostNewer := slices.ContainsFunc(p.order.inputs, func(in input) bool { return in.name != p.input && p.at.before(in.unstored) })
@@ -123,7 +129,7 @@ func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (k
 
 // deleteByKeys plans to delete the rows that have some keys, or all others if those are spared.
 func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) error {
-	columns, values, err := decodeKeys(keys)
+	columns, values, err := storedkey.Decode(keys)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", positionsTable, err)
 	}
@@ -131,16 +137,16 @@ func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) erro
 	empty := " AS SELECT " + list + " FROM " + name + " WHERE 1 = 0"
 	setup := []string{"CREATE TEMPORARY TABLE " + keysTable + empty, "CREATE INDEX " + keysTable + "_key ON " + keysTable + " (" + list + ")"}
 	drop := "DROP TABLE " + keysTable
-	if s.db.Kind.IsMySQL() { // a rollback leaves a temporary table, and other statements would commit
+	if s.db.Kind.IsMySQL() { // a rollback leaves a temporary table, other statements would commit, and the server may require a key
 		drop = "DROP TEMPORARY TABLE IF EXISTS " + keysTable
-		setup = []string{drop, "CREATE TEMPORARY TABLE " + keysTable + " (INDEX (" + list + "))" + empty}
+		setup = []string{drop, "CREATE TEMPORARY TABLE " + keysTable + " (weir_row BIGINT AUTO_INCREMENT PRIMARY KEY, INDEX (" + list + "))" + empty}
 	}
 	placeholders, terms := make([]string, len(columns)), make([]string, len(columns))
 	for i, column := range columns {
 		placeholders[i], terms[i] = s.db.Placeholder(i+1), keysTable+"."+s.db.Quote(column)+" = "+name+"."+s.db.Quote(column)
 	}
 	fill := single(t, stage, "", values[:len(columns)]...)
-	fill.head, fill.row = "INSERT INTO "+keysTable+" VALUES ", "("+strings.Join(placeholders, ", ")+")"
+	fill.head, fill.row = "INSERT INTO "+keysTable+" ("+list+") VALUES ", "("+strings.Join(placeholders, ", ")+")"
 	fill.text, fill.rows, fill.values = fill.head+fill.row, len(values)/len(columns), values
 	test := "EXISTS"
 	if spared {
@@ -150,57 +156,4 @@ func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) erro
 		single(t, truncate, "DELETE FROM "+name+" WHERE "+test+" (SELECT 1 FROM "+keysTable+" WHERE "+strings.Join(terms, " AND ")+")"),
 		single(t, stage, drop))
 	return nil
-}
-
-// encodeKey returns a JSON object with the encoded parameter of each key column, or "" for nil.
-func encodeKey(key map[string]string) string {
-	if key == nil {
-		return ""
-	}
-	text, _ := json.Marshal(key) //nolint:errchkjson // strings always marshal
-	return string(text)
-}
-
-// decodeKeys returns the columns of keys, and their parameters row after row.
-func decodeKeys(keys []string) (columns []string, values []any, err error) {
-	for _, text := range keys {
-		var key map[string]string
-		if err := json.Unmarshal([]byte(text), &key); err != nil || len(key) == 0 {
-			return nil, nil, fmt.Errorf("the key %.100q is malformed", text)
-		}
-		if columns == nil {
-			columns = slices.Sorted(maps.Keys(key))
-		}
-		for _, column := range columns {
-			value, err := decodeParam(key[column])
-			if err != nil {
-				return nil, nil, err
-			}
-			values = append(values, value)
-		}
-	}
-	return columns, values, nil
-}
-
-// encodeParam returns the type of a parameter and its text, as in "int64:7".
-func encodeParam(value any) string {
-	return string(coerce.AppendText(fmt.Appendf(nil, "%T:", value), value))
-}
-
-func decodeParam(encoded string) (any, error) {
-	switch kind, text, _ := strings.Cut(encoded, ":"); kind {
-	case "string":
-		return text, nil
-	case "int64":
-		return strconv.ParseInt(text, 10, 64)
-	case "uint64":
-		return strconv.ParseUint(text, 10, 64)
-	case "float64":
-		return strconv.ParseFloat(text, 64)
-	case "bool":
-		return strconv.ParseBool(text)
-	case "[]uint8":
-		return hex.DecodeString(strings.TrimPrefix(text, `\x`))
-	}
-	return nil, fmt.Errorf("the keys of the table have different columns; delete its rows from %s", positionsTable)
 }
