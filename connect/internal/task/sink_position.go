@@ -186,13 +186,17 @@ func (s *Sink) seek(committed offsets, tp plugin.Place, r sinkposition.Resume, f
 	case r.Offset == sinkposition.None && r.Stored.Offset != sinkposition.None:
 		s.Logger.Warn("the topic was re-created or truncated, so the sink reads it from its start",
 			slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("old_offset", r.Stored.Offset))
-		s.raise(plugin.TaskCondition{
-			Code: conditions.TopicRecreated, Table: tp.Topic, Text: "Topic " + tp.Topic + " was re-created or truncated, so the sink reads it from its start.",
-		})
+		s.raiseRecreated(tp.Topic)
 		committed[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
 	case r.Offset != sinkposition.None && (fromTarget || r.Offset != groupOffset(committed, tp)):
 		committed[tp.Topic][tp.Partition] = kgo.NewOffset().At(r.Offset)
 	}
+}
+
+func (s *Sink) raiseRecreated(topic string) {
+	s.raise(plugin.TaskCondition{
+		Code: conditions.TopicRecreated, Table: topic, Text: "Topic " + topic + " was re-created or truncated, so the sink reads it from its start.",
+	})
 }
 
 // startNew calls s.Start for the partitions that have no offset in either the target or the group.
@@ -233,7 +237,10 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 		if was, known := s.logs[topic]; !ok || known && was != lineage.ID {
 			return nil, errRejoin
 		}
-		s.logs[topic] = lineage.ID
+		if was, known := s.formerLogs[topic]; known && was != lineage.ID { // the group's offsets were deleted with the topic
+			s.raiseRecreated(topic)
+		}
+		s.logs[topic], s.formerLogs[topic] = lineage.ID, lineage.ID
 		for partition := range partitions {
 			tp := plugin.Place{Topic: topic, Partition: partition}
 			logs[tp] = partitionLog{lineage.ID, lineage, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
