@@ -110,7 +110,7 @@ func (d *database) copySchema(from *database) {
 
 // empty deletes the rows of one table, and of no other.
 func (d *database) empty(table string) {
-	d.run(d.either("SET session_replication_role = replica", "SET foreign_key_checks = 0"))
+	d.run("%s", d.either("SET session_replication_role = replica", "SET foreign_key_checks = 0"))
 	d.run("DELETE FROM %s", table)
 }
 

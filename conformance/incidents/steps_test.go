@@ -80,7 +80,7 @@ func (r *run) truncate() {
 func (r *run) truncatePartition() {
 	r.mayDiffer["events"] = true
 	r.behind(func() {
-		r.source.run(r.source.either("TRUNCATE events_1", "ALTER TABLE events TRUNCATE PARTITION events_1"))
+		r.source.run("%s", r.source.either("TRUNCATE events_1", "ALTER TABLE events TRUNCATE PARTITION events_1"))
 	})
 }
 

@@ -54,7 +54,7 @@ func (s *site) writeSome(steps int) {
 func (s *site) request(method, path string) {
 	s.t.Helper()
 	rig.Eventually(s.t, method+" "+path, func(context.Context) error {
-		if status, text := s.worker.Request(method, "/connectors/"+path, nil); status == 0 || status >= http.StatusMultipleChoices {
+		if status, text := s.worker.Request(method, "/connectors/"+path, nil); status == 0 || status >= http.StatusMultipleChoices { //nolint:contextcheck // the rig uses the context of the test
 			return fmt.Errorf("%d %s", status, text)
 		}
 		return nil
@@ -126,7 +126,7 @@ func (s *site) settle() {
 	s.t.Helper()
 	s.awaitMarker(s.mark())
 	s.await(func(context.Context) error {
-		if _, offsets := s.worker.Request("GET", "/connectors/source/offsets", nil); strings.Contains(offsets, `"copy"`) {
+		if _, offsets := s.worker.Request("GET", "/connectors/source/offsets", nil); strings.Contains(offsets, `"copy"`) { //nolint:contextcheck // the rig uses the context of the test
 			return errors.New("the snapshot is unfinished")
 		}
 		return nil
