@@ -231,6 +231,7 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 	}
 	w.kill()
 	w.cl.CloseAllowingRebalance()
+	w.cl.AllowRebalance() // Close polls once more, which would block its own goroutine that leaves the group for ever
 	if err != nil {
 		return fmt.Errorf("leave group: %w", err)
 	}
