@@ -148,8 +148,27 @@ func (fx *fixture) causeAlerts(dir, worker string) string {
 	}
 	write(fx.t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "orders", "file": "`+dir+`/nowhere/file",
 		"value.converter": "org.apache.kafka.connect.storage.StringConverter"}}`)
-	start(fx.t, "", rig.Binary(), "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr, "--listen", worker)
+	start(fx.t, "", rig.Binary(), "connect", "run", filepath.Join(dir, "sink.json"), fx.overtakenSink(dir), "-b", fx.addr, "--listen", worker)
 	return strings.TrimPrefix(fx.serve(), "http://")
+}
+
+// overtakenSink returns the file of a connector whose next record is deleted.
+func (fx *fixture) overtakenSink(dir string) string {
+	fx.t.Helper()
+	fx.createTopics(1, "expiring")
+	fx.produce(&kgo.Record{Topic: "expiring"}, &kgo.Record{Topic: "expiring"})
+	at := func(offset int64) kadm.Offsets {
+		return kadm.Offsets{"expiring": {0: {Topic: "expiring", At: offset, LeaderEpoch: -1}}}
+	}
+	if _, err := fx.adm.CommitOffsets(fx.t.Context(), "connect-late", at(1)); err != nil {
+		fx.t.Fatal(err)
+	}
+	if _, err := fx.adm.DeleteRecords(fx.t.Context(), at(2)); err != nil {
+		fx.t.Fatal(err)
+	}
+	file := filepath.Join(dir, "late.json")
+	write(fx.t, file, `{"name": "late", "config": {"connector.class": "FileStreamSink", "topics": "expiring", "file": "`+dir+`/late"}}`)
+	return file
 }
 
 func (fx *fixture) rejectWithoutDeadLetterTopic() {
