@@ -94,7 +94,7 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 	s.layouts, s.at.checked, s.catalog.Keys = *now, now.Oldest, now.Keys()
 	if changed {
 		s.storeLayouts()
-		s.status.Values.Forget(s.isFormer)
+		s.status.Values.Forget(s.isUncaptured)
 	}
 	s.closeFormerGaps()
 	return nil
@@ -231,12 +231,12 @@ func (s *source) reportGapsBeforeSignal(ctx context.Context) error {
 	return err
 }
 
-// isFormer reports whether a table is no longer captured.
-func (s *source) isFormer(table string) bool { return s.layouts.ByName(table) == nil }
+// isUncaptured reports whether a table is no longer captured.
+func (s *source) isUncaptured(table string) bool { return s.layouts.ByName(table) == nil }
 
 func (s *source) closeFormerGaps() {
 	for _, g := range s.at.queue.Gaps {
-		if s.isFormer(g.Table) {
+		if s.isUncaptured(g.Table) {
 			s.at.queue.CloseGap(g.Table)
 			s.unsaved = true
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
-// countConditions returns a few words for a table's cell, or "".
-func countConditions(sorted []condition.Condition) string {
+// summarizeConditions returns a few words for a table's cell, or "".
+func summarizeConditions(sorted []condition.Condition) string {
 	switch {
 	case len(sorted) == 0:
 		return ""

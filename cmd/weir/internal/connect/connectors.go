@@ -104,7 +104,7 @@ func (s *connectorStatus) reason() string {
 			reason = fmt.Sprintf("task %d: %s", t.ID, firstLine(t.Backlog.Note))
 		}
 	}
-	return cmp.Or(reason, countConditions(s.Conditions))
+	return cmp.Or(reason, summarizeConditions(s.Conditions))
 }
 
 func connectList(c *commands) *cobra.Command {
