@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -45,38 +46,34 @@ func conditionTypes() []plugin.ConditionType {
 		either   = "If the copy differs, let the sink catch up, rename or drop the collection, and have the source send all of it again; " +
 			"before a reset of the source, do that for all collections that it feeds. Then dismiss this condition."
 	)
-	differs := func(code, doc, remedy string) plugin.ConditionType {
-		return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: remedy}
-	}
-	advice := func(code, doc, remedy string) plugin.ConditionType {
-		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
-	}
-	lasting := func(code, doc, remedy string) plugin.ConditionType {
-		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy, Lasting: true}
-	}
 	return []plugin.ConditionType{
-		differs(documentsMissing, "An update without a fullDocument has found no document.", "To rebuild the copy, "+copyAgain),
-		differs(updateMisfit, "The changed fields of an update do not fit the stored document.", "To rebuild the copy, "+copyAgain),
-		differs(updateRejected, "errors.tolerance has skipped an update without a fullDocument.",
+		conditions.DataDiffers(documentsMissing, "An update without a fullDocument has found no document.", "To rebuild the copy, "+copyAgain),
+		conditions.DataDiffers(updateMisfit, "The changed fields of an update do not fit the stored document.", "To rebuild the copy, "+copyAgain),
+		conditions.DataDiffers(updateRejected, "errors.tolerance has skipped an update without a fullDocument.",
 			"Remove the cause, which the dead letter names, and use full documents in the source. Then "+copyAgain),
-		differs(dropSkipped, "The source has dropped or renamed a collection, whose copy the sink leaves as it is.", "To rebuild the copy, "+copyAgain),
-		differs(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.", "To rebuild the copy, "+snapshot),
-		differs(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
+		conditions.DataDiffers(dropSkipped, "The source has dropped or renamed a collection, whose copy the sink leaves as it is.",
+			"To rebuild the copy, "+copyAgain),
+		conditions.DataDiffers(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.",
+			"To rebuild the copy, "+snapshot),
+		conditions.DataDiffers(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
 			"Set REPLICA IDENTITY FULL on the source table. Then "+snapshot),
-		lasting(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
+		conditions.LastingAdvice(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
 			"change.data.capture.dates=exact keeps all digits, as numbers or text. Take a snapshot after you set it."),
-		lasting(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
+		conditions.LastingAdvice(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
 			"Take a snapshot of the table."),
-		lasting(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.", "To rebuild the copy, "+snapshot),
-		lasting(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.", either),
-		lasting(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.", either),
-		lasting(partitionsAdded, "A topic has new partitions, so a key's later records may be applied before its earlier ones.",
+		conditions.LastingAdvice(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.",
+			"To rebuild the copy, "+snapshot),
+		conditions.LastingAdvice(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.",
+			either),
+		conditions.LastingAdvice(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.",
+			either),
+		conditions.LastingAdvice(partitionsAdded, "A topic has new partitions, so a key's later records may be applied before its earlier ones.",
 			"Nothing differs if the sink had caught up, and no records were written meanwhile. "+either),
-		advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
+		conditions.Advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
 			"Transactions need a replica set, which may have one member, and an ordinary collection."),
-		advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
+		conditions.Advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
 			"Replace the arbiter with a member that has data, and restart the sink's tasks."),
-		advice(seriesDiffers, "A time series exists with another expiry, granularity or meta field than the configured one.",
+		conditions.Advice(seriesDiffers, "A time series exists with another expiry, granularity or meta field than the configured one.",
 			"Change the collection with collMod, or the keys."),
 		client.OptionIgnored(),
 	}

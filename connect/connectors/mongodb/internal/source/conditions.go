@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -34,10 +35,7 @@ func howToCopyAgain(connector string) string {
 func conditionTypes(connector string) []plugin.ConditionType {
 	again := howToCopyAgain(connector) + "."
 	differs := func(code, doc string) plugin.ConditionType {
-		return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: "Copies may differ from their collections. To rebuild them, " + again}
-	}
-	advice := func(code, doc, remedy string) plugin.ConditionType {
-		return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
+		return conditions.DataDiffers(code, doc, "Copies may differ from their collections. To rebuild them, "+again)
 	}
 	return []plugin.ConditionType{
 		differs(changesLost, "The position has left the oplog, or the server was restored, and mongo.errors.tolerance=all has started the connector again."),
@@ -49,16 +47,17 @@ func conditionTypes(connector string) []plugin.ConditionType {
 			Doc:    "A snapshot could not read a collection at the time that it needed, so it repeats changes that were sent as events.",
 			Remedy: "A copy ends equal if updates have their whole documents. To send each change once, raise minSnapshotHistoryWindowInSeconds, " + again,
 		},
-		advice(restoreUnverified, "The task knows of no change by which to recognize a server that was restored from a backup.",
+		conditions.Advice(restoreUnverified, "The task knows of no change by which to recognize a server that was restored from a backup.",
 			"Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."),
-		advice(startIgnored, "startup.mode or its keys were changed after the connector had sent records.", "Set them back. To apply them instead, "+again),
-		advice(startInFuture, "The connector skips all changes until a time in the future.",
+		conditions.Advice(startIgnored, "startup.mode or its keys were changed after the connector had sent records.",
+			"Set them back. To apply them instead, "+again),
+		conditions.Advice(startInFuture, "The connector skips all changes until a time in the future.",
 			"Correct "+startAtKey+". If this condition stays, also reset the connector's offsets."),
-		advice(selectionChanged, "The pipeline or the scope was changed after the snapshot had begun.",
+		conditions.Advice(selectionChanged, "The pipeline or the scope was changed after the snapshot had begun.",
 			"Dismiss this condition, unless the copies need other documents or fields now. In that case, "+again),
-		advice(documentIncomplete, "The pipeline sets a field in the fullDocument of events that have no document.",
+		conditions.Advice(documentIncomplete, "The pipeline sets a field in the fullDocument of events that have no document.",
 			"Set "+postImagesKey+", or use $cond to leave such events without a fullDocument. If a copy has lost fields or deletes, "+again),
-		advice(timeSeriesOmitted, "The scope has a time series, for which MongoDB sends no change events.",
+		conditions.Advice(timeSeriesOmitted, "The scope has a time series, for which MongoDB sends no change events.",
 			"Copy it in another way, such as mongodump. A pipeline that names the wanted collections ends this condition."),
 		client.OptionIgnored(),
 	}

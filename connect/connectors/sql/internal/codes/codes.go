@@ -4,6 +4,7 @@ package codes
 import (
 	"slices"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -45,18 +46,6 @@ const (
 	fullIdentityAdvice = "Set REPLICA IDENTITY FULL on the source table, take a snapshot, and then dismiss this condition."
 )
 
-func differs(code, doc, remedy string) plugin.ConditionType {
-	return plugin.ConditionType{Code: code, Severity: plugin.DataDiffers, Doc: doc, Remedy: remedy}
-}
-
-func advice(code, doc, remedy string) plugin.ConditionType {
-	return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy}
-}
-
-func lasting(code, doc, remedy string) plugin.ConditionType {
-	return plugin.ConditionType{Code: code, Severity: plugin.Advice, Doc: doc, Remedy: remedy, Lasting: true}
-}
-
 // Types returns all conditions.
 func Types() []plugin.ConditionType { return append(rowConditions(), setupConditions()...) }
 
@@ -67,58 +56,58 @@ func IsAboutRows(code string) bool {
 
 func rowConditions() []plugin.ConditionType {
 	return []plugin.ConditionType{
-		differs(RowsNotDeleted, "The sink has skipped a deletion.", "Set delete.enabled=true. "+rebuildAdvice),
-		differs(RowsNotTruncated, "The sink has skipped a truncation.", "Set truncate.enabled=true. "+rebuildAdvice),
-		differs(TruncationInexact, "The sink could not tell the rows of a truncation from newer ones, or from those of another source table.",
+		conditions.DataDiffers(RowsNotDeleted, "The sink has skipped a deletion.", "Set delete.enabled=true. "+rebuildAdvice),
+		conditions.DataDiffers(RowsNotTruncated, "The sink has skipped a truncation.", "Set truncate.enabled=true. "+rebuildAdvice),
+		conditions.DataDiffers(TruncationInexact, "The sink could not tell the rows of a truncation from newer ones, or from those of another source table.",
 			rebuildAdvice),
-		differs(ValuesRounded, "A column has rounded a value.",
+		conditions.DataDiffers(ValuesRounded, "A column has rounded a value.",
 			"Give the column a wider type, take a snapshot of the source table, and then dismiss this condition."),
-		differs(TextAsNumber, "A column of integers has stored text such as 007 as a number.",
+		conditions.DataDiffers(TextAsNumber, "A column of integers has stored text such as 007 as a number.",
 			"Give the column a text type, take a snapshot of the source table, and then dismiss this condition."),
-		differs(LongValueMissing, "A new row lacks a long value that its record omitted as unchanged.", fullIdentityAdvice),
-		lasting(LongValueUncertain, "A record omits a long value, and the sink cannot check that its row has it.", fullIdentityAdvice),
-		lasting(ColumnNotFilled, "A column was added, and the records do not say what the older rows have in it.",
+		conditions.DataDiffers(LongValueMissing, "A new row lacks a long value that its record omitted as unchanged.", fullIdentityAdvice),
+		conditions.LastingAdvice(LongValueUncertain, "A record omits a long value, and the sink cannot check that its row has it.", fullIdentityAdvice),
+		conditions.LastingAdvice(ColumnNotFilled, "A column was added, and the records do not say what the older rows have in it.",
 			"If the source's rows have values, take a snapshot."),
-		lasting(KeyCollation, "The collation of a key column takes different texts for equal.",
+		conditions.LastingAdvice(KeyCollation, "The collation of a key column takes different texts for equal.",
 			"If the source has such keys, give the column a binary collation without padding, and take a snapshot."),
-		lasting(Base64AsBytes, "A binary column gets the characters of text that looks like base64.",
+		conditions.LastingAdvice(Base64AsBytes, "A binary column gets the characters of text that looks like base64.",
 			"To store the bytes, set schemas.enable=true for the converters, and take a snapshot."),
-		lasting(Base64AsText, "A text column gets text without a schema that looks like an encoded decimal or bytes.",
+		conditions.LastingAdvice(Base64AsText, "A text column gets text without a schema that looks like an encoded decimal or bytes.",
 			"If it is, set schemas.enable=true for the converters or decimal.handling.mode=string for the source, "+
 				"drop the table and take a snapshot."),
-		lasting(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
+		conditions.LastingAdvice(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
 			rebuildAdvice),
 	}
 }
 
 func setupConditions() []plugin.ConditionType {
 	return []plugin.ConditionType{
-		advice(HexOrBase64, "All text for a binary column so far could be hexadecimal as well as base64.",
+		conditions.Advice(HexOrBase64, "All text for a binary column so far could be hexadecimal as well as base64.",
 			"If the source has binary.handling.mode=hex, set it to bytes, and take a snapshot."),
-		advice(MissingFieldKept, "A record lacks a field that earlier ones had, and the column keeps its value.",
+		conditions.Advice(MissingFieldKept, "A record lacks a field that earlier ones had, and the column keeps its value.",
 			"If each record is a whole row, set missing.fields=clear and reset the connector's offsets. "+
 				"If records have only the changed fields, set missing.fields=keep."),
-		advice(TargetTriggers, "A table that gets captured changes has triggers or rules that run when the sink writes.",
+		conditions.Advice(TargetTriggers, "A table that gets captured changes has triggers or rules that run when the sink writes.",
 			"In PostgreSQL, set write.as.replica=true, and do not enable them as ALWAYS or REPLICA. In other databases, drop them from the copy. "+
 				"If they have changed rows, take a snapshot."),
-		advice(TargetCascades, "A foreign key deletes or changes other rows when the sink applies a captured change.",
+		conditions.Advice(TargetCascades, "A foreign key deletes or changes other rows when the sink applies a captured change.",
 			"Set write.as.replica=true."),
-		advice(CascadesNotApplied, "The sink writes MySQL's changes as a replica, and neither the binlog nor the copy has their cascades.",
+		conditions.Advice(CascadesNotApplied, "The sink writes MySQL's changes as a replica, and neither the binlog nor the copy has their cascades.",
 			"Let the application delete or change such rows before their parent. If it has not, rebuild the tables that refer to this one: "+
 				"empty them, and take a snapshot."),
-		advice(RowSecurity, "Row security may hide rows from the sink's updates and deletions.",
+		conditions.Advice(RowSecurity, "Row security may hide rows from the sink's updates and deletions.",
 			"Give the user BYPASSRLS, or a policy for all rows."),
-		advice(IdentityNotUpdated, "An identity column outside of the key cannot be updated.",
+		conditions.Advice(IdentityNotUpdated, "An identity column outside of the key cannot be updated.",
 			"If the source changes its values, make it GENERATED BY DEFAULT."),
-		advice(KeyNotUnique, "The key of the records may match several rows.", "If a record stands for one row, create a unique index."),
-		advice(KeyFromValue, "A connector of an earlier release takes a key column from the value, although the record's key differs.",
+		conditions.Advice(KeyNotUnique, "The key of the records may match several rows.", "If a record stands for one row, create a unique index."),
+		conditions.Advice(KeyFromValue, "A connector of an earlier release takes a key column from the value, although the record's key differs.",
 			"To take it from the key, as a new connector does, drop the field with ReplaceField."),
-		advice(TableShared, "Two topics or source tables are written into one table, and topics.to.tables.mapping does not say so.",
+		conditions.Advice(TableShared, "Two topics or source tables are written into one table, and topics.to.tables.mapping does not say so.",
 			"Name a table for the topic in topics.to.tables.mapping, which may be the same one."),
-		advice(LegacyTableName, "A connector of an earlier release writes a table under its former name.",
+		conditions.Advice(LegacyTableName, "A connector of an earlier release writes a table under its former name.",
 			"To switch, stop the connector and rename the table."),
-		advice(OrderNotStored, "The sink cannot use the table weir_positions, with which it orders the records of several partitions.",
+		conditions.Advice(OrderNotStored, "The sink cannot use the table weir_positions, with which it orders the records of several partitions.",
 			"Have the table created, grant the sink's user SELECT, INSERT, UPDATE and DELETE on it, and restart the task."),
-		advice(SettingIgnored, "A setting that would change names has no effect.", "Remove or correct the key."),
+		conditions.Advice(SettingIgnored, "A setting that would change names has no effect.", "Remove or correct the key."),
 	}
 }

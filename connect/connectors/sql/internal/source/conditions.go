@@ -42,33 +42,30 @@ func conditionTypes() []plugin.ConditionType {
 		reread    = "To send them, stop the connector and lower or delete that offset (weir connect offsets)."
 		delay     = "Set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the server that writes the rows."
 	)
-	var all []plugin.ConditionType
-	add := func(severity plugin.Severity, code, doc, remedy string) {
-		all = append(all, plugin.ConditionType{Code: code, Severity: severity, Doc: doc, Remedy: remedy})
-	}
-	add(plugin.DataDiffers, columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll)
-	add(plugin.DataDiffers, rowsSkipped, "A table has new rows with numbers up to its offset.", resendAll)
-	add(plugin.DataDiffers, timesUnreadable, "An SQLite table has rows whose time cannot be read.", "Set their time to the current time.")
-	add(plugin.Advice, columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
-		"If copies need it, make it visible or name it in a query. Then "+resend+".")
-	add(plugin.Advice, endsBeforeOffset, "A table ends before its offset, as after a delete, a truncation or a restore.", reread)
-	add(plugin.Advice, offsetOverrides, "A setting that chooses the start or the order of rows has changed since the table's offset was stored.",
-		"To start from the setting, "+resend+". To keep the offset, dismiss this condition.")
-	add(plugin.Advice, topicShared, "Tables of the same name in different schemas share a topic.", separateSchemas)
-	add(plugin.Advice, readsReplica, "The server is a standby, a replica or a member of a cluster, so rows that commit late may be lost.", delay)
-	add(plugin.Advice, remoteRows, "A table is foreign, subscribed, FEDERATED, Spider, CONNECT or NDB, so rows that commit late may be lost.", delay)
-	add(plugin.Advice, materializedRows, "The refresh of a materialized view can add rows before the offset.", "Read the view's tables, or use mode=bulk.")
-	add(plugin.Advice, sequenceOrder, "The sequence of the incrementing column has a CACHE, cycles or counts down.",
-		"Run ALTER SEQUENCE with CACHE 1 NO CYCLE and a positive INCREMENT, or use a mode with a timestamp.")
-	add(plugin.Advice, subqueryLimit, "A subquery of the query has a LIMIT.", "To send all rows, move the limit to query.suffix.")
-	add(plugin.Advice, numericTimes, "A timestamp column in MySQL has a type for integers.",
-		"Use mode=incrementing, or a query that converts it with FROM_UNIXTIME.")
-	add(plugin.Advice, rowSecurity, "Row security may hide rows from the connector's user.", "To send all rows, give that user BYPASSRLS, then "+resend+".")
-	add(plugin.Advice, fenceWaits, "The source has waited a minute for open transactions, which may hold earlier rows.",
-		"End the transactions that the worker's log names.")
-	add(plugin.Advice, bulkRepeats, "A bulk pass without a key takes more than 45 seconds.",
-		"A pass over a table with a unique key, and without query.suffix, would be resumed.")
-	return slices.Concat(lossy.Types(resendNewType), all)
+	return slices.Concat(lossy.Types(resendNewType), []plugin.ConditionType{
+		conditions.DataDiffers(columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll),
+		conditions.DataDiffers(rowsSkipped, "A table has new rows with numbers up to its offset.", resendAll),
+		conditions.DataDiffers(timesUnreadable, "An SQLite table has rows whose time cannot be read.", "Set their time to the current time."),
+		conditions.Advice(columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
+			"If copies need it, make it visible or name it in a query. Then "+resend+"."),
+		conditions.Advice(endsBeforeOffset, "A table ends before its offset, as after a delete, a truncation or a restore.", reread),
+		conditions.Advice(offsetOverrides, "A setting that chooses the start or the order of rows has changed since the table's offset was stored.",
+			"To start from the setting, "+resend+". To keep the offset, dismiss this condition."),
+		conditions.Advice(topicShared, "Tables of the same name in different schemas share a topic.", separateSchemas),
+		conditions.Advice(readsReplica, "The server is a standby, a replica or a member of a cluster, so rows that commit late may be lost.", delay),
+		conditions.Advice(remoteRows, "A table is foreign, subscribed, FEDERATED, Spider, CONNECT or NDB, so rows that commit late may be lost.", delay),
+		conditions.Advice(materializedRows, "The refresh of a materialized view can add rows before the offset.", "Read the view's tables, or use mode=bulk."),
+		conditions.Advice(sequenceOrder, "The sequence of the incrementing column has a CACHE, cycles or counts down.",
+			"Run ALTER SEQUENCE with CACHE 1 NO CYCLE and a positive INCREMENT, or use a mode with a timestamp."),
+		conditions.Advice(subqueryLimit, "A subquery of the query has a LIMIT.", "To send all rows, move the limit to query.suffix."),
+		conditions.Advice(numericTimes, "A timestamp column in MySQL has a type for integers.",
+			"Use mode=incrementing, or a query that converts it with FROM_UNIXTIME."),
+		conditions.Advice(rowSecurity, "Row security may hide rows from the connector's user.", "To send all rows, give that user BYPASSRLS, then "+resend+"."),
+		conditions.Advice(fenceWaits, "The source has waited a minute for open transactions, which may hold earlier rows.",
+			"End the transactions that the worker's log names."),
+		conditions.Advice(bulkRepeats, "A bulk pass without a key takes more than 45 seconds.",
+			"A pass over a table with a unique key, and without query.suffix, would be resumed."),
+	})
 }
 
 // status holds the conditions of a task. The tasks of a connector share them, so each changes only those of its own tables.
