@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
@@ -174,7 +175,7 @@ func TestRetentionOvertakesARunningSink(t *testing.T) {
 
 type overwriter struct{ written chan struct{} }
 
-func (overwriter) OverwritesByKey() bool { return true }
+func (overwriter) OverwritesByKey(string) (overwrites, followsAdded bool) { return true, false }
 
 func (o overwriter) Write(context.Context, []*plugin.Record) error {
 	env.Notify(o.written)
@@ -209,4 +210,27 @@ func TestAddedPartitionsAreReportedOnceForASinkThatOverwrites(t *testing.T) {
 	u.want(200, "DELETE", "/connectors/c/conditions", nil)
 	u.stop()
 	wantNone(run())
+}
+
+func TestPartitionsThatWereAddedBeforeTheSinkAreReported(t *testing.T) {
+	at, sink := startBroker(t), overwriter{make(chan struct{}, 1)}
+	connector := plugin.Connector{Class: "Overwriter", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return sink, nil }}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.AllowAutoTopicCreation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	for key := range byte(20) {
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "numbers", Key: []byte{'a' + key}, Value: []byte("1")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := admin(t, at).CreatePartitions(t.Context(), 2, "numbers"); err != nil {
+		t.Fatal(err)
+	}
+	u := startWorker(t, at, nil, connector)
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{
+		"connector.class": "Overwriter", "topics": "numbers", "key.converter": "StringConverter", "value.converter": "StringConverter",
+	})
+	u.waitForStatus("c", `"code":"partitions_added","table":"numbers"`)
 }

@@ -14,7 +14,7 @@ import (
 
 // columns has the tables, parents first, with an expression that is the same text on every server.
 var columns = []struct{ table, text string }{
-	{"customers", "concat(id, ' ', name, ' ', version)"},
+	{"customers", "concat(id, ' ', name, ' ', version, ' ', login)"},
 	{"orders", "concat(id, ' ', customer, ' ', amount)"},
 	{"prices", "concat(id, ' ', amount, ' ', coalesce(concat(valid), ''))"},
 	{"events", "concat(id, ' ', region, ' ', amount)"},
@@ -70,7 +70,7 @@ func (d *database) rows(table, text string) string {
 
 func (d *database) createSchema() {
 	d.run("CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048))")
-	d.run("CREATE TABLE customers (id int PRIMARY KEY, name varchar(40) NOT NULL, version int NOT NULL DEFAULT 0)")
+	d.run("CREATE TABLE customers (id int PRIMARY KEY, name varchar(40) NOT NULL, version int NOT NULL DEFAULT 0, login int NOT NULL UNIQUE)")
 	d.run("CREATE TABLE orders (id int PRIMARY KEY, customer int NOT NULL, amount decimal(8,2) NOT NULL, " +
 		"FOREIGN KEY (customer) REFERENCES customers (id) ON UPDATE CASCADE ON DELETE CASCADE)")
 	d.run("CREATE TABLE prices (id int PRIMARY KEY, amount decimal(8,2) NOT NULL, valid %s)", d.either("interval", "date"))
@@ -130,7 +130,7 @@ func (s *shop) newID() int {
 // insert adds a row to each table, and returns their id.
 func (s *shop) insert() int {
 	id := s.newID()
-	s.run("INSERT INTO customers (id, name) VALUES (%d, 'new')", id)
+	s.run("INSERT INTO customers (id, name, login) VALUES (%d, 'new', %[1]d)", id)
 	s.run("INSERT INTO orders VALUES (%d, %[1]d, 1.5)", id)
 	s.run("INSERT INTO prices VALUES (%d, 2.25, NULL)", id)
 	s.run("INSERT INTO events VALUES (%d, %d, 0)", id, 1+s.rand.IntN(2))

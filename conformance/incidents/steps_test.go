@@ -17,6 +17,7 @@ func allSteps() []step {
 		{"truncate", (*run).truncate},
 		{"truncate-partition", (*run).truncatePartition},
 		{"move-rows", (*run).moveRows},
+		{"swap-unique-values", (*run).swapUniqueValues},
 		{"cascade", (*run).cascade},
 		{"add-partitions", (*run).addPartitions},
 		{"lossy-value", (*run).writeLossyValue},
@@ -89,6 +90,18 @@ func (r *run) moveRows() {
 	r.behind(func() {
 		for range 1 + r.rand.IntN(3) {
 			r.source.run("UPDATE events SET region = 3 - region WHERE mod(id, 2) = %d", r.rand.IntN(2))
+		}
+	})
+}
+
+// swapUniqueValues hands the values of a unique index round, among rows that are probably in different partitions.
+func (r *run) swapUniqueValues() {
+	r.behind(func() {
+		ids := []int{r.source.insert(), r.source.insert(), r.source.insert(), r.source.insert()}
+		const set = "UPDATE customers SET login = %d WHERE id = %d"
+		r.source.run(set, -ids[0], ids[0])
+		for i := range ids {
+			r.source.run(set, ids[i], ids[(i+1)%len(ids)])
 		}
 	})
 }

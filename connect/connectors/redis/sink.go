@@ -44,7 +44,9 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 }
 
 // OverwritesByKey implements sinkstate.Overwriter.
-func (s *sink) OverwritesByKey() bool { return s.mapping.dataType != typeStream }
+func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
+	return s.mapping.dataType != typeStream, false
+}
 
 // Write implements plugin.Sink.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {

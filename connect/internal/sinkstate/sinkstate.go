@@ -36,8 +36,15 @@ type AssignmentUser interface {
 
 // Overwriter is a sink that relies on the partitions for the order of a key's records. The worker raises a condition when some are added.
 type Overwriter interface {
-	// OverwritesByKey reports whether a record replaces an earlier one in the target.
-	OverwritesByKey() bool
+	// OverwritesByKey reports whether a record of a topic replaces an earlier one in the target, and whether the sink keeps their order
+	// when it is assigned a partition that was added. It may be called during a write.
+	OverwritesByKey(topic string) (overwrites, followsAdded bool)
+}
+
+// Ticker is a sink that has work left after a write.
+type Ticker interface {
+	// Tick is called between writes, about every ten seconds, also while there are no records.
+	Tick(ctx context.Context) error
 }
 
 // LineageUser is a sink that must know from which logs a mirror has copied a topic. The worker calls UseLineage once, before the

@@ -86,6 +86,7 @@ type Sink struct {
 	logs          map[string]kafka.LogID  // by topic
 	formerLogs    map[string]kafka.LogID  // the same, but it outlasts a rejoin
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
+	samples       map[plugin.Place]*keySample
 
 	ahead      *sinkBatch      // decoded while the batch before it is written; nil if there is none
 	spare      []plugin.Record // of a finished batch, for reuse
@@ -183,6 +184,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	s.mu.Lock()
 	s.stopPolling, s.guard, s.logs = stopPolling, &kafka.MemberGuard{}, map[string]kafka.LogID{}
 	s.positions, s.committedLogs = sinkposition.New(s.mode()), map[plugin.Place]string{}
+	s.samples = map[plugin.Place]*keySample{}
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
 		return err

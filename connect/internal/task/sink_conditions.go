@@ -110,25 +110,36 @@ func (s *Sink) loadTopic(ctx context.Context, topic string) (state topicState, _
 	return state, nil
 }
 
+func (s *Sink) overwrites(topic string) (overwrites, followsAdded bool) {
+	if sink, ok := s.sink.(sinkstate.Overwriter); ok {
+		return sink.OverwritesByKey(topic)
+	}
+	return false, false
+}
+
 // meetTopics stores the state of newly assigned topics. If one has more partitions than before, its keys have moved.
-func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLog) error {
+func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
 	if s.State == nil {
 		return nil
 	}
 	topics := map[string]partitionLog{}
 	for tp, log := range logs {
 		topics[tp.Topic] = log
+		delete(s.samples, tp)
+		if overwrites, _ := s.overwrites(tp.Topic); overwrites && log.partitions > int(tp.Partition)+1 && groupOffset(committed, tp) == sinkposition.None {
+			s.samples[tp] = newKeySample(log.partitions)
+		}
 	}
 	for topic, log := range topics {
 		state, err := s.loadTopic(ctx, topic)
-		switch sink, overwrites := s.sink.(sinkstate.Overwriter); {
+		switch overwrites, followsAdded := s.overwrites(topic); {
 		case err != nil:
 			return err
 		case log.partitions <= state.Partitions:
 			continue
 		case state.Partitions == 0:
 			state.Whole = log.whole
-		case overwrites && sink.OverwritesByKey():
+		case overwrites && !followsAdded:
 			s.raise(plugin.TaskCondition{Code: conditions.PartitionsAdded, Table: topic, Text: fmt.Sprintf(
 				"Topic %s has %d partitions instead of %d, so the records of a key may be written out of order.", topic, log.partitions, state.Partitions)})
 		}

@@ -106,7 +106,7 @@ func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, e
 		user.Assigned(slices.Collect(maps.Keys(logs)))
 	}
 	if err == nil {
-		err = s.meetTopics(ctx, logs)
+		err = s.meetTopics(ctx, logs, committed)
 	}
 	if err == nil {
 		err = s.resume(ctx, logs, committed)

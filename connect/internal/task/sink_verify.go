@@ -13,8 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkposition"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // verify checks that fetched records come from the logs that adjustOffsets saw, and do not precede the target's offsets.
@@ -44,6 +46,7 @@ func (s *Sink) verifyPartition(ctx context.Context, topic string, p *kgo.FetchPa
 	if len(p.Records) > 0 {
 		f.First = p.Records[0].Offset
 	}
+	s.checkKeys(tp, p.Records)
 	c := s.positions.Fetched(tp, f)
 	if c.Truncated != sinkposition.None {
 		return s.markTruncated(ctx, tp, c.Truncated)
@@ -66,6 +69,13 @@ func (s *Sink) checkTarget(ctx context.Context) error {
 		return nil
 	}
 	s.targetChecked = time.Now()
+	if ticker, ok := s.sink.(sinkstate.Ticker); ok {
+		done := stall.Watch(ctx, "a write to the target")
+		err := ticker.Tick(ctx)
+		if done(); err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
 	if err := s.reportEmptied(ctx); err != nil || s.keeper == nil {
 		return err
 	}

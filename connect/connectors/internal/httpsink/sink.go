@@ -64,7 +64,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 }
 
 // OverwritesByKey implements sinkstate.Overwriter.
-func (s *sink) OverwritesByKey() bool { return s.urlOfRecord }
+func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) { return s.urlOfRecord, false }
 
 // Write implements [plugin.Sink]. It stops at the first failed record, because the error policy may end the task there.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) (err error) {

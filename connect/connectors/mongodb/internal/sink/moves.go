@@ -96,6 +96,11 @@ func (m moves) isLate(partition int32, millis int64) bool {
 	return m.until != 0 && millis <= m.until && millis < m.partitions[partition].Sent-maxDisorder.Milliseconds()
 }
 
+// OverwritesByKey implements sinkstate.Overwriter.
+func (o *offsets) OverwritesByKey(topic string) (overwrites, followsAdded bool) {
+	return !o.inserts(topic), true
+}
+
 // movesOf returns the state of a topic when the task last read it.
 func (o *offsets) movesOf(topic string) moves {
 	o.mu.Lock()
@@ -112,7 +117,7 @@ func (o *offsets) markAdded(ctx context.Context, partitions []plugin.Place, stor
 	}
 	until := bson.M{"$max": bson.M{"moves_until": time.Now().Add(moveTime).UnixMilli()}}
 	for _, p := range partitions {
-		if stored[p].Session != nil || !old[p.Topic] || o.inserts || p.Topic == o.retryTopic {
+		if stored[p].Session != nil || !old[p.Topic] || o.inserts(p.Topic) || p.Topic == o.retryTopic {
 			continue
 		}
 		if _, err := o.collection.UpdateMany(ctx, byTopic(o.connector, p.Topic), until); err != nil {

@@ -51,7 +51,7 @@ type offsets struct {
 	connector  string
 	session    bson.Raw
 	retryTopic string
-	inserts    bool // writing a topic again could add documents
+	inserts    func(topic string) bool // writing the topic again could add documents
 	log        *slog.Logger
 	state      sinkstate.Store
 	conditions conditions.Set
@@ -244,7 +244,7 @@ func (o *offsets) ResolveMissing(ctx context.Context, p plugin.Place, committed 
 		return false, err
 	case !committed: // a user has reset the partition's offset
 		return false, o.state.Set(ctx, markKey(p), "")
-	case o.inserts: // someone may have deleted only the offset
+	case o.inserts(p.Topic): // someone may have deleted only the offset
 		return false, o.explain(fmt.Errorf("the offset of %s-%d is gone, so MongoDB has probably lost documents too. Stop the connector, reset its "+
 			"offsets to insert the records again or set them to continue (DELETE or PATCH /connectors/%s/offsets), and resume it",
 			p.Topic, p.Partition, o.connector))

@@ -87,14 +87,12 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		offsets: &offsets{
 			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
 			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
-			inserts:    m.Default.Inserts, claimed: map[plugin.Place]position{}, topics: map[string]moves{},
+			inserts:    func(topic string) bool { return m.For(topic).Inserts },
+			claimed:    map[plugin.Place]position{}, topics: map[string]moves{},
 			conditions: conditions.Of(&t, conditionTypes()),
 		},
 	}
 	s.skipsFailures = !strings.EqualFold(cmp.Or(t.Config.String("mongo.errors.tolerance"), t.Config.String("errors.tolerance"), "none"), "none")
-	for _, rules := range m.Overrides {
-		s.inserts = s.inserts || rules.Inserts
-	}
 	server.Report(s.conditions)
 	s.conditions.Update(server.IsStandalone(), plugin.TaskCondition{Code: noTransactions, Text: standaloneNote + "."})
 	return s, nil

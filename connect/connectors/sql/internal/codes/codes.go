@@ -24,6 +24,7 @@ const (
 	Base64AsBytes      = "base64_stored_as_bytes"
 	Base64AsText       = "base64_stored_as_text"
 	RowsOutOfOrder     = "rows_out_of_order"
+	TopicReplaced      = "topic_replaced"
 )
 
 // The codes of conditions about a table's definition or the settings.
@@ -41,6 +42,7 @@ const (
 	LegacyTableName    = "legacy_table_name"
 	OrderNotStored     = "order_not_stored"
 	SettingIgnored     = "setting_ignored"
+	RowsWaiting        = "rows_waiting"
 )
 
 const (
@@ -83,11 +85,15 @@ func rowConditions() []plugin.ConditionType {
 			"If other source tables are routed to it, take a snapshot of them. Then dismiss this condition."),
 		conditions.LastingAdvice(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
 			rebuildAdvice),
+		conditions.LastingAdvice(TopicReplaced, "A table gets its rows under a new topic.prefix, whose snapshot sends no deletes.",
+			"If the new topic comes from another database, dismiss this condition. Otherwise the table keeps the rows that were deleted in between. "+rebuildAdvice),
 	}
 }
 
 func setupConditions() []plugin.ConditionType {
 	return []plugin.ConditionType{
+		conditions.DataDiffers(RowsWaiting, "Rows wait in weir_positions, because other rows keep their values in a unique index.",
+			"If the source lacks that index, drop it from the copy, and the rows follow. Otherwise a deletion was lost. "+rebuildAdvice),
 		conditions.Advice(HexOrBase64, "All text for a binary column so far could be hexadecimal as well as base64.",
 			"If the source has binary.handling.mode=hex, set it to bytes, and take a snapshot."),
 		conditions.Advice(MissingFieldKept, "A record lacks a field that earlier ones had, and the column keeps its value.",

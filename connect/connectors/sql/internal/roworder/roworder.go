@@ -46,6 +46,12 @@ func IsNamedAfter(topic string, path []byte) bool {
 	return true
 }
 
+// NameOneTable reports whether two topics end with the same schema or database, and the same table.
+func NameOneTable(a, b string) bool {
+	parts := strings.Split(a, ".")
+	return len(parts) > 2 && strings.HasSuffix(b, "."+strings.Join(parts[len(parts)-2:], "."))
+}
+
 // ShapeOf returns a hash of the names of fields, in any order and case.
 func ShapeOf(names []string) (hash int64) {
 	for _, name := range names {

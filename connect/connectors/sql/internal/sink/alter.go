@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -250,7 +251,7 @@ func (s *sink) alterColumn(ctx context.Context, t *table, column, action string,
 func (s *sink) alter(ctx context.Context, t *table, column string, statements ...string) error {
 	if cause := s.execDDL(ctx, "ALTER", t.Table, statements...); cause != nil {
 		err := fmt.Errorf("table %s: column %s cannot follow the records: %s. %s", t.Table, column, cause.Error(), migrationAdvice)
-		if isRefusal(cause) {
+		if dberror.IsRefusal(cause) {
 			err = refusedAlterError{err}
 		}
 		return migrationError{err}
@@ -261,12 +262,3 @@ func (s *sink) alter(ctx context.Context, t *table, column string, statements ..
 
 // refusedAlterError is the error of an ALTER that would fail again.
 type refusedAlterError struct{ error }
-
-// isRefusal reports whether DDL has failed for lack of a privilege or a default schema, or because a view or a constraint depends on the column.
-func isRefusal(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return slices.Contains([]string{"0A", "2B", "3F", "42"}, e.Code[:min(2, len(e.Code))])
-	}
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	return ok && (string(e.SQLState[:2]) == "42" || slices.Contains([]uint16{1025, 1046, 1347, 1832, 1833, 3780}, e.Number))
-}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -23,6 +24,7 @@ type batch struct {
 
 	index     int          // of the record that is being planned
 	captured  bool         // it has a change from change capture
+	waits     bool         // an earlier attempt has found that its only row must wait; see waiting.go
 	overtaken map[int]bool // the records that earlier attempts have found to be obsolete
 	orders    map[database.Table]*tableOrder
 	unmixed   map[*tableOrder]bool   // a truncation removes their rows of unknown sources
@@ -64,9 +66,9 @@ const maxAttempts = 32
 // write writes records in one transaction, and calls beforeCommit inside it. The outcome, success or failure, is
 // accepted only after verifying that the tables still match their cached descriptions.
 func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit func(*sql.Tx) error) error {
-	overtaken := map[int]bool{}
+	overtaken, waits := map[int]bool{}, false
 	for range maxAttempts {
-		b := batch{overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
+		b := batch{waits: waits, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
 		err := s.plan(ctx, &b, records)
 		if err == nil {
 			err = s.orderRows(ctx, &b)
@@ -94,6 +96,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 		switch stale := s.verify(ctx, s.db, b.tables); {
 		case errors.Is(stale, errAltered):
+		case stale == nil && s.mayWait(&b, len(records), err):
+			waits = true
 		case stale != nil && plugin.BadRecords(err) != nil:
 			return stale
 		default:
@@ -186,6 +190,8 @@ func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, re
 		return err
 	case missing != nil:
 		return s.appendRow(ctx, b, t, missing, remaining)
+	case b.waits && !r.partial:
+		return s.postponeRow(ctx, b, t, r)
 	case len(r.omitted) > 0 && r.kind == upsert:
 		s.addOmissions(b, r)
 	}
@@ -272,9 +278,9 @@ func (s *sink) classify(err error, c *change) error {
 		err = fmt.Errorf("%s %s: %w", c.kind, c.table.Table, err)
 	}
 	switch {
-	case s.db.isRecordError(err) && c != nil && c.kind == ensure:
+	case dberror.IsRecordError(err) && c != nil && c.kind == ensure:
 		return plugin.BadRecord(-1, fmt.Errorf("%w; %s", err, unchangedAdvice))
-	case s.db.isRecordError(err):
+	case dberror.IsRecordError(err):
 		return plugin.BadRecord(-1, err)
 	case c == nil:
 		return err

@@ -22,13 +22,6 @@ type dialect interface {
 	// run executes changes in order. It succeeds only if each row would also succeed, with the same effect, in its own
 	// transaction. On error it returns the change that failed, if known.
 	run(ctx context.Context, tx *transaction, changes []*change) (*change, error)
-
-	// isRecordError reports whether err is caused by a record, so that a retry would fail too.
-	isRecordError(err error) bool
-	// isFieldError reports whether a CREATE or ALTER TABLE failed because of a record's fields.
-	isFieldError(err error) bool
-	// isDuplicate reports whether err is a duplicate key error.
-	isDuplicate(err error) bool
 }
 
 // conn is an open database and its dialect.

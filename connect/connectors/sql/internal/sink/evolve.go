@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -256,7 +257,7 @@ func (s *sink) execDDL(ctx context.Context, privileges string, t database.Table,
 		_, err := s.db.ExecContext(ctx, statement)
 		switch {
 		case err == nil:
-		case s.db.isFieldError(err):
+		case dberror.IsFieldError(err):
 			return recordError{fmt.Errorf("%s: %w; %s", statement, err, renameAdvice)}
 		default:
 			return fmt.Errorf("%s: %w; or have the table created or altered by hand", statement, s.db.Explain(err, privileges, t))

@@ -46,24 +46,6 @@ func TestOlderRecordsOfAWidenedKey(t *testing.T) {
 	}
 }
 
-func TestOrderOfKeyTypesWithinAMillisecond(t *testing.T) {
-	t.Parallel()
-	const narrow, wide = "id:int32", "id:int64"
-	at := func(partition int32, offset int64) *plugin.Record {
-		return &plugin.Record{Partition: partition, Offset: offset, Time: time.UnixMilli(5)}
-	}
-	var k keyTypes
-	k.change(narrow, at(0, 0))
-	if k.follows(wide, at(1, 0)) {
-		t.Error("a wider key is older")
-	}
-	k.change(wide, at(1, 7))
-	k.add(at(1, 7))
-	if !k.follows(narrow, at(0, 9)) || !k.follows(narrow, at(1, 6)) || k.follows(narrow, at(1, 8)) {
-		t.Error("want the narrow key to be older, unless it comes later in the same partition")
-	}
-}
-
 func TestRejectedRecordSupersedesNothing(t *testing.T) {
 	t.Parallel()
 	e := newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT CHECK (v <> 'no'))")
@@ -96,12 +78,5 @@ func TestOlderRecordThatCannotBeSkippedSafely(t *testing.T) {
 		if e.mustWrite(records...); !strings.Contains(e.note, "table t may have outdated rows") {
 			t.Errorf("%s: the note is %q", name, e.note)
 		}
-	}
-}
-
-func TestKeysWithSpacesDiffer(t *testing.T) {
-	t.Parallel()
-	if a, b := keyText(plugin.Struct{"a b", "c"}), keyText(plugin.Struct{"a", "b c"}); a == b {
-		t.Error(a)
 	}
 }

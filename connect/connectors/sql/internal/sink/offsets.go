@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -131,7 +132,7 @@ func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Spa
 		return false, err
 	}
 	if _, marked := k.marked.Load(s.Place); !marked {
-		if err := insertOffset(ctx, k.db, tx, k.connector, s.Place, s.Next); !k.db.isDuplicate(err) {
+		if err := insertOffset(ctx, k.db, tx, k.connector, s.Place, s.Next); !dberror.IsDuplicate(err) {
 			return true, err
 		}
 	}

@@ -52,6 +52,7 @@ type tableOrder struct {
 	name database.Table
 	tableSources
 	unsaved bool
+	known   []string // the topics that earlier runs have written into the table
 
 	inputs []input
 	last   int // the index of the latest record's input
@@ -135,7 +136,7 @@ func (s *sink) loadSources(ctx context.Context, o *tableOrder, from *plugin.Reco
 		return err
 	}
 	for topic, n := range stored.Partitions {
-		if s.history.subscribed == nil || s.history.subscribed.MatchString(topic) {
+		if o.known = append(o.known, topic); s.history.subscribed == nil || s.history.subscribed.MatchString(topic) {
 			o.addInputs(topic, n)
 		}
 	}
@@ -196,7 +197,7 @@ func (o *tableOrder) trackKeyTypes(schema *plugin.Schema) {
 	if schema == nil || schema == o.keySchema {
 		return
 	}
-	types := describeTypes(schema)
+	types := roworder.DescribeTypes(schema)
 	for i := 0; i < len(o.inputs) && types != o.keyTypes; i++ {
 		o.moved = roworder.Later(o.moved, o.inputs[i].at)
 	}
@@ -207,10 +208,10 @@ func (o *tableOrder) trackKeyTypes(schema *plugin.Schema) {
 func (o *tableOrder) isMerged() bool { return len(o.Tables) > 1 || len(o.Partitions) > 1 }
 
 // needsPositions reports whether a change that is applied now could be followed by an older one that affects its row.
+// A waiting row is such a change.
 func (s *sink) needsPositions(o *tableOrder) bool {
-	return o.isMerged() || len(o.inputs) > 1 && (s.truncates || o.respells || slices.ContainsFunc(o.inputs, func(in input) bool {
-		return !o.moved.Before(in.at)
-	}))
+	lags := func(in input) bool { return !o.moved.Before(in.at) }
+	return o.isMerged() || len(o.inputs) > 1 && (s.truncates || o.respells || slices.ContainsFunc(o.inputs, lags)) || s.waiting[o.name].count > 0
 }
 
 // placement is the place of a record in the order of its table.
@@ -238,6 +239,9 @@ func (s *sink) place(
 	}
 	in, p := s.inputOf(o, from), &r.placed
 	p.order, p.input, p.topic, p.rerouted = o, in.name, in.Topic, from.Topic != in.Topic
+	if in.at == (roworder.Position{}) {
+		s.reportSuccessor(o, in.Topic)
+	}
 	if len(o.inputs) > 1 && in.isSetBack(from, e) {
 		s.raise(codes.RowsOutOfOrder, name, "", "may have outdated rows or lack some, because the clock of the source's worker has gone back")
 	}
@@ -247,7 +251,7 @@ func (s *sink) place(
 		delete(o.emptied, p.source)
 	}
 	o.respells = o.respells || s.mayRespell(o.folding, r)
-	if err := s.chooseStorage(ctx, r); err != nil {
+	if err := s.chooseStorage(ctx, b, r); err != nil {
 		return false, err
 	}
 	if !p.store && r.kind != truncate {
@@ -268,6 +272,14 @@ func (s *sink) reportDoubt(r *record) {
 	}
 }
 
+// reportSuccessor raises a condition if a new topic differs from an earlier one of the table only in its prefix. Its source connector is
+// another one, whose snapshot lacks the deletions since the first has stopped.
+func (s *sink) reportSuccessor(o *tableOrder, topic string) {
+	if i := slices.IndexFunc(o.known, func(old string) bool { return roworder.NameOneTable(old, topic) }); i >= 0 && !slices.Contains(o.known, topic) {
+		s.raise(codes.TopicReplaced, o.name, "", "has rows from "+o.known[i]+", and now gets those of "+topic)
+	}
+}
+
 // isSetBack reports whether a new event is so much older than the last one that their order among other partitions is unknown.
 func (in *input) isSetBack(from *plugin.Record, e *changeevent.Event) bool {
 	created, _ := e.Created()
@@ -275,9 +287,9 @@ func (in *input) isSetBack(from *plugin.Record, e *changeevent.Event) bool {
 }
 
 // chooseStorage decides whether the position of a placed record is compared and stored.
-func (s *sink) chooseStorage(ctx context.Context, r *record) error {
+func (s *sink) chooseStorage(ctx context.Context, b *batch, r *record) error {
 	p, o := &r.placed, r.placed.order
-	if !s.needsPositions(o) && (r.movedKey.IsNull() || len(o.inputs) == 1) { // see [sink.hasPassedKey]
+	if !b.waits && !s.needsPositions(o) && (r.movedKey.IsNull() || len(o.inputs) == 1) { // see [sink.hasPassedKey]
 		return nil
 	}
 	err := s.openPositions(ctx, o)

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/storedkey"
 	"github.com/weirstream/weir/connect/plugin"
@@ -23,7 +24,7 @@ const positionsTable = database.PositionsTable
 const (
 	positionColumns = "row_id, input, source, sent, created, log_position, is_partial, shape, row_key"
 
-	// The values of row_key that are not keys.
+	// The values of row_key that are not keys. See also waitingMark.
 	truncationMark = "truncation"
 	keylessMark    = "keyless" // one entry stands for all rows from an input
 
@@ -33,14 +34,14 @@ const (
 )
 
 func positionsStatement(db *conn) string {
-	text, end := "", ""
+	text, long, end := "", "", ""
 	if db.Kind.IsMySQL() {
-		text, end = exactText, " ENGINE=InnoDB"
+		text, long, end = exactText, "LONG", " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + positionsTable + ` (connector VARCHAR(200)` + text + ` NOT NULL, target VARCHAR(200)` + text +
 		` NOT NULL, row_id VARCHAR(32) NOT NULL, input VARCHAR(260) NOT NULL, source TEXT` + text + ` NOT NULL, sent BIGINT NOT NULL, ` +
-		`created BIGINT NOT NULL, log_position BIGINT NOT NULL, is_partial INT NOT NULL, shape BIGINT NOT NULL, row_key TEXT` + text + ` NOT NULL, ` +
-		`PRIMARY KEY (connector, target, row_id))` + end
+		`created BIGINT NOT NULL, log_position BIGINT NOT NULL, is_partial INT NOT NULL, shape BIGINT NOT NULL, ` +
+		`row_key ` + long + `TEXT` + text + ` NOT NULL, PRIMARY KEY (connector, target, row_id))` + end
 }
 
 // rowPosition is a row of [positionsTable].
@@ -77,7 +78,7 @@ func (s *sink) wholeShape(name database.Table) (hash int64) {
 
 // repeats reports whether p is a tombstone whose delete event, which has the more exact position, was read before a restart.
 func (p *rowPosition) repeats(stored *rowPosition) bool {
-	return p.input == stored.input && p.at.Created == 0 && stored.at.Created != 0
+	return p.input == stored.input && p.at.Created == 0 && stored.at.Created != 0 && !stored.waits()
 }
 
 // placedRow is a change in a batch whose position matters.
@@ -95,7 +96,7 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 	}
 	if s.positions == nil {
 		switch err := s.createPositions(ctx); {
-		case isRefusal(err):
+		case dberror.IsRefusal(err):
 			s.lacksPositions = true
 			s.conditions.Raise(plugin.TaskCondition{Code: codes.OrderNotStored, Text: fmt.Sprintf("The sink cannot use the table %s (%v), so a "+
 				"truncation or added partitions can make a copy differ. Its definition is: %s.", positionsTable, err, positionsStatement(s.db))})
@@ -319,7 +320,7 @@ func (s *sink) prune(b *batch, o *tableOrder) {
 	for i := range o.inputs {
 		passed = min(passed, o.inputs[i].at.Sent)
 	}
-	text := "DELETE" + s.fromTarget() + " AND sent < " + s.db.Placeholder(3) + " AND row_key <> '" + truncationMark + "'"
+	text := "DELETE" + s.fromTarget() + " AND sent < " + s.db.Placeholder(3) + " AND row_key <> '" + truncationMark + "' AND NOT " + isWaiting
 	if s.truncates && o.isMerged() {
 		text += " AND row_key = ''"
 	}
@@ -343,7 +344,7 @@ func deletePositions(ctx context.Context, db *conn, connector string) error {
 	if err == nil && len(columns) > 0 {
 		_, err = db.ExecContext(ctx, "DELETE FROM "+positionsTable+" WHERE connector = "+db.Placeholder(1), connector)
 	}
-	if isRefusal(err) { // then the connector has stored none
+	if dberror.IsRefusal(err) { // then the connector has stored none
 		return nil
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -162,9 +163,12 @@ func (s *sink) explainConstraint(b *batch, records int, err error) error {
 	case !s.asReplica && database.IsForeignKeyError(cause):
 		constraint, advice = "foreign key", "the changes of different tables come in any order, which a foreign key does not allow. "+
 			"Set "+replicaKey+"=true, or drop the foreign keys of the copy"
-	case s.mode == upsert && s.db.isDuplicate(cause):
+	case s.mode == upsert && dberror.IsDuplicate(cause):
 		constraint, advice = "unique index", "the row that had the value may be changed by a record of another partition, or its deletion was lost. "+
 			"Drop that index from the copy, or make it not unique"
+		if !s.asReplica {
+			advice += "; if the source has it too, set " + replicaKey + "=true instead"
+		}
 	default:
 		return s.redact(err)
 	}
@@ -183,7 +187,7 @@ func (s *sink) reportRejected(b *batch, records int, err error) error {
 	if !s.tolerates || bad == nil || bad[-1] != nil && records > 1 { // the worker bisects the batch first
 		return err
 	}
-	if bad[-1] != nil && b.captured && (s.mode != insert || !s.db.isDuplicate(bad[-1])) { // a snapshot repeats rows
+	if bad[-1] != nil && b.captured && (s.mode != insert || !dberror.IsDuplicate(bad[-1])) { // a snapshot repeats rows
 		b.rejected = append(b.rejected, b.tables[0].Table)
 	}
 	for _, name := range b.rejected {

@@ -54,12 +54,13 @@ type sink struct {
 	tables   map[database.Table]*table
 	claims   sinkstate.Claims // of tables, by the names that they were derived from
 	firsts   map[tableTopic]*firstTypes
-	keyTypes map[tableTopic]*keyTypes
+	keyTypes map[tableTopic]*roworder.KeyTypes
 
 	assigned       roworder.Assignment
 	orders         map[database.Table]*tableOrder
 	positions      *statement // stores a position; nil until a table needs that
 	lacksPositions bool       // the user may not store them
+	waiting        map[database.Table]waitingRows
 
 	seen        map[tableTopic]*seenFields
 	keptMissing []string // topics; see [sink.restoreKeptMissing]
@@ -87,7 +88,8 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		asReplica: c.Flag(replicaKey), tolerates: enumValue(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
-		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*keyTypes{}, seen: map[tableTopic]*seenFields{},
+		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*roworder.KeyTypes{}, seen: map[tableTopic]*seenFields{},
+		waiting: map[database.Table]waitingRows{},
 	}
 	var opened plugin.Sink = s
 	if s.exactlyOnce {
@@ -97,7 +99,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		err = db.CheckReplica(ctx)
 	}
 	if err == nil {
-		err = s.readHistory(ctx, c)
+		err = errors.Join(s.readHistory(ctx, c), s.findWaiting(ctx))
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -128,6 +130,11 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 // Write implements plugin.Sink.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
 	return s.write(ctx, records, func(*sql.Tx) error { return nil })
+}
+
+// OverwritesByKey implements sinkstate.Overwriter. Only the records of change capture are put in order, and only Debezium's class has no others.
+func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
+	return s.events == nil && s.mode != insert && s.keys.mode != kafkaKey, false
 }
 
 // Close implements plugin.Sink.

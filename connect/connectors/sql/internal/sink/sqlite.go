@@ -2,19 +2,16 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	driver "modernc.org/sqlite"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 )
 
 type sqlite struct{ database.Dialect }
-
-var errDeferredKey = errors.New("FOREIGN KEY constraint failed")
 
 func (sqlite) describe(ctx context.Context, db *database.DB, t *table) error {
 	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
@@ -47,7 +44,7 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 		}
 		violated, _, err := conn.Status(driver.DBStatusDeferredFKs, false)
 		if violated != 0 {
-			return errDeferredKey
+			return dberror.ErrDeferredKey
 		}
 		return err
 	}
@@ -65,32 +62,4 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 		}
 	}
 	return nil, nil
-}
-
-func (sqlite) isRecordError(err error) bool {
-	e := (*driver.Error)(nil)
-	if !errors.As(err, &e) {
-		return errors.Is(err, errDeferredKey)
-	}
-	switch e.Code() & 0xff {
-	case 18, 19, 20: // too big, constraint or RAISE, mismatch
-		return true
-	}
-	return hasMessage(err, "malformed JSON", "integer overflow") // from a function in a check, an index or a trigger
-}
-
-func (sqlite) isFieldError(err error) bool {
-	return hasMessage(err, "duplicate column name", "too many columns")
-}
-
-// hasMessage distinguishes errors for which SQLite has only its generic code.
-func hasMessage(err error, texts ...string) bool {
-	e := (*driver.Error)(nil)
-	return errors.As(err, &e) && e.Code() == 1 &&
-		slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(e.Error(), text) })
-}
-
-func (sqlite) isDuplicate(err error) bool {
-	e := (*driver.Error)(nil)
-	return errors.As(err, &e) && (e.Code() == 1555 || e.Code() == 2067) // primary key, unique
 }

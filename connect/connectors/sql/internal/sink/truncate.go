@@ -139,7 +139,7 @@ func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (k
 	exact = true
 	for _, row := range latest {
 		switch removed := row.source == p.source && !p.at.Before(row.at); {
-		case removed == spared, row.key == "", row.key == truncationMark:
+		case removed == spared, row.key == "", row.key == truncationMark, row.waits():
 		case row.key == keylessMark:
 			exact = false
 		default:

@@ -1,4 +1,4 @@
-// Package storedkey writes the key of a row as text, from which it gets the same parameters for a statement again.
+// Package storedkey writes the key of a row, or all of it, as text, from which it gets the same parameters for a statement again.
 package storedkey
 
 import (
@@ -51,6 +51,8 @@ func EncodeParam(value any) string {
 
 func decodeParam(encoded string) (any, error) {
 	switch kind, text, _ := strings.Cut(encoded, ":"); kind {
+	case "<nil>":
+		return nil, nil
 	case "string":
 		return text, nil
 	case "int64":
