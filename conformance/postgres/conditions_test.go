@@ -191,6 +191,17 @@ func TestDroppedTableBehindARouter(t *testing.T) {
 	x.readWhile(func() bool { return !strings.Contains(x.Backlog, "public.b was dropped") })
 }
 
+func TestPartitionThatLeavesItsTable(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id)", "CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
+		"CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2)", "CREATE TABLE p3 PARTITION OF p FOR VALUES IN (3)", "INSERT INTO p VALUES (1), (2), (3)")
+	x := db.watching(nil)
+	db.run("DROP TABLE p1", "ALTER TABLE p DETACH PARTITION p2")
+	x.readWhile(func() bool { return !strings.Contains(x.Backlog, "partition public.p1 was") || !strings.Contains(x.Backlog, "partition public.p2 was") })
+	x.wantNotes(false, "public.p3")
+}
+
 func TestPublicationWithoutTruncations(t *testing.T) {
 	t.Parallel()
 	db := open(t)

@@ -86,7 +86,9 @@ func (s *source) reportBacklog() {
 
 // reportPublication reports what the publication omits, and the tables for which a guarantee does not hold.
 func (s *source) reportPublication(ctx context.Context, p *catalog.Membership) error {
-	unsent := slices.DeleteFunc(slices.Clone(p.Skipped), func(op string) bool { return op == "truncations" && strings.Contains(s.maker.Skip, "t") })
+	unsent := slices.DeleteFunc(slices.Clone(p.Skipped), func(op string) bool {
+		return op == "truncations" && strings.ContainsRune(s.maker.Skip, debezium.Truncate)
+	})
 	s.status.Update(len(unsent) > 0, plugin.TaskCondition{
 		Code: operationsUnsent, Text: fmt.Sprintf("Publication %s sends no %s.", s.Publication, strings.Join(unsent, " and no ")),
 	})

@@ -87,6 +87,7 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 			return same
 		},
 	}
+	s.reportDetached(now)
 	changed := check.Run()
 	if err != nil {
 		return err
@@ -103,6 +104,20 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 	}
 	s.closeFormerGaps()
 	return nil
+}
+
+// reportDetached reports the partitions with topics of their own that have left their tables.
+func (s *source) reportDetached(now *continuity.Layouts) {
+	partitions := map[uint32]bool{}
+	for _, t := range now.Tables {
+		partitions[t.OID] = t.Partition
+	}
+	for _, old := range s.layouts.Tables {
+		if old.Partition && !partitions[old.OID] && old.Copied > 0 {
+			s.status.Detached(old.Name)
+		}
+		old.Partition = partitions[old.OID] // the digest omits it
+	}
 }
 
 func (s *source) checkTopics(l *continuity.Layouts) error {

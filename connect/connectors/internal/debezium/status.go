@@ -67,7 +67,7 @@ func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
 		conditions.Advice(keyShared, "message.key.columns names columns that no unique index covers, so two rows can get one key.",
 			"If the topic is compacted or a sink writes it by key, add the columns of the primary key, and rebuild the copy. "+
 				"If the columns are unique, create the index, make them NOT NULL, and restart the task."),
-		conditions.LastingAdvice(tableDropped, "A captured table is gone, which sends no deletes, and a transform may route several tables to its topic.",
+		conditions.LastingAdvice(tableDropped, "A partition is gone, or a table whose topic a transform may share with others. That sends no deletes.",
 			"If a copy has the rows of several tables, such as partitions, delete those of this one from it. Then dismiss this condition."),
 		conditions.Advice(signalsUnreadable, "The signal topic cannot be read, so signals have no effect.",
 			"Check signal.kafka.bootstrap.servers, the keys signal.consumer.*, and the ACL Read on the topic."),
@@ -157,6 +157,11 @@ func (s *Status) Dropped(table string) {
 	if s.routes {
 		s.Raise(plugin.TaskCondition{Code: tableDropped, Table: table, Text: table + " was dropped, renamed or excluded, and copies keep its rows."})
 	}
+}
+
+// Detached reports a partition that has left its table. A sink may merge the topics of partitions, which the source cannot know.
+func (s *Status) Detached(table string) {
+	s.Raise(plugin.TaskCondition{Code: tableDropped, Table: table, Text: "The partition " + table + " was dropped or detached, and copies keep its rows."})
 }
 
 // ShowSignals says why the signal topic cannot be read, or "". It is cheap if that has not changed.

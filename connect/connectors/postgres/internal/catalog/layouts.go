@@ -78,7 +78,7 @@ func (c *Catalog) layoutQuery() string {
 	if c.bySchema() != "false" {
 		bySchema = "(SELECT " + version("s") + " FROM pg_publication_namespace s WHERE pnpubid = pub.oid AND pnnspid = n.oid)"
 	}
-	return withTree() + `SELECT n.nspname, c.relname, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
+	return withTree() + `SELECT n.nspname, c.relname, c.relispartition, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
 		'j', coalesce(CASE WHEN NOT pub.puballtables THEN coalesce(` + bySchema + ", " + version("r") + `, (SELECT ` + version("s") + `
 			FROM pg_publication_rel s JOIN pg_inherits ON inhparent = s.prrelid WHERE s.prpubid = pub.oid AND inhrelid = c.oid LIMIT 1)) END, 0),
 		'k', k.keys, 'kv', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
@@ -169,10 +169,11 @@ func (c *Catalog) addParts(ctx context.Context, tables []*continuity.Layout) err
 func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	var table change.Table
 	var raw []byte
-	if err := row.Scan(&table.Schema, &table.Name, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
+	var partition bool
+	if err := row.Scan(&table.Schema, &table.Name, &partition, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
 		return nil, err
 	}
-	t := &continuity.Layout{Name: table.String()}
+	t := &continuity.Layout{Name: table.String(), Partition: partition}
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
 	}

@@ -46,6 +46,7 @@ type Layout struct {
 	Leaves     []Leaf   `json:"l,omitempty"`
 	Digest     uint32   `json:"h"` // checksum of the catalog's description
 
+	Partition  bool `json:"pt,omitempty"` // it is one, with a topic of its own
 	Deferrable bool `json:"df,omitempty"` // the primary key is deferrable
 	KeyUnsent  bool `json:"ku,omitempty"` // the replica identity lacks a column of the primary key
 	Rekeyed    bool `json:"rk,omitempty"` // earlier versions of the connector took the key from another index
