@@ -24,12 +24,13 @@ func TestSourceOnAStandby(t *testing.T) {
 	primary.run("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz NOT NULL DEFAULT clock_timestamp())", "INSERT INTO t DEFAULT VALUES",
 		"CREATE USER reader", "GRANT SELECT ON t TO reader")
 	standby := primary.connectTo(server.Standby(t), "postgres")
+	const exact = "timestamp.granularity=micros_iso_datetime_string"
 	var all []*poller
 	for _, mode := range []string{"incrementing", "timestamp", "timestamp+incrementing"} {
-		all = append(all, standby.poller("mode="+mode, "transaction.isolation.mode=SERIALIZABLE",
+		all = append(all, standby.poller("mode="+mode, "transaction.isolation.mode=SERIALIZABLE", exact,
 			"connection.url=jdbc:postgresql://127.0.0.1:"+standby.server.Port+"/postgres?user=reader"))
 	}
-	all = append(all, standby.poller("mode=timestamp", "query=SELECT * FROM t", "topic.prefix=x"))
+	all = append(all, standby.poller("mode=timestamp", "query=SELECT * FROM t", "topic.prefix=x", exact))
 	each := func(do func(p *poller)) {
 		t.Helper()
 		for _, p := range all {
