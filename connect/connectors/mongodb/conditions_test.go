@@ -94,6 +94,15 @@ func TestChangedStartAppliesUntilARecordIsSent(t *testing.T) {
 	}
 }
 
+func TestChangedScopeIsReportedIfItSharesCollections(t *testing.T) {
+	uri, task := newShop().serve(t), &sourceTask{t: t}
+	task.restart(uri, map[string]string{"startup.mode": "latest", "collection": "items"})
+	task.restart(uri, map[string]string{"startup.mode": "latest", "collection": "orders"})
+	wantConditions(t, task.conditions)
+	task.restart(uri, map[string]string{"startup.mode": "latest"})
+	wantConditions(t, task.conditions, "scope_changed")
+}
+
 func TestStoredGapsBecomeConditionsOnce(t *testing.T) {
 	uri, task := newShop().serve(t), &sourceTask{t: t}
 	task.restart(uri, map[string]string{"startup.mode": "latest"})

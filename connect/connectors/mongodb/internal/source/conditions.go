@@ -22,6 +22,7 @@ const (
 	startIgnored       = "start_ignored"
 	startInFuture      = "start_in_future"
 	selectionChanged   = "selection_changed"
+	scopeChanged       = "scope_changed"
 	documentIncomplete = "document_incomplete"
 	timeSeriesOmitted  = "time_series_omitted"
 )
@@ -29,7 +30,7 @@ const (
 // howToCopyAgain names all copies, since the reset skips the changes that no collection has sent yet. If their database were dropped,
 // a sink would lose its offsets, and write the old records again.
 func howToCopyAgain(connector string) string {
-	return "stop the connector, let its sinks catch up, rename or drop all collections that it feeds (but not weir_offsets), " +
+	return "stop the connector, let its sinks catch up, rename or drop all collections that it feeds (but not weir_offsets), restart the sinks' tasks, " +
 		"run weir connect offsets " + connector + " --reset, and resume it with startup.mode=copy_existing"
 }
 
@@ -50,7 +51,7 @@ func conditionTypes(connector string) []plugin.ConditionType {
 		},
 		conditions.LastingAdvice(deletedUnsent, "A document was deleted before the snapshot reached it, and the task had not seen its insert, "+
 			"or has since read 16 MB of other events.",
-			"Copies are equal, so dismiss this condition unless a reader needs every message, as of an outbox. For that, let the pipeline leave "+
+			"That makes no copy differ, so dismiss this condition unless a reader needs every message, as of an outbox. For that, let the pipeline leave "+
 				"out deletes. To send the missing ones, run another connector with startup.mode=timestamp while the oplog has them."),
 		conditions.Advice(restoreUnverified, "The task knows of no change by which to recognize a server that was restored from a backup.",
 			"Outside of a sharded cluster, the role read on the database local lets it check the oplog instead."),
@@ -58,8 +59,10 @@ func conditionTypes(connector string) []plugin.ConditionType {
 			"Set them back. To apply them instead, "+again),
 		conditions.Advice(startInFuture, "The connector skips all changes until a time in the future.",
 			"Correct "+startAtKey+". If this condition stays, also reset the connector's offsets."),
-		conditions.Advice(selectionChanged, "The pipeline or the scope was changed after the snapshot had begun.",
+		conditions.LastingAdvice(selectionChanged, "The pipeline or the scope was changed after the snapshot had begun.",
 			"Dismiss this condition, unless the copies need other documents or fields now. In that case, "+again),
+		conditions.LastingAdvice(scopeChanged, "The keys database or collection have changed, and each scope has an offset of its own.",
+			"Copies of the collections in both scopes may lack the changes in between. If there are such copies, "+again+" Otherwise dismiss this condition."),
 		conditions.Advice(documentIncomplete, "The pipeline sets a field in the fullDocument of events that have no document.",
 			"Set "+postImagesKey+", or use $cond to leave such events without a fullDocument. If a copy has lost fields or deletes, "+again),
 		conditions.Advice(timeSeriesOmitted, "The scope has a time series, for which MongoDB sends no change events.",

@@ -113,6 +113,11 @@ func (s *settings) scopePosition() plugin.Position {
 	return plugin.Position{Partition: map[string]any{"scope": s.scope()}, Offset: map[string]any{"ns": s.partitionName()}}
 }
 
+// lastScopePosition records the scope of the latest task. No database has the name in its partition.
+func (s *settings) lastScopePosition() plugin.Position {
+	return plugin.Position{Partition: map[string]any{"scope": "/"}, Offset: map[string]any{"last": s.scope()}}
+}
+
 // loadState returns the stored state, or nil.
 func (s *settings) loadState(t plugin.Task) (latest *state, err error) {
 	names := []string{s.partitionName()}

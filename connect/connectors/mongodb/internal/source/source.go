@@ -119,6 +119,7 @@ func (s *source) start(ctx context.Context, stored *state) error {
 		stall.Report(ctx, cause)
 	}
 	s.reportSettings(ctx)
+	s.reportScope()
 	if stored != nil {
 		s.state = *stored
 	}
@@ -280,7 +281,7 @@ func (s *source) takeBatch(ctx context.Context) plugin.Batch {
 	}
 	s.reportStart()
 	if s.savedAt.IsZero() && !s.Has("offset.partition.name") {
-		batch.Positions = append(batch.Positions, s.scopePosition())
+		batch.Positions = append(batch.Positions, s.scopePosition(), s.lastScopePosition())
 	}
 	batch.Positions = append(batch.Positions, plugin.Position{Partition: map[string]any{"ns": s.partitionName()}, Offset: s.offset()})
 	batch.Positions = s.filled.Split(batch.Positions)

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -53,6 +54,18 @@ func (s *source) follow(ctx context.Context) error {
 		s.raise(selectionChanged, "The pipeline or the scope has changed, but the existing documents are not sent again.")
 	}
 	return s.resume(ctx)
+}
+
+// reportScope raises a condition if the task does not continue the offset of the last one, although they share collections.
+func (s *source) reportScope() {
+	last, found := s.task.Position(s.lastScopePosition().Partition)["last"].(string)
+	within := func(inner, outer string) bool {
+		return outer == "" || !strings.Contains(outer, ".") && strings.HasPrefix(inner, outer+".")
+	}
+	if found && last != s.scope() && !s.Has("offset.partition.name") && (within(last, s.scope()) || within(s.scope(), last)) {
+		s.raise(scopeChanged, fmt.Sprintf("The scope has changed from %s to %s, so the connector does not continue where it was.",
+			cmp.Or(last, "all databases"), cmp.Or(s.scope(), "all databases")))
+	}
 }
 
 // beginAgain applies a new start. Unless that names a time, it skips no event that the old one would have sent, as those of an outbox.
