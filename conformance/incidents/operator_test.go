@@ -117,8 +117,10 @@ func (r *run) compare() {
 
 // rebuild removes what a condition blames, empties the copy of a table, and has its rows sent again.
 func (r *run) rebuild(table string, conditions []condition) {
+	remedies := ""
 	for _, c := range conditions {
 		r.count("remedy: " + c.Code)
+		remedies += c.Remedy
 		if strings.Contains(c.Text, "trigger") && !r.target.isPostgres() {
 			r.target.run("DROP TRIGGER IF EXISTS stamp")
 		}
@@ -127,7 +129,7 @@ func (r *run) rebuild(table string, conditions []condition) {
 		}
 	}
 	r.await(r.sinkLag)
-	r.target.empty(table)
+	r.target.empty(table, remedies)
 	r.source.run(`INSERT INTO signals VALUES ('%d', 'execute-snapshot', '{"data-collections": ["%s.%s"]}')`, r.source.newID(), r.namespace(), table)
 }
 

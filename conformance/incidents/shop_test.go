@@ -108,10 +108,14 @@ func (d *database) copySchema(from *database) {
 	}
 }
 
-// empty deletes the rows of one table, and of no other.
-func (d *database) empty(table string) {
-	d.run("%s", d.either("SET session_replication_role = replica", "SET foreign_key_checks = 0"))
+// empty deletes the rows of a table. That cascades to others, unless a remedy says how to prevent it.
+func (d *database) empty(table, remedies string) {
+	setting := d.either("session_replication_role=replica", "foreign_key_checks=0")
+	if strings.Contains(remedies, setting) {
+		d.run("SET %s", setting)
+	}
 	d.run("DELETE FROM %s", table)
+	d.run("SET %s", d.either("session_replication_role=origin", "foreign_key_checks=1"))
 }
 
 // shop is the application that writes the source.

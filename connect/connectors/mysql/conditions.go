@@ -18,7 +18,7 @@ const (
 func conditionTypes() []plugin.ConditionType {
 	return debezium.ConditionTypes(plugin.ConditionType{
 		Code: cascadesNotLogged, Severity: plugin.Advice, Doc: "A foreign key has CASCADE or SET NULL, and the binlog lacks the rows that it changes.",
-		Remedy: "Let the application change such rows before their parent, make the key RESTRICT, and then rebuild the copy from a snapshot. " +
+		Remedy: "Let the application change such rows before their parent, make the key RESTRICT, and then rebuild the copy. " + debezium.Rebuild + " " +
 			"A copy must not enforce foreign keys: leave them out, or set write.as.replica=true in its JDBC sink.",
 	}, plugin.ConditionType{
 		Code: changesNotLogged, Severity: plugin.Advice, Doc: "A table's engine keeps its rows elsewhere, as FEDERATED, SPIDER, CONNECT and MERGE do.",

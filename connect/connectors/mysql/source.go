@@ -235,7 +235,9 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 			return err
 		}
 		for _, name := range s.history.Names() {
-			s.addGap(name, debezium.LostChanges)
+			if name != s.Signals {
+				s.addGap(name, debezium.LostChanges)
+			}
 		}
 		return nil
 	case s.progress != nil:

@@ -15,9 +15,13 @@ const (
 	TooMany           = "too_many_conditions"
 )
 
+// WithoutCascades follows a remedy that has the user empty the copy of a table.
+const WithoutCascades = "If foreign keys refer to the copy, empty it in a session with session_replication_role=replica (PostgreSQL) " +
+	"or foreign_key_checks=0 (MySQL), so that other tables keep their rows."
+
 // Common returns their types.
 func Common() []plugin.ConditionType {
-	const rebuild = "empty the copy, take a new snapshot of the table, and then dismiss this condition."
+	const rebuild = "empty the copy, take a new snapshot of the table, and then dismiss this condition. " + WithoutCascades
 	return []plugin.ConditionType{
 		{
 			Code: RecordsExpired, Severity: plugin.DataDiffers, Doc: "Retention has deleted records of a topic before the sink read them.",
@@ -34,7 +38,7 @@ func Common() []plugin.ConditionType {
 		{
 			Code: PartitionsAdded, Severity: plugin.Advice, Lasting: true,
 			Doc:    "A topic has new partitions, so a sink that overwrites by key, and cannot compare two records, may write an older one last.",
-			Remedy: "Wait five minutes for the producers to notice. If the sink was behind in that time, let it catch up, " + rebuild + " Otherwise just dismiss it.",
+			Remedy: "Wait five minutes for the producers to notice. If the sink was not behind until then, dismiss this condition. Otherwise let it catch up, " + rebuild,
 		},
 		{
 			Code: TruncationDropped, Severity: plugin.DataDiffers, Doc: "A transform has dropped the truncation of a table, so its copy keeps the old rows.",

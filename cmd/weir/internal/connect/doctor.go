@@ -93,7 +93,7 @@ func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found 
 	}
 	for _, x := range all[f.Name].Findings() {
 		if x.Severity != why.Info && (missing.Text == "" || !strings.Contains(x.Text, missing.Text)) {
-			note("name", "the status of the connector with this name: "+x.Text)
+			note("name", "the status of the connector with this name: "+strings.TrimSpace(x.Text+" "+x.Advice))
 		}
 	}
 	return found, all[f.Name].HasRunningTask()

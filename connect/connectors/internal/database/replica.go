@@ -89,15 +89,21 @@ func (d *DB) effectsQueries(t Table, asReplica bool) (triggers, keys string, par
 	}
 }
 
-// Effects reads the effects of writing a table. MySQL hides the triggers from a user without the privilege TRIGGER.
+// Triggers lists those that run when a table is written. MySQL hides them from a user without the privilege TRIGGER.
+func (d *DB) Triggers(ctx context.Context, t Table, asReplica bool) ([]string, error) {
+	query, _, params := d.effectsQueries(t, asReplica)
+	rows, err := d.QueryContext(ctx, query, params...)
+	return Collect(rows, err, func(r *sql.Rows, name *string) error { return r.Scan(name) })
+}
+
+// Effects reads the effects of writing a table.
 func (d *DB) Effects(ctx context.Context, t Table, asReplica bool) (e Effects, err error) {
-	triggers, keys, params := d.effectsQueries(t, asReplica)
-	rows, err := d.QueryContext(ctx, triggers, params...)
-	if e.Triggers, err = Collect(rows, err, func(r *sql.Rows, name *string) error { return r.Scan(name) }); err != nil {
+	if e.Triggers, err = d.Triggers(ctx, t, asReplica); err != nil {
 		return e, err
 	}
 	type foreignKey struct{ child, onUpdate, onDelete string }
-	rows, err = d.QueryContext(ctx, keys, params...)
+	_, keys, params := d.effectsQueries(t, asReplica)
+	rows, err := d.QueryContext(ctx, keys, params...)
 	all, err := Collect(rows, err, func(r *sql.Rows, k *foreignKey) error { return r.Scan(&k.child, &k.onUpdate, &k.onDelete) })
 	acts := func(rule string) bool { return rule != "NO ACTION" && rule != "RESTRICT" }
 	for _, k := range all {

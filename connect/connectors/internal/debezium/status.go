@@ -26,7 +26,7 @@ const (
 
 // Rebuild is the remedy for a gap.
 const Rebuild = "To rebuild a copy, let its sink catch up, drop or empty the copy, and send the signal execute-snapshot for the table. " +
-	resetAll
+	conditions.WithoutCascades + " " + resetAll
 
 // resetAll names all copies, since the snapshot after a reset lacks the deletes of every table since the connector was stopped.
 const resetAll = "Without a signal channel, stop the connector, let its sinks catch up, drop the copies of all its tables, and reset its offsets."

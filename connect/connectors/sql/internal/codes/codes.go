@@ -46,7 +46,8 @@ const (
 )
 
 const (
-	rebuildAdvice      = "To repair the copy, let the sink catch up, drop the table, and take a snapshot of the source table."
+	rebuildAdvice = "To repair the copy, let the sink catch up, drop or empty the table, and take a snapshot of the source table. " +
+		conditions.WithoutCascades
 	fullIdentityAdvice = "Set REPLICA IDENTITY FULL on the source table, take a snapshot, and then dismiss this condition."
 )
 
@@ -99,14 +100,14 @@ func setupConditions() []plugin.ConditionType {
 		conditions.Advice(MissingFieldKept, "A record lacks a field that earlier ones had, and the column keeps its value.",
 			"If each record is a whole row, set missing.fields=clear and reset the connector's offsets. "+
 				"If records have only the changed fields, set missing.fields=keep."),
-		conditions.Advice(TargetTriggers, "A table that gets captured changes has triggers or rules that run when the sink writes.",
+		conditions.LastingAdvice(TargetTriggers, "A table that gets captured changes has triggers or rules that run when the sink writes.",
 			"In PostgreSQL, set write.as.replica=true, and do not enable them as ALWAYS or REPLICA. In other databases, drop them from the copy. "+
-				"If they have changed rows, take a snapshot."),
+				"If they have run, rebuild each table that they write: empty it, and take a snapshot. "+conditions.WithoutCascades),
 		conditions.Advice(TargetCascades, "A foreign key deletes or changes other rows when the sink applies a captured change.",
 			"Set write.as.replica=true."),
 		conditions.Advice(CascadesNotApplied, "The sink writes MySQL's changes as a replica, and neither the binlog nor the copy has their cascades.",
 			"Let the application delete or change such rows before their parent. If it has not, rebuild the tables that refer to this one: "+
-				"empty them, and take a snapshot."),
+				"empty them, and take a snapshot. "+conditions.WithoutCascades),
 		conditions.Advice(RowSecurity, "Row security may hide rows from the sink's updates and deletions.",
 			"Give the user BYPASSRLS, or a policy for all rows."),
 		conditions.Advice(IdentityNotUpdated, "An identity column outside of the key cannot be updated.",

@@ -64,6 +64,15 @@ func (s *sink) resolve(code string, t database.Table, column string) {
 	s.conditions.Clear(plugin.TaskCondition{Code: code, Table: conditionTable(t), Column: column})
 }
 
+// update raises a condition of a table with its current text, or clears it.
+func (s *sink) update(holds bool, code string, t database.Table, predicate string) {
+	if delete(s.warned, warningKey{t, "", code}); holds {
+		s.raise(code, t, "", predicate)
+	} else {
+		s.resolve(code, t, "")
+	}
+}
+
 // resolveByDefinition clears the conditions whose cause a table's definition no longer has.
 func (s *sink) resolveByDefinition(t *table) {
 	for _, c := range s.conditions.All() {

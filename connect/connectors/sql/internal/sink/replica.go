@@ -50,20 +50,40 @@ func (s *sink) checkEffects(ctx context.Context, t *table, r *record, now time.T
 		}
 	}
 	t.effects = found
-	update := func(holds bool, code, predicate string) {
-		if delete(s.warned, warningKey{t.Table, "", code}); holds {
-			s.raise(code, t.Table, "", predicate)
-		} else {
-			s.resolve(code, t.Table, "")
-		}
-	}
-	update(len(t.effects.Triggers) > 0, codes.TargetTriggers, "has triggers or rules that run for each change, and may make the copy differ: "+
-		strings.Join(t.effects.Triggers, ", "))
+	s.reportTriggers(t.Table, found.Triggers)
 	cascades := len(t.effects.Children) > 0
 	keys := "is the parent of foreign keys that cascade to " + strings.Join(t.effects.Children, ", ")
-	update(cascades && !s.asReplica, codes.TargetCascades, keys+", so a deletion can remove rows that the source has")
+	s.update(cascades && !s.asReplica, codes.TargetCascades, t.Table, keys+", so a deletion can remove rows that the source has")
 	if skipped := cascades && s.asReplica; r.fromBinlog || !skipped {
-		update(skipped, codes.CascadesNotApplied, keys+". The binlog lacks those changes, so such rows stay in the copy")
+		s.update(skipped, codes.CascadesNotApplied, t.Table, keys+". The binlog lacks those changes, so such rows stay in the copy")
+	}
+	return nil
+}
+
+func (s *sink) reportTriggers(name database.Table, triggers []string) {
+	s.update(len(triggers) > 0, codes.TargetTriggers, name, "has triggers or rules that run for each change, and may make the copy differ: "+
+		strings.Join(triggers, ", "))
+}
+
+// checkTriggers notices the triggers that were created or dropped since the last write, which MySQL's version of a table does not show.
+func (s *sink) checkTriggers(ctx context.Context) error {
+	names := map[database.Table]bool{}
+	for name, t := range s.tables {
+		if t.effects != nil && !t.hidesKeys && s.db.Kind != database.PostgreSQL {
+			names[name] = true
+		}
+	}
+	for _, c := range s.conditions.All() {
+		if c.Code == codes.TargetTriggers {
+			names[database.ParseTable(c.Table)] = true
+		}
+	}
+	for name := range names {
+		triggers, err := s.db.Triggers(ctx, name, s.asReplica)
+		if err != nil {
+			return fmt.Errorf("read the triggers of %s: %w", name, err)
+		}
+		s.reportTriggers(name, triggers)
 	}
 	return nil
 }

@@ -96,3 +96,19 @@ func TestValueThatMovesInAUniqueIndex(t *testing.T) {
 		}
 	}
 }
+
+func TestTriggerIsNoticedBetweenWrites(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT)")
+	e.resume(l)
+	e.mustWrite(l.add("a", 0, "c", 1, "x"))
+	for _, step := range [][2]string{{"CREATE TRIGGER stamp AFTER UPDATE ON db_a BEGIN SELECT 1; END", codes.TargetTriggers}, {"DROP TRIGGER stamp", ""}} {
+		if _, err := e.db.Exec(step[0]); err != nil {
+			t.Fatal(err)
+		}
+		if e.tick(); e.codes() != step[1] {
+			t.Errorf("after %s: got the conditions %q", step[0], e.codes())
+		}
+		e.resume(l)
+	}
+}

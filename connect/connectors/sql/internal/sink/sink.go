@@ -132,6 +132,11 @@ func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
 	return s.write(ctx, records, func(*sql.Tx) error { return nil })
 }
 
+// Tick implements sinkstate.Ticker.
+func (s *sink) Tick(ctx context.Context) error {
+	return errors.Join(s.retryWaiting(ctx), s.checkTriggers(ctx))
+}
+
 // OverwritesByKey implements sinkstate.Overwriter. Only the records of change capture are put in order, and only Debezium's class has no others.
 func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
 	return s.events == nil && s.mode != insert && s.keys.mode != kafkaKey, false

@@ -98,8 +98,8 @@ func (s *sink) findWaiting(ctx context.Context) error {
 	return err
 }
 
-// Tick implements sinkstate.Ticker.
-func (s *sink) Tick(ctx context.Context) error {
+// retryWaiting writes the waiting rows that fit now, and reports the tables whose rows keep waiting.
+func (s *sink) retryWaiting(ctx context.Context) error {
 	for name, w := range s.waiting {
 		left, written, cause, err := s.retryRows(ctx, name)
 		if err != nil {
