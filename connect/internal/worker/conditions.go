@@ -52,8 +52,9 @@ func (w *Worker) conditions(ctx context.Context, item workItem, types []plugin.C
 
 // Raise implements [plugin.Conditions].
 func (t *taskConditions) Raise(raised plugin.TaskCondition) {
+	raised.Remedy = t.shown(raised.Remedy) // the remedy of its type has no secrets, but may have a word that is a password
 	c := conditions.Complete(raised, t.types)
-	c.ID, c.Text, c.Remedy, c.Task = validID(c.ID), t.shown(c.Text), t.shown(c.Remedy), t.item.task
+	c.ID, c.Text, c.Task = validID(c.ID), t.shown(c.Text), t.item.task
 	old, exists, count := t.w.condition(t.item.connector, c.ID)
 	switch {
 	case exists && old.Text == c.Text && old.Remedy == c.Remedy:

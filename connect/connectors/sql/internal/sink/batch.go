@@ -66,6 +66,9 @@ const maxAttempts = 32
 // write writes records in one transaction, and calls beforeCommit inside it. The outcome, success or failure, is
 // accepted only after verifying that the tables still match their cached descriptions.
 func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit func(*sql.Tx) error) error {
+	if err := s.forgetWaiting(ctx); err != nil {
+		return err
+	}
 	overtaken, waits := map[int]bool{}, false
 	for range maxAttempts {
 		b := batch{waits: waits, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
@@ -77,15 +80,12 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 			err = s.commit(ctx, &b, beforeCommit)
 		}
 		s.endKeys(err == nil)
-		if required, ok := errors.AsType[requiredColumnError](err); ok {
-			err = s.allowNull(ctx, required.table, required.column)
-		} else if missing, ok := errors.AsType[missingLabelError](err); ok {
-			err = s.addLabels(ctx, missing)
-		}
+		err = s.alterFor(ctx, err)
 		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
 			s.commitOrders(&b)
 			s.checkOmissions(ctx, &b)
+			s.noteEmptied(ctx, b.tables)
 			return nil
 		}
 		for _, c := range b.resolved {
@@ -105,6 +105,17 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 	}
 	return errAltered
+}
+
+// alterFor alters a table if that removes the cause of an error, and otherwise returns the error.
+func (s *sink) alterFor(ctx context.Context, err error) error {
+	if required, ok := errors.AsType[requiredColumnError](err); ok {
+		return s.allowNull(ctx, required.table, required.column)
+	}
+	if missing, ok := errors.AsType[missingLabelError](err); ok {
+		return s.addLabels(ctx, missing)
+	}
+	return err
 }
 
 // plan turns records into changes, and creates the tables and columns that they need.
@@ -185,8 +196,16 @@ func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, re
 	if err == nil {
 		err = s.appendRow(ctx, b, t, r, remaining)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
+		return err
+	}
+	return s.completeRow(ctx, b, t, r, missing, remaining)
+}
+
+// completeRow follows the addition of a row to a batch. missing is the result of [sink.adapt].
+func (s *sink) completeRow(ctx context.Context, b *batch, t *table, r, missing *record, remaining int) error {
+	switch merged, err := s.mergeIntoWaiting(ctx, b, t, r); {
+	case merged || err != nil:
 		return err
 	case missing != nil:
 		return s.appendRow(ctx, b, t, missing, remaining)

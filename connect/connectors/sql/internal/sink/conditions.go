@@ -114,11 +114,16 @@ func (s *sink) resolveEmptyTables(ctx context.Context) error {
 
 // lacksRows reports whether a table is known to be missing or empty.
 func (s *sink) lacksRows(ctx context.Context, name database.Table) bool {
+	found, err := s.hasRows(ctx, name)
+	return !found && err == nil
+}
+
+func (s *sink) hasRows(ctx context.Context, name database.Table) (bool, error) {
 	if columns, err := s.db.Columns(ctx, s.db, s.storedTable(name)); err != nil || len(columns) == 0 {
-		return err == nil
+		return false, err
 	}
 	found, err := queryText(ctx, s.db, "SELECT count(*) FROM (SELECT 1 AS one FROM "+database.Quoted(s.db, name)+" LIMIT 1) head")
-	return err == nil && found == "0"
+	return found == "1", err
 }
 
 // reportSkipped reports that an event is skipped. pending reports whether earlier rows are planned but not written.

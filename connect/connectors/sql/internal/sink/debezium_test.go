@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
@@ -49,7 +50,7 @@ func (e *eventSink) config(settings ...string) plugin.Config {
 		name, value, _ := strings.Cut(s, "=")
 		values[name] = value
 	}
-	return plugin.NewConfig(sinkKeys(), values)
+	return plugin.NewConfig(sinkkeys.All(), values)
 }
 
 func (e *eventSink) start(settings ...string) *eventSink {
@@ -354,7 +355,7 @@ func TestEachJavaKeyIsDeclared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := sinkKeys()
+	keys := sinkkeys.All()
 	for line := range strings.Lines(string(list)) {
 		line, _, _ = strings.Cut(line, "#")
 		for name := range strings.FieldsSeq(line) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/fieldfilter"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/tablename"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
@@ -44,16 +45,16 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	var problems []plugin.Problem
 	debezium := strings.TrimSpace(c.String("connector.class")) == debeziumClass
 	m := mapping{
-		mode: enumValue(c, "insert.mode"), keys: keyConfig{mode: enumValue(c, "pk.mode"), fields: c.List("pk.fields")},
+		mode: sinkkeys.Enum(c, "insert.mode"), keys: keyConfig{mode: sinkkeys.Enum(c, "pk.mode"), fields: c.List("pk.fields")},
 		deletes: c.Flag("delete.enabled"), truncates: c.Flag("truncate.enabled"), valueColumn: c.String("string.output.value.column.name"),
 		defaults: c.Flag("replace.null.with.default"), fields: fieldfilter.New(c), redacts: c.Flag("trim.sensitive.log"),
-		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: enumValue(c, missingKey),
+		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: sinkkeys.Enum(c, sinkkeys.Missing),
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
 	}
 	if m.mode == "multi" {
 		m.mode = insert
 	}
-	if enumValue(c, "timestamp.precision.mode") == "nanoseconds" {
+	if sinkkeys.Enum(c, "timestamp.precision.mode") == "nanoseconds" {
 		m.timestampUnit = time.Nanosecond
 	}
 	m.names, problems = tablename.New(c, debezium)
@@ -79,13 +80,13 @@ func compileAnchored(expression string) (*regexp.Regexp, error) {
 
 // conflicts returns the problems caused by incompatible settings.
 func (m *mapping) conflicts() (problems []plugin.Problem) {
-	if m.mode != insert && m.keys.mode == noKey {
+	if m.mode != insert && m.keys.mode == sinkkeys.NoKey {
 		problems = append(problems, plugin.Problem{
 			Key: "pk.mode", Text: "insert.mode=" + m.mode + " needs a primary key; set pk.mode to record_key, record_value or kafka",
 		})
 	}
-	inEvent := m.events != nil && (m.keys.mode == recordValue || m.keys.mode == recordHeader)
-	if m.deletes && m.keys.mode != recordKey && !inEvent {
+	inEvent := m.events != nil && (m.keys.mode == sinkkeys.RecordValue || m.keys.mode == sinkkeys.RecordHeader)
+	if m.deletes && m.keys.mode != sinkkeys.RecordKey && !inEvent {
 		problems = append(problems, plugin.Problem{
 			Key: "delete.enabled", Text: "only the key of a deletion identifies its row; set pk.mode=record_key",
 		})
@@ -107,7 +108,7 @@ func hibernateTLS(c plugin.Config) (problems []plugin.Problem) {
 		protects := slices.ContainsFunc([]string{"ssl", "tls", "certificate", "channelbinding"}, func(part string) bool {
 			return strings.Contains(strings.ToLower(parameter), part)
 		})
-		off := slices.Contains([]string{"", "false", "disable", "disabled", "allow", "prefer", "preferred"}, enumValue(c, name))
+		off := slices.Contains([]string{"", "false", "disable", "disabled", "allow", "prefer", "preferred"}, sinkkeys.Enum(c, name))
 		if strings.HasPrefix(name, "hibernate.") && !strings.HasPrefix(name, "hibernate.connection.") && protects && !off {
 			problems = append(problems, plugin.Problem{
 				Key: name, Text: fmt.Sprintf("%s would not protect the connection; remove it, and add %s to connection.url", name, parameter),

@@ -7,20 +7,13 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // A record may lack a field because it names only what has changed, or because it is a whole document from which the field was removed.
 // In the second case the column must be cleared. Only the columns that the topic has written are, since others may belong to another
 // topic or to the table's owner. So the connector's state has the fields that each topic has had.
-
-// The values of missing.fields.
-const (
-	missingKey   = "missing.fields"
-	autoMissing  = "auto"
-	clearMissing = "clear"
-	keepMissing  = "keep"
-)
 
 // Keys in the connector's state. Their values are lists in JSON.
 const (
@@ -59,7 +52,7 @@ func (f *seenFields) lackedBy(names []string, isWritten func(name string) bool) 
 
 // findLacked sets r.lacked to the fields that earlier records have had and this one lacks, and r.clears if their columns are to be cleared.
 func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
-	if r.kind != upsert && r.kind != update || s.missingFields != clearMissing && (r.captured || hasFixedFields(row.Schema)) {
+	if r.kind != upsert && r.kind != update || s.missingFields != sinkkeys.ClearMissing && (r.captured || hasFixedFields(row.Schema)) {
 		return nil
 	}
 	key := tableTopic{t, r.topic}
@@ -72,9 +65,9 @@ func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Re
 		s.seen[key], seen.written = seen, len(seen.names)
 	}
 	lacked := seen.lackedBy(r.names, func(name string) bool { return s.fields.Passes(from.Topic, name) })
-	if s.missingFields != keepMissing {
+	if s.missingFields != sinkkeys.KeepMissing {
 		r.lacked = lacked
-		r.clears = s.missingFields == clearMissing || isInferred(row.Schema) ||
+		r.clears = s.missingFields == sinkkeys.ClearMissing || isInferred(row.Schema) ||
 			(hasID(row) || hasID(from.Key)) && !slices.Contains(s.keptMissing, r.topic)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -75,7 +76,7 @@ const mergedKey = "merges sources into "
 // shareTable stops the task if it may and rows could replace each other, and otherwise raises a condition.
 func (s *sink) shareTable(t database.Table, from *plugin.Record, first, second string, mayStop bool) error {
 	problem := "is the table of both " + first + " and " + second
-	if !mayStop || (s.keys.mode == noKey || s.keys.mode == kafkaKey || s.mode == insert && !s.deletes) && !s.truncates {
+	if !mayStop || (s.keys.mode == sinkkeys.NoKey || s.keys.mode == sinkkeys.KafkaKey || s.mode == insert && !s.deletes) && !s.truncates {
 		s.raise(codes.TableShared, t, "", problem+", which comes as topic "+from.Topic)
 		return nil
 	}

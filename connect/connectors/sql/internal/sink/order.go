@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -85,7 +86,7 @@ func (s *sink) partitionsOf(from *plugin.Record) int32 {
 // isOrdered reports whether the order of a record among those of other partitions matters, and can be known.
 func (s *sink) isOrdered(from *plugin.Record, r *record) bool {
 	return (r.captured || s.events != nil) && !from.Origin.Replay && !from.Time.IsZero() &&
-		(s.truncates || s.mode != insert && s.keys.mode != kafkaKey)
+		(s.truncates || s.mode != insert && s.keys.mode != sinkkeys.KafkaKey)
 }
 
 // orderOf returns the batch's copy of a table's order.

@@ -12,13 +12,12 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // Captured changes already have the effects of the source's triggers and foreign keys, and those of different tables come in any order.
 // A copy that has the same triggers and keys would repeat the effects, and reject a child that comes before its parent.
-
-const replicaKey = "write.as.replica"
 
 type effects struct {
 	database.Effects
@@ -139,7 +138,7 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 // movesKey reports whether a record is to update the key of its row. As a replica, only MySQL can cascade without running triggers that
 // it would not run anyway, and only a binlog lacks the changes of the children.
 func (s *sink) movesKey(t *table, r *record) bool {
-	if r.movedKey.IsNull() || t.effects == nil || !t.effects.FollowsKey || s.keys.mode != recordKey || s.mode == insert || !s.deletes {
+	if r.movedKey.IsNull() || t.effects == nil || !t.effects.FollowsKey || s.keys.mode != sinkkeys.RecordKey || s.mode == insert || !s.deletes {
 		return false
 	}
 	return !s.asReplica || r.fromBinlog && s.db.Kind.IsMySQL() && !t.effects.BlocksKey
@@ -182,12 +181,12 @@ func (s *sink) explainConstraint(b *batch, records int, err error) error {
 	switch {
 	case !s.asReplica && database.IsForeignKeyError(cause):
 		constraint, advice = "foreign key", "the changes of different tables come in any order, which a foreign key does not allow. "+
-			"Set "+replicaKey+"=true, or drop the foreign keys of the copy"
+			"Set "+sinkkeys.Replica+"=true, or drop the foreign keys of the copy"
 	case s.mode == upsert && dberror.IsDuplicate(cause):
 		constraint, advice = "unique index", "the row that had the value may be changed by a record of another partition, or its deletion was lost. "+
 			"Drop that index from the copy, or make it not unique"
 		if !s.asReplica {
-			advice += "; if the source has it too, set " + replicaKey + "=true instead"
+			advice += "; if the source has it too, set " + sinkkeys.Replica + "=true instead"
 		}
 	default:
 		return s.redact(err)

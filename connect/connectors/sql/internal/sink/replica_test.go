@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -15,12 +16,12 @@ const family = `CREATE TABLE db_p (id INTEGER PRIMARY KEY, v TEXT);
 
 func TestChildBeforeItsParent(t *testing.T) {
 	t.Parallel()
-	for setting, want := range map[string]string{"": "stops", "errors.tolerance=all": "fails", replicaKey + "=true": "db_c(id,v): 1 7"} {
+	for setting, want := range map[string]string{"": "stops", "errors.tolerance=all": "fails", sinkkeys.Replica + "=true": "db_c(id,v): 1 7"} {
 		l, e := newChangeLog(), newEventSink(t, family)
 		e.resume(l, setting)
 		err := e.Write(t.Context(), []*plugin.Record{l.add("c", 0, "c", 1, "7")})
 		got := e.dump()
-		if err != nil && strings.Contains(err.Error(), replicaKey+"=true") {
+		if err != nil && strings.Contains(err.Error(), sinkkeys.Replica+"=true") {
 			got = map[bool]string{true: "stops", false: "fails"}[plugin.BadRecords(err) == nil]
 		}
 		if got != want {
@@ -64,7 +65,7 @@ func TestLateKeyChangeBringsNoRowBack(t *testing.T) {
 func TestTriggerIsReportedWhileItExists(t *testing.T) {
 	t.Parallel()
 	l, e := newChangeLog(), newEventSink(t, family)
-	e.resume(l, replicaKey+"=true")
+	e.resume(l, sinkkeys.Replica+"=true")
 	for _, step := range [][2]string{
 		{"", ""}, {"CREATE TRIGGER stamp AFTER UPDATE ON db_p BEGIN SELECT 1; END", codes.TargetTriggers}, {"DROP TRIGGER stamp", ""},
 	} {

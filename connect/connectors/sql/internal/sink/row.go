@@ -12,16 +12,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
-)
-
-// The values of pk.mode.
-const (
-	noKey        = "none"
-	kafkaKey     = "kafka"
-	recordKey    = "record_key"
-	recordValue  = "record_value"
-	recordHeader = "record_header"
 )
 
 // keyConfig specifies where a row's primary key comes from.
@@ -162,7 +154,7 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 		return skipsTruncate
 	case e.Op != changeevent.Truncate && !m.deletes:
 		return skipsDelete
-	case e.Op == changeevent.Tombstone && (m.keys.mode != recordKey || len(m.names.SourceFields) > 0):
+	case e.Op == changeevent.Tombstone && (m.keys.mode != sinkkeys.RecordKey || len(m.names.SourceFields) > 0):
 		return "with this pk.mode or table.name.format a tombstone does not identify its row; the delete event before it does"
 	}
 	return ""
@@ -183,7 +175,7 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 		r.kind = remove
 		return r, nil
 	}
-	if s.keys.mode == recordValue && s.events == nil { // a new table has its columns in the order of the value
+	if s.keys.mode == sinkkeys.RecordValue && s.events == nil { // a new table has its columns in the order of the value
 		r.names, r.schemas, r.values = r.names[:0], r.schemas[:0], r.values[:0]
 	}
 	s.eachField(e.Row, func(name string, v plugin.Value) {
@@ -209,8 +201,8 @@ func isCaptured(from *plugin.Record, e *changeevent.Event) bool {
 // keep doing so.
 func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name string, v plugin.Value) bool {
 	switch {
-	case s.keys.mode != recordKey:
-		return s.keys.mode == recordValue
+	case s.keys.mode != sinkkeys.RecordKey:
+		return s.keys.mode == sinkkeys.RecordValue
 	case !differ(r.values[slices.Index(r.names, name)], v.Data):
 		return v.Data != nil
 	case e.Envelope || !s.history.covers(s.names.Format, topic):
@@ -270,18 +262,18 @@ func (m *mapping) eachField(v plugin.Value, f func(string, plugin.Value)) {
 // addKey puts the columns of the primary key into an empty row.
 func (m *mapping) addKey(r *record, from *plugin.Record, value plugin.Value) error {
 	switch m.keys.mode {
-	case kafkaKey:
+	case sinkkeys.KafkaKey:
 		if r.key = m.keys.fields; len(r.key) != 3 {
 			r.key = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 		}
 		r.set(r.key[0], &plugin.Schema{Kind: plugin.String}, from.Topic)
 		r.set(r.key[1], &plugin.Schema{Kind: plugin.Int32}, from.Partition)
 		r.set(r.key[2], &plugin.Schema{Kind: plugin.Int64}, from.Offset)
-	case recordKey:
+	case sinkkeys.RecordKey:
 		return m.addRecordKey(r, from)
-	case recordValue:
+	case sinkkeys.RecordValue:
 		return m.addKeyFields(r, "value", value, func(name string) bool { return m.fields.Passes(from.Topic, name) })
-	case recordHeader:
+	case sinkkeys.RecordHeader:
 		return m.addKeyFields(r, "list of headers", headerFields(from.Headers), func(name string) bool {
 			// Debezium and the dead-letter queue add headers to some records only.
 			return !strings.HasPrefix(name, "__") && !strings.HasPrefix(name, "weir.") && !m.fields.Excludes(from.Topic, name)
@@ -327,7 +319,7 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 		}
 		if field.IsNull() {
 			err := fmt.Errorf("the %s has no %s, which is a part of the primary key", part, name)
-			if !ok && m.keys.mode != recordHeader {
+			if !ok && m.keys.mode != sinkkeys.RecordHeader {
 				return missingKeyError{err}
 			}
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -20,9 +21,9 @@ import (
 
 // The kinds of writes.
 const (
-	insert = "insert"
-	upsert = "upsert"
-	update = "update"
+	insert = sinkkeys.Insert
+	upsert = sinkkeys.Upsert
+	update = sinkkeys.Update
 
 	remove   = "delete"
 	truncate = "truncate"                         // deletes all rows
@@ -81,12 +82,12 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	m.names.Fold = m.names.Fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
-	basic := enumValue(c, "schema.evolution") == "basic"
+	basic := sinkkeys.Enum(c, "schema.evolution") == "basic"
 	s := &sink{
 		mapping: m, db: db, log: t.Log, connector: t.Connector, conditions: conditions.Of(&t, codes.Types()),
 		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
-		asReplica: c.Flag(replicaKey), tolerates: enumValue(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
+		asReplica: c.Flag(sinkkeys.Replica), tolerates: sinkkeys.Enum(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
 		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*roworder.KeyTypes{}, seen: map[tableTopic]*seenFields{},
 		waiting: map[database.Table]waitingRows{},
@@ -124,6 +125,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 	if err := s.convertReleasedNotes(ctx); err != nil {
 		return err
 	}
+	defer s.reportForgotten(ctx)
 	return s.resolveEmptyTables(ctx)
 }
 
@@ -139,7 +141,7 @@ func (s *sink) Tick(ctx context.Context) error {
 
 // OverwritesByKey implements sinkstate.Overwriter. Only the records of change capture are put in order, and only Debezium's class has no others.
 func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
-	return s.events == nil && s.mode != insert && s.keys.mode != kafkaKey, false
+	return s.events == nil && s.mode != insert && s.keys.mode != sinkkeys.KafkaKey, false
 }
 
 // Close implements plugin.Sink.

@@ -35,8 +35,9 @@ const (
 
 // waitingRows describes those of a table.
 type waitingRows struct {
-	count   int // an upper bound
-	retries int // that have written none of them
+	count   int  // an upper bound
+	retries int  // that have written none of them
+	emptied bool // the sink's last write may have left the table without rows
 }
 
 func (p *rowPosition) waits() bool { return strings.HasPrefix(p.key, waitingMark) }
@@ -54,10 +55,7 @@ func (s *sink) postponeRow(ctx context.Context, b *batch, t *table, r *record) e
 	if r.kind != upsert || !r.placed.store || len(b.changes) == 0 {
 		return nil
 	}
-	c, row := b.changes[len(b.changes)-1], map[string]string{}
-	for i, p := range c.params {
-		row[p.column.Name] = storedkey.EncodeParam(c.values[i])
-	}
+	row := b.changes[len(b.changes)-1].lastRow()
 	key := maps.Clone(row)
 	maps.DeleteFunc(key, func(column, _ string) bool {
 		return !slices.ContainsFunc(r.key, func(name string) bool { return s.column(t, name).Name == column })
@@ -69,9 +67,91 @@ func (s *sink) postponeRow(ctx context.Context, b *batch, t *table, r *record) e
 	}
 	rows, old := r.placed.order.rows, *r
 	rows[len(rows)-1].key, b.changes = text, b.changes[:len(b.changes)-1]
-	s.waiting[t.Table] = waitingRows{s.waiting[t.Table].count + 1, s.waiting[t.Table].retries}
+	w := s.waiting[t.Table]
+	w.count++
+	s.waiting[t.Table] = w
 	old.kind, old.placed = remove, placement{}
 	return s.appendRow(ctx, b, t, &old, 1)
+}
+
+// lastRow returns the encoded parameters of the last row by column.
+func (c *change) lastRow() map[string]string {
+	row := map[string]string{}
+	for i, value := range c.valuesOf(c.rows-1, 1) {
+		row[c.params[i].column.Name] = storedkey.EncodeParam(value)
+	}
+	return row
+}
+
+// mergeIntoWaiting handles a change that omits a long value, and was last added to a batch. If its row waits, only that has the value, so
+// the change is applied to it instead of the table.
+func (s *sink) mergeIntoWaiting(ctx context.Context, b *batch, t *table, r *record) (merged bool, err error) {
+	if !r.partial || !r.placed.store || s.waiting[t.Table].count == 0 || len(r.placed.order.rows) == 0 {
+		return false, nil
+	}
+	o := r.placed.order
+	own := &o.rows[len(o.rows)-1]
+	earlier, err := s.readPositions(ctx, o, "row_id = "+s.db.Placeholder(3), own.id)
+	for _, row := range o.rows[:len(o.rows)-1] {
+		if row.id == own.id {
+			earlier = append(earlier[:0], row.rowPosition)
+		}
+	}
+	if err != nil || own.index != b.index || len(earlier) == 0 || !earlier[0].waits() {
+		return false, err
+	}
+	c := b.changes[len(b.changes)-1]
+	key, row, _ := strings.Cut(earlier[0].key, "\n")
+	if row, err = storedkey.Merge(row, c.lastRow()); err != nil {
+		return false, fmt.Errorf("read %s: %w", positionsTable, err)
+	}
+	own.key, own.partial = key+"\n"+row, 0
+	if c.rows--; c.rows == 0 {
+		b.changes = b.changes[:len(b.changes)-1]
+	}
+	c.values = c.values[:c.rows*len(c.params)]
+	return true, nil
+}
+
+// forgetWaiting forgets the waiting rows of the tables that a user has emptied or dropped for a snapshot. They may wait because deletions
+// were lost, their own among them.
+func (s *sink) forgetWaiting(ctx context.Context) error {
+	for name, w := range s.waiting {
+		if found, err := s.hasRows(ctx, name); err != nil {
+			return err
+		} else if found || w.emptied {
+			continue
+		}
+		if _, err := s.db.ExecContext(ctx, "DELETE"+s.fromTarget()+" AND "+isWaiting, s.connector, database.QuotedName(name)); err != nil {
+			return fmt.Errorf("delete from %s: %w", positionsTable, err)
+		}
+		delete(s.waiting, name)
+	}
+	return nil
+}
+
+// noteEmptied is called after a write, so that forgetWaiting can tell the sink's deletions from a user's.
+func (s *sink) noteEmptied(ctx context.Context, tables []*table) {
+	for _, t := range tables {
+		if w, waits := s.waiting[t.Table]; waits {
+			found, _ := s.hasRows(ctx, t.Table) // if that is unknown, the rows stay
+			if !found {                         // a row fits now, and the next task would take the empty table for a user's doing
+				_, written, _, _ := s.retryRows(ctx, t.Table) // the batch is committed, and the next tick tries again
+				found = written > 0 && !s.lacksRows(ctx, t.Table)
+			}
+			w.emptied = !found
+			s.waiting[t.Table] = w
+		}
+	}
+}
+
+// reportForgotten is called at the start of a task, which cannot know who has emptied a table.
+func (s *sink) reportForgotten(ctx context.Context) {
+	for name := range s.waiting {
+		if s.lacksRows(ctx, name) {
+			s.raise(codes.RowsOutOfOrder, name, "", "is empty while rows wait for a unique value, so it lacks those until a snapshot sends them")
+		}
+	}
 }
 
 func decodeWaiting(text string) (key string, columns []string, values []any, err error) {
@@ -100,13 +180,16 @@ func (s *sink) findWaiting(ctx context.Context) error {
 
 // retryWaiting writes the waiting rows that fit now, and reports the tables whose rows keep waiting.
 func (s *sink) retryWaiting(ctx context.Context) error {
+	if err := s.forgetWaiting(ctx); err != nil {
+		return err
+	}
 	for name, w := range s.waiting {
 		left, written, cause, err := s.retryRows(ctx, name)
 		if err != nil {
 			return err
 		}
 		if w.count, w.retries = left, w.retries+1; written > 0 {
-			w.retries = 0
+			w.retries, w.emptied = 0, false
 		}
 		if s.waiting[name] = w; left == 0 {
 			delete(s.waiting, name)

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 const uniqueTable = "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT UNIQUE)"
@@ -127,6 +128,48 @@ func TestTopicWithANewPrefixIsReported(t *testing.T) {
 		e.resume(newChangeLog(), "topics.to.tables.mapping=db.old.public.a:t,db.old.public.b:t,db.new.public.a:t")
 		if e.mustWrite(r); e.codes() != step[1] {
 			t.Errorf("%s: got the conditions %q", step[0], e.codes())
+		}
+	}
+}
+
+func TestEmptiedTableGetsNoWaitingRowBack(t *testing.T) {
+	t.Parallel()
+	for _, statement := range []string{"DELETE FROM db_a", "DROP TABLE db_a"} {
+		for _, restarts := range []bool{false, true} {
+			l, e := newChangeLog(), newEventSink(t, uniqueTable)
+			e.resume(l, "write.as.replica=true")
+			e.bisect([]*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x")})
+			if _, err := e.db.Exec(statement); err != nil {
+				t.Fatal(err)
+			}
+			if restarts {
+				e.resume(l, "write.as.replica=true")
+			}
+			e.mustWrite(l.add("a", 0, "r", 7, "z"))
+			if e.tick(); e.dump() != "db_a(id,v): 7 z" {
+				t.Errorf("%s, restart %v: got %s", statement, restarts, e.dump())
+			}
+		}
+	}
+}
+
+func TestWaitingRowKeepsItsLongValue(t *testing.T) {
+	t.Parallel()
+	for _, constraint := range []string{"", "NOT NULL"} {
+		l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT UNIQUE, body TEXT "+constraint+")")
+		write := func(id int, v, body string) *plugin.Record {
+			r := l.add("a", id%2, "u", id, v)
+			key, _ := r.Key.Field("id")
+			created, _ := r.Value.Field("ts_ns")
+			r.Value = structOf("x.Envelope", "op", "u", "after", structOf("x.Value", "id", key, "v", v, "body", body),
+				"source", structOf("", "table", "a"), "ts_ns", created)
+			return r
+		}
+		e.resume(l, "write.as.replica=true")
+		e.bisect([]*plugin.Record{write(1, "x", "one"), write(2, "x", "two")})
+		e.mustWrite(write(1, "w", toast.DefaultPlaceholder), write(2, "y", toast.DefaultPlaceholder), write(2, "z", toast.DefaultPlaceholder))
+		if e.tick(); e.dump() != "db_a(id,v,body): 1 w one; 2 z two" || e.codes() != "" {
+			t.Errorf("%s: got %s with the conditions %q", constraint, e.dump(), e.codes())
 		}
 	}
 }

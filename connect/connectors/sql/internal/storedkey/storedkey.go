@@ -23,6 +23,16 @@ func Encode(key map[string]string) string {
 	return string(text)
 }
 
+// Merge replaces some parameters of an encoded row.
+func Merge(text string, params map[string]string) (string, error) {
+	row := map[string]string{}
+	if err := json.Unmarshal([]byte(text), &row); err != nil || len(row) == 0 {
+		return "", errors.New("a row is malformed")
+	}
+	maps.Copy(row, params)
+	return Encode(row), nil
+}
+
 // Decode returns the columns of keys, and their parameters row after row.
 func Decode(keys []string) (columns []string, values []any, err error) {
 	for _, text := range keys {

@@ -1,32 +1,46 @@
-package sink
+// Package sinkkeys declares the config keys of the JDBC sink.
+package sinkkeys
 
 import (
-	"context"
 	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
 )
 
-const debeziumClass = changeevent.SinkClass
+// The names of two keys.
+const (
+	Replica = "write.as.replica"
+	Missing = "missing.fields"
+)
 
-// Connector writes topics into tables.
-func Connector() plugin.Connector {
-	return plugin.Connector{
-		Class:      "io.confluent.connect.jdbc.JdbcSinkConnector",
-		Aliases:    []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink", "sql-sink"},
-		Doc:        "Writes records into tables of PostgreSQL, MySQL, MariaDB or SQLite: inserts, upserts, updates and deletes, each exactly once.",
-		Keys:       sinkKeys(),
-		Conditions: codes.Types(),
-		Check:      checkSink, Move: moveOffsets, Sink: openSink,
-	}
-}
+// The values of insert.mode.
+const (
+	Insert = "insert"
+	Upsert = "upsert"
+	Update = "update"
+)
 
-func sinkKeys() []plugin.Key {
+// The values of pk.mode.
+const (
+	NoKey        = "none"
+	KafkaKey     = "kafka"
+	RecordKey    = "record_key"
+	RecordValue  = "record_value"
+	RecordHeader = "record_header"
+)
+
+// The values of missing.fields.
+const (
+	AutoMissing  = "auto"
+	ClearMissing = "clear"
+	KeepMissing  = "keep"
+)
+
+// All returns the keys.
+func All() []plugin.Key {
 	return slices.Concat(
 		connectionKeys(), grouped("Writes", writeKeys()), grouped("Data", dataKeys()), grouped("Tables", tableKeys()),
 		grouped("Other products", ignoredKeys()),
@@ -40,7 +54,7 @@ func grouped(group string, keys []plugin.Key) []plugin.Key {
 	return keys
 }
 
-// enumKey restricts a key to the allowed values, case-insensitively as in the Java connectors. [enumValue] reads it.
+// enumKey restricts a key to the allowed values, case-insensitively as in the Java connectors. [Enum] reads it.
 func enumKey(k plugin.Key, allowed ...string) plugin.Key {
 	k.Recommend = func(plugin.Config) []string { return allowed }
 	k.Refuse = func(value string) string {
@@ -52,7 +66,8 @@ func enumKey(k plugin.Key, allowed ...string) plugin.Key {
 	return k
 }
 
-func enumValue(c plugin.Config, name string) string {
+// Enum returns the value of a key that has a list of values.
+func Enum(c plugin.Config, name string) string {
 	return strings.ToLower(strings.TrimSpace(c.String(name)))
 }
 
@@ -75,22 +90,22 @@ func connectionKeys() []plugin.Key {
 func writeKeys() []plugin.Key {
 	return []plugin.Key{
 		enumKey(plugin.Key{
-			Name: "insert.mode", Default: insert, Importance: plugin.High,
+			Name: "insert.mode", Default: Insert, Importance: plugin.High,
 			Doc: "insert (or multi) adds rows, upsert also replaces the row with the same key, and update only changes rows.",
-		}, insert, "multi", upsert, update),
+		}, Insert, "multi", Upsert, Update),
 		{
 			Name: "delete.enabled", Type: plugin.Flag, Default: "false",
 			Doc: "Whether a record without a value, or Debezium's delete event, deletes the row with its key.",
 		},
 		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes the rows of its table."},
 		{
-			Name: replicaKey, Type: plugin.Flag, Default: "false",
+			Name: Replica, Type: plugin.Flag, Default: "false",
 			Doc: "Whether the sink writes without checking foreign keys or running their cascades, and in PostgreSQL without running triggers. " +
 				"Use it for a copy that has the schema of its source.",
 		},
 		{
 			Name: "exactly.once", Type: plugin.Flag, Default: "true",
-			Doc: "Whether offsets are stored in the table " + offsetsTable + " of the database, in the same transaction as the records, " +
+			Doc: "Whether offsets are stored in the table " + database.OffsetsTable + " of the database, in the same transaction as the records, " +
 				"so that no record is written twice.",
 		},
 		{
@@ -103,9 +118,9 @@ func writeKeys() []plugin.Key {
 func dataKeys() []plugin.Key {
 	return []plugin.Key{
 		enumKey(plugin.Key{
-			Name: "pk.mode", Aliases: []string{"primary.key.mode"}, Default: noKey, Importance: plugin.High,
+			Name: "pk.mode", Aliases: []string{"primary.key.mode"}, Default: NoKey, Importance: plugin.High,
 			Doc: "Where the primary key comes from: none, kafka (topic, partition and offset), record_key, record_value or record_header.",
-		}, noKey, kafkaKey, recordKey, recordValue, recordHeader),
+		}, NoKey, KafkaKey, RecordKey, RecordValue, RecordHeader),
 		{Name: "pk.fields", Aliases: []string{"primary.key.fields"}, Type: plugin.Items, Doc: "Columns of the primary key."},
 		{Name: "fields.whitelist", Type: plugin.Items, Doc: "Fields to write; all if it is empty."},
 		{Name: "field.include.list", Type: plugin.Items, Doc: "Fields to write, each as field or topic:field; all if it is empty."},
@@ -116,10 +131,10 @@ func dataKeys() []plugin.Key {
 			Doc: "Whether a null is replaced by the field's default, also by converters and transforms unless their own key of this name is set.",
 		},
 		enumKey(plugin.Key{
-			Name: missingKey, Default: autoMissing, Importance: plugin.Low,
+			Name: Missing, Default: AutoMissing, Importance: plugin.Low,
 			Doc: "What an upsert or an update does with the column of a field that its record lacks: clear sets it to its default or null, " +
 				"keep leaves it, and auto clears it for MongoDB's documents.",
-		}, autoMissing, clearMissing, keepMissing),
+		}, AutoMissing, ClearMissing, KeepMissing),
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
 			Name: "timestamp.precision.mode", Default: "microseconds", Importance: plugin.Low,
@@ -208,28 +223,4 @@ func ignoredKeys() []plugin.Key {
 		keys[i].Importance = plugin.Low
 	}
 	return keys
-}
-
-func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
-	m, problems := newMapping(c)
-	problems = append(problems, m.names.Unsupported...)
-	if slices.ContainsFunc(problems, func(p plugin.Problem) bool { return !p.Warning }) {
-		return problems
-	}
-	db, err := open(ctx, c)
-	if err != nil {
-		return append(problems, plugin.Problem{Key: "connection.url", Text: err.Error()})
-	}
-	defer func() { _ = db.Close() }()
-	if c.Flag(replicaKey) {
-		if err := db.CheckReplica(ctx); err != nil {
-			return append(problems, plugin.Problem{Key: replicaKey, Text: err.Error()})
-		}
-	}
-	if c.Flag("exactly.once") {
-		if err := createOffsets(ctx, db); err != nil {
-			return append(problems, plugin.Problem{Key: "exactly.once", Text: err.Error()})
-		}
-	}
-	return problems
 }
