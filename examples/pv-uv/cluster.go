@@ -15,66 +15,40 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// admin returns a client of brokers that answer.
-func (p *program) admin(ctx context.Context) (*kadm.Client, error) {
+// connect creates the admin client, and lists the topics.
+func (p *program) connect(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.RequestRetries(3))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := client.Ping(ctx); err != nil {
+	p.admin = kadm.NewClient(client)
+	if p.earlier, err = p.admin.ListTopics(ctx); err != nil {
 		client.Close()
-		return nil, fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
+		return fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
 	}
-	return kadm.NewClient(client), nil
-}
-
-func (p *program) listTopics(ctx context.Context) (kadm.TopicDetails, error) {
-	admin, err := p.admin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Close()
-	return admin.ListTopics(ctx)
+	return nil
 }
 
 // createTopics creates the topics that do not exist yet.
-func (p *program) createTopics(ctx context.Context, partitions int32) error {
-	admin, err := p.admin(ctx)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
+func (p *program) createTopics(ctx context.Context) error {
+	const partitions = 4
 	// Records carry the log's timestamps, which may be very old.
 	configs := map[string]*string{"retention.ms": new("-1"), "message.timestamp.type": new("CreateTime")}
-	create := func(partitions int32, topics ...string) error {
-		created, err := admin.CreateTopics(ctx, partitions, -1, configs, topics...)
-		if err != nil {
-			return fmt.Errorf("create topics: %w", err)
+	for _, topic := range append([]string{p.names.views}, p.outputs()...) {
+		r, err := p.admin.CreateTopic(ctx, partitions, -1, configs, topic)
+		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return fmt.Errorf("create topic %s: %w %s", topic, err, r.ErrMessage)
 		}
-		for topic, r := range created {
-			if r.Err != nil && !errors.Is(r.Err, kerr.TopicAlreadyExists) {
-				return fmt.Errorf("create topic %s: %w %s", topic, r.Err, r.ErrMessage)
-			}
+		if p.charts { // each start of a live run reads the outputs from their beginning, and needs only the last record of each key
+			configs["cleanup.policy"], configs["segment.bytes"] = new("compact"), new("16777216")
 		}
-		return nil
 	}
-	if !p.charts {
-		return create(partitions, append(p.outputs(), p.names.views)...)
-	}
-	if err := create(partitions, p.names.views); err != nil {
-		return err
-	}
-	// Each start reads the other topics of a live run from their beginning, and needs only the last record of each key.
-	configs["cleanup.policy"], configs["segment.bytes"] = new("compact"), new("16777216")
-	if err := create(partitions, p.outputs()...); err != nil || !p.in.followed {
-		return err
-	}
-	return create(1, p.names.positions)
+	return nil
 }
 
 // newestView returns the newest timestamp in the views topic, or the zero time.
-func (p *program) newestView(ctx context.Context, client *kgo.Client) (newest time.Time, err error) {
-	offsets, err := kadm.NewClient(client).ListMaxTimestampOffsets(ctx, p.names.views)
+func (p *program) newestView(ctx context.Context) (newest time.Time, err error) {
+	offsets, err := p.admin.ListMaxTimestampOffsets(ctx, p.names.views)
 	if err != nil {
 		return newest, fmt.Errorf("find the newest record of %s: %w", p.names.views, err)
 	}
@@ -85,15 +59,6 @@ func (p *program) newestView(ctx context.Context, client *kgo.Client) (newest ti
 		}
 	})
 	return newest, nil
-}
-
-// printRestored prints how many state records were restored from the changelog.
-func (p *program) printRestored(app *streams.App) {
-	records := int64(0)
-	for _, t := range app.Tasks() {
-		records += t.Restored
-	}
-	printf(p.stderr, "%d state records restored\n", records)
 }
 
 // consume calls apply for the committed records of topics until ctx is done or, with once, up to their current end offsets.
@@ -160,10 +125,8 @@ func listEnds(ctx context.Context, client *kgo.Client, topics []string) (kadm.Li
 		if !kerr.IsRetriable(err) || time.Now().After(deadline) {
 			return ends, err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, 250*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }

@@ -115,8 +115,8 @@ func TestEveryTopologyCountsTheSameViews(t *testing.T) {
 	apps := map[string]bool{released: true}
 	for _, zone := range []*time.Location{nil, time.UTC, time.FixedZone("Etc/GMT-8", 8*3600)} {
 		o := options{window: time.Minute, grace: streams.Forever, uv: "exact", zone: zone}
-		n := namesFor(o, generated(o, nil))
-		if n.views != released+"-views" || n.feeder != released+"-feeder" || apps[n.app] {
+		n := namesFor(o, input{fingerprint: "generated", live: true})
+		if n.views != released+"-views" || n.input != released || apps[n.app] {
 			t.Errorf("-zone %v: %+v", zone, n)
 		}
 		apps[n.app] = true

@@ -12,19 +12,13 @@ import (
 // generatedLines is the number of lines generated with -once.
 const generatedLines = 20_000
 
-// generated returns a source of synthetic traffic, with frequent visitors, popular pages and a few
-// malformed lines. With -once it is the same on every run. Otherwise it emits one line for each time
-// in past and then follows the wall clock.
-func generated(o options, past []time.Time) source {
-	s := source{name: "generated traffic", fingerprint: "generated", live: !o.once, backlog: int64(len(past))}
-	s.open = func() (io.ReadCloser, error) {
-		g := &generator{rng: random(2015), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: generatedLines}
-		if s.live {
-			g.rng, g.left, g.clock, g.past = random(uint64(time.Now().UnixNano())), -1, time.Now, past
-		}
-		return io.NopCloser(g), nil
+// newGenerator returns synthetic traffic, with frequent visitors, popular pages and a few malformed lines. With -once it is the same on
+// every run. Otherwise it follows the wall clock, at -rate.
+func newGenerator(o options) *generator {
+	if o.once {
+		return &generator{rng: random(2015), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: generatedLines}
 	}
-	return s
+	return &generator{rng: random(uint64(time.Now().UnixNano())), left: -1, rate: o.rate, due: time.Now()}
 }
 
 // The chart starts with pastWindows windows of generated traffic. Each has at most about maxPastLines lines, so that
@@ -62,12 +56,13 @@ func random(seed uint64) *rand.Rand {
 
 // generator writes access log lines for as long as it is read.
 type generator struct {
-	rng   *rand.Rand
-	now   time.Time
-	clock func() time.Time // if nil, each line advances a simulated clock
-	past  []time.Time      // the times of the next lines; the clock is used after them
-	left  int              // lines remaining; negative means unlimited
-	line  []byte           // unread part of the current line
+	rng  *rand.Rand
+	now  time.Time
+	rate int         // lines per second on the wall clock; 0 is unlimited
+	due  time.Time   // of the last line on the wall clock; if zero, each line advances a simulated clock
+	past []time.Time // the times of the next lines; the clock is used after them
+	left int         // lines remaining; negative means unlimited
+	line []byte      // unread part of the current line
 }
 
 // Read implements io.Reader.
@@ -88,8 +83,12 @@ func (g *generator) next() []byte {
 	switch {
 	case len(g.past) > 0:
 		g.now, g.past = g.past[0], g.past[1:]
-	case g.clock != nil:
-		g.now = g.clock()
+	case !g.due.IsZero():
+		if g.rate > 0 {
+			g.due = g.due.Add(time.Second / time.Duration(g.rate))
+			time.Sleep(time.Until(g.due))
+		}
+		g.now = time.Now()
 	default:
 		g.now = g.now.Add(time.Duration(g.rng.ExpFloat64() * float64(120*time.Millisecond)))
 	}

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"errors"
 	"testing"
 	"time"
 )
@@ -22,15 +21,6 @@ func TestPastTrafficFillsTheChartOnce(t *testing.T) {
 		since := now.Add(-2 * o.window)
 		if times = pastTraffic(o, since, now); !times[len(times)-1].After(since) {
 			t.Errorf("-window %s: a second run adds traffic at %s, before %s", o.window, times[len(times)-1], since)
-		}
-	}
-}
-
-func TestBlankLinesAreNotInvalid(t *testing.T) {
-	t.Parallel()
-	for _, line := range []string{"\n", " \t\r\n", "\uFEFF\r\n"} {
-		if _, err := new(parser).parse(trimLine([]byte(line))); !errors.Is(err, errDirective) {
-			t.Errorf("%q: %v", line, err)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/testing/logtest"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
@@ -91,29 +92,29 @@ func TestKilledProgramCountsEachLineOnce(t *testing.T) {
 	t.Parallel()
 	for seed := range testkit.Size[uint64](1, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := newServer(t, seed)
-			args := []string{"-http", "off", "-data", t.TempDir(), "-input", filepath.Join(s.dir, []string{"*.log", "*"}[seed/3%2])}
+			s := logtest.NewServer(t, seed)
+			args := []string{"-http", "off", "-data", t.TempDir(), "-input", filepath.Join(s.Dir, []string{"*.log", "*"}[seed/3%2])}
 			var running *live
 			start := func() {
 				if running == nil {
-					s.note("start")
+					s.Note("start")
 					running = startLive(t, args...)
 				}
 			}
-			s.catchUp = func() { start(); running.awaitCounts(s.written.String()) }
-			s.sync()
+			s.CatchUp = func() { start(); running.awaitCounts(s.Written.String()) }
+			s.Sync()
 			for i := range testkit.Size(60, 300) {
-				s.step()
+				s.Step()
 				switch {
 				case i%30 == 10 && running != nil:
-					s.note("kill")
+					s.Note("kill")
 					running.kill()
 					running = nil
 				case i%30 == 25:
 					start()
 				}
 			}
-			s.sync()
+			s.Sync()
 		})
 	}
 }
@@ -206,24 +207,19 @@ func TestOnceCountsSeveralFilesInAnyOrder(t *testing.T) {
 func TestMistakesInInputsAreRejected(t *testing.T) {
 	good, missing := write(t, "l", requests(0, 1)), filepath.Join(t.TempDir(), "gone")
 	for want, args := range map[string][]string{
-		"no such file":               {"-input", good, "-input", missing},
-		"gone: no such file":         {"-once", "-input", good, "-input", missing},
-		"no file matches it":         {"-once", "-input", missing + "*"},
-		"syntax error in pattern":    {"-input", missing + "["},
-		"cannot be combined":         {"-input", good, "-input", "-"},
-		"it is a directory":          {"-input", t.TempDir()},
-		"it is UTF-16":               {"-input", write(t, "l", "\xff\xfe1\x00.\x00")},
-		"no line is a valid request": {"-input", write(t, "l", "Invoice;Amount\n")},
+		"no such file":            {"-input", good, "-input", missing},
+		"gone: no such file":      {"-once", "-input", good, "-input", missing},
+		"no file matches it":      {"-once", "-input", missing + "*"},
+		"syntax error in pattern": {"-input", missing + "["},
+		"cannot be combined":      {"-input", good, "-input", "-"},
+		"it is a directory":       {"-input", t.TempDir()},
+		"it is UTF-16":            {"-input", write(t, "l", "\xff\xfe1\x00.\x00")},
+		"no line is valid":        {"-input", write(t, "l", "Invoice;Amount\n")},
 	} {
 		data := filepath.Join(t.TempDir(), "data")
 		err := run(t.Context(), append(args, "-data", data), strings.NewReader(""), io.Discard, io.Discard)
 		if _, written := os.Stat(data); err == nil || !strings.Contains(err.Error(), want) || written == nil {
 			t.Errorf("%q: %v, want %q and no data directory", args, err, want)
-		}
-	}
-	for _, text := range []string{"", "10.0.0.1 - - [01/M", "#Version: 1.0\n", dockerLine("stdout", "starting\n"), gzipMagic} {
-		if err := checkFollowed([]string{write(t, "l", text), missing + "*"}); err != nil {
-			t.Errorf("a log that begins with %q: %v", text, err)
 		}
 	}
 }

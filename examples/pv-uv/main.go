@@ -1,13 +1,13 @@
-// Command pv-uv counts page views and unique visitors of a web site from its
-// access log: a feeder writes each request to a topic, a topology counts them per
-// window and per day, a table in the terminal and a page with charts show the result.
+// Command pv-uv counts page views and unique visitors of a web site from its access log.
+//
+// Start with topology.go, which has the whole computation. Package logfile writes each request to a topic, the topology counts them per
+// window and per day, and a table in the terminal and a page with charts show the result.
 package main
 
 import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/internal/testing/testcluster"
@@ -45,75 +46,70 @@ func isBrokenPipe(err error) bool {
 	return ok && errors.Is(file, syscall.EPIPE)
 }
 
-// run validates the flags and the input before it writes to disk.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
-	o, err := parseOptions(args, stderr)
-	if err != nil {
-		return err
-	}
-	in, err := openSource(ctx, o, stdin)
-	if err != nil {
-		return ignoreCanceled(ctx, err)
-	}
-	for _, path := range in.copies {
-		printf(stderr, "%s: not read: %v\n", path, errCopy)
-	}
-	// A run that resumes may find its files in any state, but only the brokers know whether it does.
-	var mistake error
-	if in.followed {
-		mistake = checkFollowed(o.inputs)
-	}
-	if _, err := os.Stat(o.data); mistake != nil && o.brokers == "" && err != nil {
-		return mistake
-	}
-	brokers := strings.Split(o.brokers, ",")
-	stopBroker := func() error { return nil }
-	if o.brokers == "" {
-		printf(stderr, "data is in %s\n", o.data)
-		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
-			return err
-		}
-	}
-	p := &program{options: o, in: in, names: namesFor(o, in), brokers: brokers, stdout: stdout, stderr: stderr, tally: newTally(o)}
-	if err = p.chooseRun(ctx, mistake); err == nil {
-		err = p.run(ctx)
-	}
-	return errors.Join(err, stopBroker())
-}
-
-// chooseRun returns the mistake in followed inputs, unless an earlier run has accepted them. Without such a run, an instance with -join
-// joins the one that has counted the same files with -once, if there is one.
-func (p *program) chooseRun(ctx context.Context, mistake error) error {
-	if !p.in.followed || mistake == nil && !p.join {
-		return nil
-	}
-	topics, err := p.listTopics(ctx)
-	if err != nil || topics.Has(p.names.positions) {
-		return err
-	}
-	if mistake == nil {
-		once := p.options
-		once.charts = false
-		if in, err := filesAsTheyAre(p.inputs); err == nil && topics.Has(namesFor(once, in).views) {
-			p.options, p.in, p.names = once, in, namesFor(once, in)
-		}
-	}
-	return mistake
-}
-
-// program is one run with validated options and input.
+// program is one run with validated options.
 type program struct {
 	options
-	in             source
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	in             input
+	traffic        *generator // nil with -input
+	caughtUp       bool       // the input has been read to its end
 	names          names
 	brokers        []string
-	stdout, stderr io.Writer
+	admin          *kadm.Client
+	earlier        kadm.TopicDetails // the topics of earlier runs
 	tally          *tally
 }
 
-func (p *program) run(ctx context.Context) error {
-	const partitions = 4
-	if err := p.createTopics(ctx, partitions); err != nil {
+// run validates the flags and the input before it writes to disk.
+func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) (err error) {
+	p := &program{stdin: stdin, stdout: stdout, stderr: stderr}
+	if p.options, err = parseOptions(args, stderr); err != nil {
+		return err
+	}
+	// A run that resumes may find its followed files in any state, but only the brokers know whether it does.
+	in, mistake := p.openInput(ctx, p.options)
+	_, noData := os.Stat(p.data) //nolint:gosec // the user names the directory
+	if mistake != nil && (!in.followed || p.cluster == "" && noData != nil) {
+		return ignoreCanceled(ctx, mistake)
+	}
+	p.in, p.names, p.tally, p.brokers = in, namesFor(p.options, in), newTally(p.options), strings.Split(p.cluster, ",")
+	if p.cluster == "" {
+		printf(stderr, "data is in %s\n", p.data)
+		var stopBroker func() error
+		if p.brokers, stopBroker, err = testcluster.Broker(ctx, p.data); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, stopBroker()) }()
+	}
+	if err := p.connect(ctx); err != nil {
+		return err
+	}
+	defer p.admin.Close()
+	if in.followed && !p.earlier.Has(p.names.input+"-positions") { // no run has followed these files
+		if mistake != nil {
+			return mistake
+		}
+		p.joinOnceRun(ctx)
+	}
+	return p.count(ctx)
+}
+
+// joinOnceRun makes an instance with -join part of the run that has counted the same files with -once, if there is one.
+func (p *program) joinOnceRun(ctx context.Context) {
+	if !p.join {
+		return
+	}
+	o := p.options
+	o.once, o.charts = true, false
+	if in, err := p.openInput(ctx, o); err == nil && p.earlier.Has(namesFor(o, in).views) {
+		p.charts, p.names = false, namesFor(o, in)
+	}
+}
+
+// count runs the topology, and beside it the input and the display.
+func (p *program) count(ctx context.Context) error {
+	if err := p.createTopics(ctx); err != nil {
 		return err
 	}
 	t, err := topology(p.names, p.options)
@@ -140,7 +136,14 @@ func (p *program) run(ctx context.Context) error {
 	g.Go(func() error { return app.Run(counting) })
 	g.Go(func() error {
 		defer stopCounting()
-		return p.feed(groupCtx, partitions, app)
+		if err := p.feed(groupCtx); err != nil {
+			return ignoreCanceled(groupCtx, err)
+		}
+		if p.once {
+			return p.drain(groupCtx, app)
+		}
+		<-groupCtx.Done()
+		return nil
 	})
 	if !p.once {
 		p.show(counting, g)
@@ -151,58 +154,29 @@ func (p *program) run(ctx context.Context) error {
 	return p.report(ctx)
 }
 
-// feed produces the input and then waits: with -once until it is all counted, otherwise until ctx is done.
-func (p *program) feed(ctx context.Context, partitions int, app *streams.App) error {
-	client, err := p.feedClient()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if len(p.inputs) == 0 && !p.once {
-		since, err := p.newestView(ctx, client) // an earlier run generated the traffic up to this time
-		if err != nil {
+// drain waits until no record is left to count, and prints how many state records were restored from the changelog.
+func (p *program) drain(ctx context.Context, app *streams.App) error {
+	defer func() {
+		records := int64(0)
+		for _, t := range app.Tasks() {
+			records += t.Restored
+		}
+		printf(p.stderr, "%d state records restored\n", records)
+	}()
+	for {
+		if drained, err := app.Drained(ctx); drained || err != nil || !sleep(ctx, 50*time.Millisecond) {
 			return ignoreCanceled(ctx, err)
 		}
-		p.in = generated(p.options, pastTraffic(p.options, since, time.Now()))
 	}
-	f := &feeder{
-		client: client, topic: p.names.views, partitions: partitions, ordered: p.grace != streams.Forever, rate: p.rate,
-		firstBad: func(e entry) { printf(p.stderr, "%s\n", notCounted(e.source, e.err)) },
-	}
-	if p.in.followed {
-		return ignoreCanceled(ctx, p.follow(ctx, f))
-	}
-	valid, bad, err := f.feed(ctx, p.in)
-	if err != nil {
-		return ignoreCanceled(ctx, err)
-	}
-	printf(p.stderr, "%s: %d lines counted, %d lines are not valid\n", p.in.name, valid, bad)
-	if valid == 0 && bad > 0 {
-		return fmt.Errorf("%s: no line is a valid request; supported formats: %s", p.in.name, knownFormats)
-	}
-	if p.once {
-		defer p.printRestored(app)
-		return p.drain(ctx, app)
-	}
-	p.tally.setInput(inputStatus{Valid: valid, Bad: bad, Ended: true})
-	<-ctx.Done()
-	return nil
 }
 
-// drain waits until no record is left to count.
-func (p *program) drain(ctx context.Context, app *streams.App) error {
-	ticker := time.NewTicker(50 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		drained, err := app.Drained(ctx)
-		if drained || err != nil {
-			return ignoreCanceled(ctx, err)
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
+// sleep waits for d, and returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

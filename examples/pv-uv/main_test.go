@@ -6,7 +6,6 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,10 +22,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/logtest"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/streams/streamstest"
+)
+
+var (
+	requests           = logtest.Requests
+	write, gzipped     = logtest.Write, logtest.Gzipped
+	readFile, appendTo = logtest.ReadFile, logtest.AppendTo
 )
 
 // asProgram is the environment variable that makes the test binary run main, which saves a build.
@@ -39,6 +45,13 @@ func TestMain(m *testing.M) {
 	}
 	testkit.Overlap()
 	m.Run()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // command is like exec.Command, but sets asProgram so that os.Args[0] runs the program.
@@ -173,15 +186,6 @@ func count(t *testing.T, args ...string) (stdout, stderr string) {
 	return out.String(), errs.String()
 }
 
-func write(t *testing.T, name, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 func TestOnceEqualsAnIndependentCount(t *testing.T) {
 	t.Parallel()
 	text := seededLog(5000)
@@ -203,7 +207,7 @@ func TestGraceCountsAnOrderedLogAndForgetsOldWindows(t *testing.T) {
 	compare(t, referenceCounts(log.String()), canonicalLines(out))
 
 	o := options{window: time.Minute, grace: time.Minute, uv: "exact"}
-	n := namesFor(o, source{})
+	n := namesFor(o, input{})
 	limited, err := topology(n, o)
 	if err != nil {
 		t.Fatal(err)
@@ -241,19 +245,6 @@ func TestSecondRunFeedsNothingAndPrintsTheSameCounts(t *testing.T) {
 	if strings.Contains(other, "10:05:00Z") {
 		t.Error("another window got the counts of the first")
 	}
-}
-
-func gzipped(t *testing.T, text string) string {
-	t.Helper()
-	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
-	if _, err := io.WriteString(w, text); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return out.String()
 }
 
 // tarred returns a tar archive that contains the log.
@@ -334,7 +325,7 @@ func TestBadInputIsReportedAndWritesNothing(t *testing.T) {
 	whole := []byte(gzipped(t, seededLog(2000)))
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)/2] ^= 0xff
-	const packed = "it is binary; extract it if it is an archive, or specify an access log"
+	const packed = "it is binary; extract it if it is an archive, or specify a log"
 	archived := tarred(t, seededLog(2000))
 	var stored bytes.Buffer
 	z := zip.NewWriter(&stored)
@@ -358,7 +349,7 @@ func TestBadInputIsReportedAndWritesNothing(t *testing.T) {
 		{"a stored zip archive", write(t, "l.zip", stored.String()), packed},
 		{"UTF-16", write(t, "l", "\xff\xfe1\x00.\x001\x00"), "it is UTF-16; save it as UTF-8"},
 		{"UTF-16 without a BOM", write(t, "l", "1\x00.\x001\x00"), "it is UTF-16; save it as UTF-8"},
-		{"no requests", write(t, "l", "#Version: 1.0\n\n"), "it has no requests"},
+		{"no requests", write(t, "l", "#Version: 1.0\n\n"), "it has only blank or skipped lines"},
 		{"another format", write(t, "l", "\nInvoice;Amount\n1;2\n"), `line 2, "Invoice;Amount": it has no time like [17/May/2015:10:05:03 +0000]; supported formats: the common`},
 		{"short gzip", write(t, "l.gz", string(whole[:len(whole)/2])), "is truncated"},
 		{"short gzip header", write(t, "l.gz", string(whole[:5])), "is truncated"},

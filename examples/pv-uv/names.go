@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 
 	"github.com/weirstream/weir/streams"
 )
@@ -11,7 +12,7 @@ import (
 // names holds the IDs and topic names of one run. They include a fingerprint of the input and of the flags that shape the
 // counts, so a different run starts from scratch with its own topics. With -once that is the text of the input, and otherwise its paths.
 type names struct {
-	views, feeder, positions        string // the input topic, the transactional ID that writes it, and the topic of followed files
+	input, views                    string // the name of the shipper, and the topic that it writes
 	app, output, days, top, periods string // the application ID and its output topics
 }
 
@@ -22,13 +23,15 @@ const (
 	topologyVersion = 2
 )
 
+var viewsTopic = regexp.MustCompile(`^pv-uv-.*-views$`)
+
 // namesFor returns the names of a run. The views do not depend on the topology or the zone, since live input cannot be fed again.
-func namesFor(o options, in source) names {
+func namesFor(o options, in input) names {
 	text := fmt.Sprintf("%s|%s|%s|%t|%d", in.fingerprint, o.window, o.uv, in.live, parserVersion)
 	if o.grace != streams.Forever {
 		text += "|" + o.grace.String()
 	}
-	input := "pv-uv-" + fingerprint(text)
+	shipper := "pv-uv-" + fingerprint(text)
 	if o.zone != nil {
 		text += "|" + o.zone.String()
 	}
@@ -37,7 +40,7 @@ func namesFor(o options, in source) names {
 	}
 	app := "pv-uv-" + fingerprint(fmt.Sprint(text, "|topology ", topologyVersion))
 	return names{
-		views: input + "-views", feeder: input + "-feeder", positions: input + "-positions",
+		input: shipper, views: shipper + "-views",
 		app: app, output: app + "-output", days: app + "-days", top: app + "-top", periods: app + "-periods",
 	}
 }

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"time"
@@ -19,7 +17,7 @@ import (
 // options are the flags.
 type options struct {
 	inputs                         []string // files and patterns, or only "-"; none for generated traffic
-	brokers, uv, data, http, query string
+	cluster, uv, data, http, query string
 	window, grace                  time.Duration
 	zone                           *time.Location // nil without daily figures
 	once, json, join               bool
@@ -46,7 +44,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.Func("zone", "also count per day in this time zone, such as Asia/Shanghai, and rank the pages of each day", o.setZone)
 	f.BoolVar(&o.once, "once", false, "count the input as it is and stop, instead of following it")
 	f.BoolVar(&o.json, "json", false, "write one JSON object per line instead of tables")
-	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
+	f.StringVar(&o.cluster, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
 	f.StringVar(&o.uv, "uv", "exact", "how unique visitors are counted: exact or hll")
 	f.TextVar(&o.guarantee, "guarantee", streams.ExactlyOnceV2, "processing guarantee: at_least_once or exactly_once_v2")
 	f.StringVar(&o.data, "data", "", "data directory, reused by the next run (default: weir/pv-uv in the user's data directory)")
@@ -65,11 +63,14 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		}
 		return o, errUsage
 	}
-	if o.join && (o.brokers == "" || o.data == "" || o.once) {
+	if o.join && (o.cluster == "" || o.data == "" || o.once) {
 		return o, errors.New("-join needs -brokers and its own -data, and does not take -once")
 	}
+	if len(o.inputs) > 1 && slices.Contains(o.inputs, "-") {
+		return o, errors.New("-input -: standard input cannot be combined with files")
+	}
 	o.charts = !o.once
-	return o, cmp.Or(o.checkInputs(), o.check(f.Args()))
+	return o, o.check(f.Args())
 }
 
 func (o *options) check(rest []string) error {
@@ -108,18 +109,6 @@ func (o *options) check(rest []string) error {
 func (o *options) addInput(input string) error {
 	if input != "" {
 		o.inputs = append(o.inputs, input)
-	}
-	return nil
-}
-
-func (o *options) checkInputs() error {
-	if len(o.inputs) > 1 && slices.Contains(o.inputs, "-") {
-		return errors.New("-input -: standard input cannot be combined with files")
-	}
-	for _, input := range o.inputs {
-		if _, err := path.Match(filepath.ToSlash(input), ""); err != nil && isPattern(input) {
-			return fmt.Errorf("-input %s: %w", input, err)
-		}
 	}
 	return nil
 }

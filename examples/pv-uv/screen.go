@@ -13,16 +13,9 @@ import (
 
 // drawScreen shows the tally as a table and redraws it every second.
 func (t *tally) drawScreen(ctx context.Context, out io.Writer, url string) error {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	for {
-		if _, err := io.WriteString(out, "\x1b[H\x1b[2J"+t.table(url)); err != nil {
+		if _, err := io.WriteString(out, "\x1b[H\x1b[2J"+t.table(url)); err != nil || !sleep(ctx, time.Second) {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
 		}
 	}
 }

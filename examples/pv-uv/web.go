@@ -71,9 +71,7 @@ func (t *tally) awaitWindows(ctx context.Context, n int) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for len(t.snapshot().Windows) < n {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}

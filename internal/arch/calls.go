@@ -59,6 +59,7 @@ func httpViolation(path, name string) string {
 
 func mayUseOS(path string) bool {
 	return path == "internal/env" || path == "internal/arch" || path == "internal/ci" ||
+		path == "logfile/internal/files" || path == "internal/testing/logtest" || // they need inodes and links, which env lacks
 		slices.ContainsFunc([]string{"bench", "cmd/", "examples/", "conformance"}, func(prefix string) bool {
 			return strings.HasPrefix(path, prefix)
 		})

@@ -20,6 +20,7 @@ func repositoryRules() Rules {
 			"registry":   list(clients + "schema"),
 			"console":    list(clients + "internal/admin internal/streamsmeta schema/data"),
 			"schema":     list("internal/schema internal/redelivery/unavailable"),
+			"logfile":    list("internal/kafka"),
 			"statestore": nil,
 			"tracing":    list("streams/processor"),
 
@@ -59,7 +60,7 @@ func repositoryRules() Rules {
 
 			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/backup internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
-			"examples": list("broker connect consumer deadletter delay schema statestore streams internal/testing/testcluster"),
+			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),
 			"docs":     nil,
 		},

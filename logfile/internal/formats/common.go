@@ -1,0 +1,206 @@
+// Package formats parses a line of an access log. Package accesslog is its public form.
+package formats
+
+import (
+	"bytes"
+	"errors"
+	"net/netip"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// Request is the request in one log line.
+type Request struct {
+	Visitor, Page string
+	Time          time.Time
+	MayGoOn       bool // more text on the line could still change the other fields
+}
+
+// ErrDirective marks a line that starts with #, and is not meant to be a request.
+var ErrDirective = errors.New("a directive")
+
+// syslogPrefix matches the text that syslog (RFC 3164 and 5424) prepends to a line.
+var syslogPrefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d|\d{4}-\d\d-\d\dT\S+) \S+ \S+: +` +
+	`|^<\d+>1 \S+ \S+ \S+ \S+ \S+ (?:-|\[.*?\]) (?:\x{FEFF})?`)
+
+// maxRequest limits a page and its visitor, which an application must be able to put into a record several times.
+const maxRequest = 128 << 10
+
+// HasOwnTime reports whether a line that starts with a time has it from syslog or from a load balancer.
+func HasOwnTime(line []byte) bool {
+	_, rest := field(line)
+	_, _, balancer := parseBalancer(line)
+	return balancer || !bytes.HasPrefix(rest, []byte("{")) && syslogPrefix.Match(line)
+}
+
+// Parse returns the request in a line, or an error that explains why there is none. It detects the format per line, since a log may mix
+// formats. columns holds the names from the last #Fields line of a W3C log.
+func Parse(line []byte, columns *[]string) (Request, error) {
+	// Without this check, archive headers, color codes and CR line endings would be parsed as part of an address.
+	if bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' }) {
+		return Request{}, errors.New("it contains control characters; want plain text with one request per line")
+	}
+	line = line[len(syslogPrefix.Find(line)):]
+	var v Request
+	var target []byte
+	var err error
+	switch {
+	case bytes.HasPrefix(line, []byte("{")):
+		v, target, err = parseJSON(line)
+	case bytes.HasPrefix(line, []byte("#")):
+		return v, directive(line, columns)
+	case *columns != nil:
+		v, target, err = parseW3C(line, *columns)
+	default:
+		if v, target, err = parseCommon(line); err != nil {
+			if balanced, path, ok := parseBalancer(line); ok {
+				v, target, err = balanced, path, nil
+			}
+		}
+	}
+	if err != nil {
+		return Request{}, err
+	}
+	// A proxy may also log the port. Drop it, or each connection would count as a new visitor.
+	if addrPort, err := netip.ParseAddrPort(v.Visitor); err == nil {
+		v.Visitor = addrPort.Addr().String()
+	}
+	path, _, _ := bytes.Cut(target, []byte("?"))
+	if v.Page = string(path); v.Page == "*" {
+		v.Page = "/*" // OPTIONS *: a bare star is left for the total of all pages
+	}
+	if len(v.Page)+len(v.Visitor) > maxRequest {
+		return Request{}, errors.New("its page and visitor have more than 128 KiB")
+	}
+	return v, nil
+}
+
+// parseCommon reads a line of Apache's or nginx's common or combined format:
+//
+//	address ident user [17/May/2015:10:05:03 +0000] "GET /path?q HTTP/1.1" 200 123 ...
+//
+// A virtual host may come first, and a user name may contain spaces. Inside quotes, a backslash escapes
+// the next byte. The protocol may be missing, as in HTTP/0.9. Anything after the size is ignored.
+func parseCommon(line []byte) (v Request, target []byte, err error) {
+	head, at, rest, ok := splitAtTime(line)
+	if !ok {
+		return v, nil, errors.New("it has no time like [17/May/2015:10:05:03 +0000]")
+	}
+	address, ok := clientAddress(head)
+	if !ok {
+		return v, nil, errors.New("it has no address, identity and user before the time")
+	}
+	request, rest, ok := quoted(rest)
+	if !ok {
+		return v, nil, errors.New("it has no quoted request after the time")
+	}
+	if !hasStatusAndSize(rest) {
+		return v, nil, errors.New("it has no status and size after the request")
+	}
+	if target, ok = requestTarget(request); !ok {
+		return v, nil, errors.New("its request has no path")
+	}
+	return Request{Visitor: string(address), Time: at}, target, nil
+}
+
+// splitAtTime splits a line at " [time] ".
+func splitAtTime(line []byte) (before []byte, at time.Time, after []byte, ok bool) {
+	for from := 0; ; {
+		i := bytes.Index(line[from:], []byte(" ["))
+		if i < 0 {
+			return nil, at, nil, false
+		}
+		from += i + 2
+		text, rest, ok := bytes.Cut(line[from:], []byte("] "))
+		if !ok {
+			return nil, at, nil, false
+		}
+		if at, err := time.Parse("02/Jan/2006:15:04:05 -0700", string(text)); err == nil {
+			return line[:from-2], at, rest, true
+		}
+	}
+}
+
+// clientAddress returns the address from "address ident user" or "host address ident user". The address may
+// be a full X-Forwarded-For list, in which the client comes first: "client, proxy".
+func clientAddress(head []byte) ([]byte, bool) {
+	address, rest := field(head)
+	ident, user := field(rest)
+	if len(address) == 0 || len(ident) == 0 || len(user) == 0 {
+		return nil, false
+	}
+	if bytes.ContainsRune(user, ' ') && !isAddress(address) &&
+		(isAddress(ident) || string(ident) != "-" && (hasPort(address) || bytes.HasPrefix(user, []byte("- ")))) {
+		address = ident
+	}
+	address, _, _ = bytes.Cut(address, []byte(","))
+	return address, true
+}
+
+// isAddress reports whether b is an IP address or the start of a list of them.
+func isAddress(b []byte) bool {
+	first, _, _ := strings.Cut(string(b), ",")
+	_, err := netip.ParseAddr(first)
+	return err == nil
+}
+
+func hasPort(b []byte) bool {
+	i := bytes.LastIndexByte(b, ':')
+	return i > 0 && digits(b[i+1:])
+}
+
+// field splits b at the first space.
+func field(b []byte) (word, rest []byte) {
+	word, rest, _ = bytes.Cut(b, []byte(" "))
+	return word, rest
+}
+
+// quoted reads a quoted string and the space after it. It does not decode escapes.
+func quoted(b []byte) (text, rest []byte, ok bool) {
+	if len(b) == 0 || b[0] != '"' {
+		return nil, nil, false
+	}
+	for i := 1; i < len(b); i++ {
+		switch b[i] {
+		case '\\':
+			i++
+		case '"':
+			if i+1 >= len(b) || b[i+1] != ' ' {
+				return nil, nil, false
+			}
+			return b[1:i], b[i+2:], true
+		}
+	}
+	return nil, nil, false
+}
+
+// requestTarget returns the target of "METHOD target" or "METHOD target PROTOCOL". The target may
+// contain spaces if a protocol follows it.
+func requestTarget(request []byte) ([]byte, bool) {
+	method, target := field(request)
+	if i := bytes.LastIndexByte(target, ' '); i >= 0 {
+		protocol := target[i+1:]
+		target = target[:i]
+		if len(protocol) == 0 || bytes.ContainsRune(target, ' ') && !bytes.HasPrefix(protocol, []byte("HTTP/")) {
+			return nil, false
+		}
+	}
+	return target, len(method) > 0 && len(target) > 0 && target[0] != ' '
+}
+
+// hasStatusAndSize reports whether b starts with a three-digit status and a size, which is digits or "-".
+func hasStatusAndSize(b []byte) bool {
+	status, rest := field(b)
+	size, _ := field(rest)
+	return len(status) == 3 && digits(status) && (digits(size) || string(size) == "-")
+}
+
+func digits(b []byte) bool {
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			return false
+		}
+	}
+	return len(b) > 0
+}
