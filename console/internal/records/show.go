@@ -68,13 +68,14 @@ type clip struct {
 // cellBytes is how much of a field is shown in a column.
 const cellBytes = 256
 
-// show also returns the whole of a key or value in its readable form.
-func (d *decoder) show(ctx context.Context, p schemajson.Part, limit int) (*Data, readable.Value) {
+// show also returns the whole of a key or value in its readable form. key is that of a value's record.
+func (d *decoder) show(ctx context.Context, p schemajson.Part, key *readable.Value, limit int) (*Data, readable.Value) {
 	shown := d.showStored(ctx, p, limit)
 	v, err := d.reader.Read(ctx, p)
 	if shown == nil {
 		return nil, v
 	}
+	v.SetKey(key)
 	if v.Kind != readable.Text || v.Origin != "" || v.Window != nil {
 		shown.Readable = v.View(limit)
 	}
@@ -165,8 +166,8 @@ func (t *topic) showRecord(ctx context.Context, r *kgo.Record, c clip) Record {
 		Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Headers: []Header{}, HeaderCount: len(r.Headers),
 	}
 	var key, value readable.Value
-	shown.Key, key = t.decoder.show(ctx, schemajson.Key(r), c.bytes)
-	shown.Value, value = t.decoder.show(ctx, schemajson.Value(r), c.bytes)
+	shown.Key, key = t.decoder.show(ctx, schemajson.Key(r), nil, c.bytes)
+	shown.Value, value = t.decoder.show(ctx, schemajson.Value(r), &key, c.bytes)
 	cells, names := c.columns.Row(ctx, r, key, value)
 	for _, cell := range cells {
 		shown.Fields = append(shown.Fields, string(readable.Prefix(cell, cellBytes)))

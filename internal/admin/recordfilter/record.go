@@ -126,6 +126,16 @@ func (r *record) readValue() *readable.Value {
 	return &r.value.Value
 }
 
+// event returns the operation and the row of a change event. Only a delete needs the key to be decoded.
+func (r *record) event() (operation string, row []byte) {
+	v := r.readValue()
+	if operation, row = v.Event(); operation != "delete" {
+		return operation, row
+	}
+	v.SetKey(r.readKey())
+	return v.Event()
+}
+
 // lookUp returns a field as JSON, or nil if the record lacks it.
 func (r *record) lookUp(f *field) (text []byte) {
 	steps := f.steps
@@ -165,12 +175,12 @@ func (r *record) root(name string) []byte {
 	case "key":
 		return keyJSON(r.readKey())
 	case "row":
-		if op, row := r.readValue().Event(); op != "" {
+		if op, row := r.event(); op != "" {
 			return row
 		}
 		return asJSON(&r.value.Value)
 	case "op":
-		if op, _ := r.readValue().Event(); op != "" {
+		if op := r.readValue().Operation(); op != "" {
 			return readable.AppendString(nil, op)
 		}
 		return nil
@@ -250,7 +260,7 @@ func (r *record) fieldNames() (names []string) {
 			}
 		}
 	}
-	if op, row := r.readValue().Event(); op != "" {
+	if op, row := r.event(); op != "" {
 		add("row", row, 1)
 	}
 	for _, root := range [...]string{"value", "key", "window", "headers"} {

@@ -110,6 +110,11 @@ func TestRecordsOfOtherShapes(t *testing.T) {
 		{`value.sku < "A" && value.sku >= "1000-00"`, nil, []byte(`{"sku":"1234-05"}`)},
 		{`value > 100 && key == "0xff"`, []byte{255}, []byte{0, 0, 0, 0, 0, 0, 1, 0}},
 		{`row.id == 7 && op == "delete" && value.op == "d"`, nil, []byte(`{"before":{"id":7},"after":null,"op":"d"}`)},
+		{
+			`row.id == 0 && row.status == null && op == "delete"`, []byte(`{"id":0}`),
+			[]byte(`{"before":{"id":0,"status":"pending"},"source":{"connector":"postgresql"},"op":"d"}`),
+		},
+		{`row.id == 7 && !(row contains "debezium")`, nil, []byte(`{"after":{"id":7,"text":"__debezium_unavailable_value"},"op":"u"}`)},
 		{`value.b == 1`, nil, []byte(`{"a":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `,"b":1}`)},
 	} {
 		if ok, err := newFilter(t, tc.source).Match(t.Context(), &kgo.Record{Key: tc.key, Value: tc.value}); !ok || err != nil {

@@ -2,8 +2,7 @@ package readable
 
 import (
 	"bytes"
-
-	"github.com/weirstream/weir/internal/schema/retype"
+	"slices"
 )
 
 // maxChangedFields bounds the fields that a [Change] lists.
@@ -14,6 +13,8 @@ type Change struct {
 	Operation string         `json:"operation"` // insert, update, delete, snapshot or truncate
 	Row       string         `json:"row"`       // JSON: the new row, or the old one of a delete
 	Fields    []ChangedField `json:"changed,omitempty"`
+	// Unknown names the columns that Row omits, because the event may have only a placeholder for them.
+	Unknown []string `json:"unknown,omitempty"`
 }
 
 // ChangedField is a field that an update has changed. Its values are JSON.
@@ -27,6 +28,7 @@ type ChangedField struct {
 type event struct {
 	operation     string
 	before, after []byte
+	source        []byte
 	hasMore       bool // it has members that Debezium does not write, which showing only a row would hide
 }
 
@@ -34,13 +36,12 @@ func (v *Value) event() (e event, ok bool) {
 	if v.Kind != JSON {
 		return e, false
 	}
-	hasSource := false
 	for name, value := range Members(v.Text) {
 		switch string(name) {
 		case "op":
 			e.operation = operationOf(value)
 		case "source":
-			hasSource = value[0] == '{'
+			e.source = object(value)
 		case "before":
 			e.before = object(value)
 		case "after":
@@ -50,7 +51,8 @@ func (v *Value) event() (e event, ok bool) {
 			e.hasMore = true
 		}
 	}
-	return e, e.operation != "" && (hasSource || !e.hasMore) && (e.row() != nil || e.operation == "truncate" && hasSource)
+	hasSource, hasRow := e.source != nil, e.before != nil || e.after != nil
+	return e, e.operation != "" && (hasSource || !e.hasMore) && (hasRow || e.operation == "truncate" && hasSource)
 }
 
 func operationOf(op []byte) string {
@@ -76,12 +78,17 @@ func object(value []byte) []byte {
 	return value
 }
 
-func (e *event) row() []byte {
+// row returns the row of an event without its placeholders, and the names of their columns.
+func (v *Value) row(e *event) (row []byte, unknown []string) {
 	if e.after != nil {
-		return e.after
+		return without(e.after, isUnchanged)
 	}
-	return e.before
+	return v.sentBefore(e)
 }
+
+// SetKey gives a value the key of its record. That tells the data in the old row of a change event from placeholders. Without it, more
+// columns count as unknown.
+func (v *Value) SetKey(key *Value) { v.key = key }
 
 // Event returns the operation and the row of a change event, as in [Change]. The operation is empty if v is not such an event.
 func (v *Value) Event() (operation string, row []byte) {
@@ -89,7 +96,16 @@ func (v *Value) Event() (operation string, row []byte) {
 	if !ok {
 		return "", nil
 	}
-	return e.operation, e.row()
+	row, _ = v.row(&e)
+	return e.operation, row
+}
+
+// Operation returns what [Value.Event] does, without the work for the row.
+func (v *Value) Operation() string {
+	if e, ok := v.event(); ok {
+		return e.operation
+	}
+	return ""
 }
 
 // change returns nil unless v is a change event. Each text has at most limit bytes.
@@ -98,7 +114,11 @@ func (v *Value) change(limit int) *Change {
 	if !ok || e.hasMore {
 		return nil
 	}
-	c := &Change{Operation: e.operation, Row: string(Prefix(e.row(), limit))}
+	row, unknown := v.row(&e)
+	c := &Change{Operation: e.operation, Row: string(Prefix(row, limit))}
+	for _, name := range unknown[:min(len(unknown), maxChangedFields)] {
+		c.Unknown = append(c.Unknown, string(Prefix([]byte(name), limit)))
+	}
 	if e.after == nil {
 		return c
 	}
@@ -106,12 +126,13 @@ func (v *Value) change(limit int) *Change {
 	for name, value := range Members(e.after) {
 		now[string(name)] = value
 	}
-	for name, before := range Members(e.before) {
+	old, _ := v.sentBefore(&e)
+	for name, before := range Members(old) {
 		after, remains := now[string(name)]
 		if !remains {
 			after = []byte("null")
 		}
-		if bytes.Equal(before, after) || isUnavailable(before) || isUnavailable(after) {
+		if bytes.Equal(before, after) || slices.Contains(unknown, string(name)) {
 			continue
 		}
 		f := ChangedField{string(Prefix(name, limit)), clip(before, limit/8), clip(after, limit/8)}
@@ -121,9 +142,6 @@ func (v *Value) change(limit int) *Change {
 	}
 	return c
 }
-
-// isUnavailable reports whether a value stands for one that the database has not sent.
-func isUnavailable(value []byte) bool { return string(value) == `"`+retype.Unavailable+`"` }
 
 func clip(text []byte, limit int) string {
 	if head := Prefix(text, limit); len(head) < len(text) {

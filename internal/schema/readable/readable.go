@@ -39,6 +39,9 @@ type Value struct {
 	// Origin says how the text was obtained: schema, envelope, int32, int64, float64 or uuid. It is empty for data that is text.
 	Origin string
 	Window *Window // of a windowed key; the other fields then describe the key within it
+
+	schema *data.Schema // of Text, or nil
+	key    *Value       // see [Value.SetKey]
 }
 
 // Reader reads keys and values. It is safe for concurrent use. The zero value has no registry.
@@ -114,7 +117,7 @@ func (r *Reader) read(ctx context.Context, p schemajson.Part) (Value, error) {
 	if err != nil {
 		return r.plain(p.Data), err
 	}
-	return Value{Kind: JSON, Text: appendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data), Origin: "schema"}, nil
+	return Value{Kind: JSON, Text: appendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data), Origin: "schema", schema: v.Schema}, nil
 }
 
 // plain reads data that names no schema of a registry.
@@ -124,7 +127,7 @@ func (r *Reader) plain(b []byte) Value {
 	}
 	text := bytes.TrimPrefix(b, []byte("\ufeff"))
 	if schema, payload, ok := r.envelopes.split(text); ok {
-		return Value{Kind: JSON, Text: appendJSON(make([]byte, 0, 2*len(payload)), schema, payload), Origin: "envelope"}
+		return Value{Kind: JSON, Text: appendJSON(make([]byte, 0, 2*len(payload)), schema, payload), Origin: "envelope", schema: schema}
 	}
 	switch {
 	case isJSON(text):

@@ -132,7 +132,7 @@ func TestChangeEvents(t *testing.T) {
 		`{"before":{"id":1},"after":null,"op":"d"}`:                                  `delete {"id":1}`,
 		`{"before":null,"after":{"id":1},"op":"u"}`:                                  `update {"id":1}`,
 		`{"before":{"id":1,"n":null},"after":{"id":1,"n":2.50},"op":"u"}`:            `update {"id":1,"n":2.50}  n: null -> 2.50`,
-		`{"before":{"t":"a"},"after":{"t":"__debezium_unavailable_value"},"op":"u"}`: `update {"t":"__debezium_unavailable_value"}`,
+		`{"before":{"t":"a"},"after":{"t":"__debezium_unavailable_value"},"op":"u"}`: `update {}  not sent: t`,
 		`{"source":{},"op":"t"}`:                                                     `truncate`,
 		`{"op":"u","before":"a","after":"b"}`:                                        `{"op":"u","before":"a","after":"b"}`,
 		`{"op":"u","after":{"p":1},"reason":"audit"}`:                                `{"op":"u","after":{"p":1},"reason":"audit"}`,

@@ -53,13 +53,16 @@ func (v *View) String() string {
 		for _, f := range c.Fields {
 			text += fmt.Sprintf("  %s: %s -> %s", f.Name, compact(f.Before), compact(f.After))
 		}
+		if len(c.Unknown) > 0 && c.Operation != "delete" { // most deletes have only the key
+			text += "  not sent: " + strings.Join(c.Unknown, ", ")
+		}
 	} else if v.JSON {
 		text = compact(text)
 	}
 	if v.Window != nil {
 		text += "@" + v.Window.String()
 	}
-	return text
+	return Escape(text)
 }
 
 func compact(text string) string {

@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/text/width"
+
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/readable"
 )
 
 // Print writes value as JSON with -o json, and otherwise the rows as a table.
@@ -24,29 +26,60 @@ func (c *CLI) Print(value any, header []string, rows [][]string) error {
 		enc.SetEscapeHTML(false)
 		return enc.Encode(value)
 	}
-	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
-	if len(rows) > 0 {
-		rows = slices.Concat([][]string{header}, rows)
+	if len(rows) == 0 {
+		return nil
 	}
-	for _, row := range rows {
-		shown := make([]string, len(row))
-		for i, cell := range row {
-			shown[i] = Escape(cell)
-		}
-		if _, err := io.WriteString(w, strings.Join(shown, "\t")+"\n"); err != nil {
-			return err
-		}
-	}
-	return w.Flush()
+	_, err := io.WriteString(c.Out, table(slices.Concat([][]string{header}, rows)))
+	return err
 }
 
-// Escape escapes control characters and invalid UTF-8 in untrusted text, so that a terminal does not interpret them.
-func Escape(text string) string {
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl) {
-		return text
+// table aligns rows. Package tabwriter counts characters, so a name in Chinese or with accents would shift the cells after it.
+func table(rows [][]string) string {
+	var widths []int
+	for _, row := range rows {
+		for i, cell := range row[:max(len(row)-1, 0)] {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[i] = max(widths[i], displayWidth(Escape(cell)))
+		}
 	}
-	quoted := strconv.Quote(text)
-	return quoted[1 : len(quoted)-1]
+	var out strings.Builder
+	for _, row := range rows {
+		for i, cell := range row {
+			cell = Escape(cell)
+			out.WriteString(cell)
+			if i < len(row)-1 {
+				out.WriteString(strings.Repeat(" ", widths[i]-displayWidth(cell)+2))
+			}
+		}
+		out.WriteByte('\n')
+	}
+	return out.String()
+}
+
+// displayWidth returns the columns that text takes in a terminal.
+func displayWidth(text string) (n int) {
+	for _, r := range text {
+		switch kind := width.LookupRune(r).Kind(); {
+		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
+			n += 2
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+// Escape escapes control characters and invalid UTF-8 in untrusted text, so that a terminal does not interpret them. It also escapes the
+// characters that would change how the text beside it looks.
+func Escape(text string) string {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		quoted := strconv.Quote(text)
+		text = quoted[1 : len(quoted)-1]
+	}
+	return readable.Escape(text)
 }
 
 var shellSafe = regexp.MustCompile(`^[\w./:@%+,-]+$`)

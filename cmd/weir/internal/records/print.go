@@ -64,6 +64,10 @@ func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI, codec *schemajso
 		if err != nil {
 			return err
 		}
+		if valueText.readable.Operation() != "" {
+			k, _ := reader.Read(ctx, schemajson.Key(r)) // without its key, fewer columns of an old row are shown
+			valueText.readable.SetKey(&k)
+		}
 		return write(r, keyText, valueText)
 	}, nil
 }
