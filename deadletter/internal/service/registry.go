@@ -60,6 +60,7 @@ func (svc *Service) Readable(ctx context.Context, r *kgo.Record) (key, value rea
 	k, v := schemaParts(r)
 	key, errKey := svc.reader.Read(ctx, k)
 	value, errValue := svc.reader.Read(ctx, v)
+	value.SetKey(&key)
 	return key, value, errors.Join(errKey, errValue)
 }
 
