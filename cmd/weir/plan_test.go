@@ -17,8 +17,12 @@ func weirPlan(t *testing.T, in, args string) (code int, out string) {
 
 func TestPlanSizes(t *testing.T) {
 	for args, want := range map[string][4]int64{ // brokers, partitions, GB of disk, MB/s of network; 864M records of 1 kB are 10 MB/s
-		"--records 1k":                              {3, 3, 0, 0},
-		"--records 864M":                            {8, 8, 3240, 18},
+		"--records 1k":    {3, 3, 0, 0},
+		"--records 864M":  {8, 8, 3240, 18},
+		"--records 10k/s": {8, 8, 3240, 18},
+		"--records 600,000/min --network 1.25GB/s":  {8, 8, 3240, 18},
+		"--records 36M/h":                           {8, 8, 3240, 18},
+		"--records 0.5/s":                           {3, 3, 0, 0},
 		"--records 864M --retention 1h -r 1":        {1, 3, 51, 42},
 		"--records 864M --retention 1h --bench -":   {8, 8, 19, 18},
 		"--records 864M --retention 1h --groups 98": {5, 5, 30, 1071},
@@ -39,6 +43,8 @@ func TestPlanSizes(t *testing.T) {
 func TestPlanBadInput(t *testing.T) {
 	for args, want := range map[string]int{
 		"": 2, "--records 2B": 2, "--records 1M --size 0": 2, "--records 1M --peak NaN": 2, "--records 1M --retention -1": 2, "--records 1M -r 0": 2,
+		"--records 1M/week": 2, "--records 1,5M": 2, "--records /s": 2, "--records 1M --size 1kB/s": 2, "--records 1M --disk 1,5TB": 2,
+		"--records 1M --network 10Gb/s": 2, "--records 1M --broker-speed 1GB/h": 2,
 		"--records 1P --size 1GB": 2, "--records 1M --bench -": 1, "--records 1M --bench missing.json": 1,
 	} {
 		if code, out := weirPlan(t, "{}", args); code != want {

@@ -1,4 +1,4 @@
-// Package units lets users write the values of config keys with units. It is apart from config so that the libraries do not link it.
+// Package units lets users write the values of flags and config keys with units. It is apart from config so that the libraries do not link it.
 package units
 
 import (
@@ -25,13 +25,31 @@ func Remove(key, value string) string {
 			return strconv.FormatInt(d.Milliseconds(), 10)
 		}
 	case slices.Contains(words, "bytes") || slices.Contains(words, "byte"):
-		// The parser drops commas, so it would read 1,5GB as 15GB.
-		if n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s")); err == nil && n <= math.MaxInt64 && !strings.Contains(text, ",") {
-			return strconv.FormatUint(n, 10)
+		parse := ParseBytes
+		if slices.Contains(words, "rate") || slices.Contains(words, "second") {
+			parse = ParseRate
+		}
+		if n, ok := parse(text); ok {
+			return strconv.FormatInt(n, 10)
 		}
 	}
 	return value
 }
+
+// misread matches what package humanize would take for another amount: 1,5GB for 15GB, and 10Gb, which is bits, for 10GB.
+var misread = regexp.MustCompile(`,|[KMGTPE]i?b\s*$`)
+
+// ParseBytes parses a size such as 50MB or 1GiB. It refuses a fraction of one byte, because 0 often means no limit.
+func ParseBytes(text string) (int64, bool) {
+	n, err := humanize.ParseBytes(text)
+	if err != nil || n > math.MaxInt64 || misread.MatchString(text) || n == 0 && strings.ContainsAny(text, "123456789") {
+		return 0, false
+	}
+	return int64(n), true
+}
+
+// ParseRate parses bytes per second, such as 50MB or 50MB/s.
+func ParseRate(text string) (int64, bool) { return ParseBytes(strings.TrimSuffix(text, "/s")) }
 
 var durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(ms|min|[smhdw]) ?`)
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/config/units"
 )
 
 // kafkaFlag is what stands in place of a flag of Kafka's tools. It has one of alias, argument and advice.
@@ -64,6 +64,7 @@ func kafkaFlags() []kafkaFlag {
 		{names: "all-groups", commands: "group", advice: "name each group as an argument; weir group list shows them"},
 		{names: "members offsets state verbose", commands: "group describe", advice: "omit it: the state, offsets and members are always shown"},
 		{names: "all-topics", commands: "group reset", advice: "omit it: without --topic, all topics are reset"},
+		{names: "partition partitions", commands: "group reset", advice: "use --topic NAME:PARTITION, as in --topic orders:1"},
 		{names: "dry-run", commands: "group reset", advice: "omit it: without --execute, nothing is changed"},
 		{names: "to-earliest", commands: "group reset", alias: "to=start"},
 		{names: "to-latest", commands: "group reset", alias: "to=end"},
@@ -206,9 +207,9 @@ func SplitPatterns(given []string) (patterns []string) {
 
 // ParseRate parses bytes per second, such as 50MB.
 func ParseRate(flag, text string) (int64, error) {
-	rate, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
-	if err != nil || int64(rate) < 0 || strings.Contains(text, ",") { // the parser would read 1,5MB as 15MB
+	rate, ok := units.ParseRate(text)
+	if !ok {
 		return 0, Usagef("%s %s: want bytes per second, such as 50MB", flag, text)
 	}
-	return int64(rate), nil
+	return rate, nil
 }

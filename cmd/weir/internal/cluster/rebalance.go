@@ -10,13 +10,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/config/units"
 )
 
 const planHelp = "It shows the plan, asks, and then follows its progress. The controller carries the plan out, so it goes on if this\n" +
@@ -53,8 +53,8 @@ func withPlanFlags(c *cli.CLI, cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&p.cancel, "cancel", false, "cancel the running plan; completed moves stay")
 	cmd.Flags().StringVar(&p.throttle, "throttle", "100MB", "bytes per second into and out of each broker; 0 for no limit")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		rate, err := humanize.ParseBytes(strings.TrimSuffix(p.throttle, "/s"))
-		if err != nil || rate > math.MaxInt64/2 {
+		rate, ok := units.ParseRate(p.throttle)
+		if !ok || rate > math.MaxInt64/2 {
 			return cli.Usagef("--throttle %s: want bytes per second, such as 50MB", p.throttle)
 		}
 		retire, err := parseNodes(cmd.Name(), args)
@@ -66,7 +66,7 @@ func withPlanFlags(c *cli.CLI, cmd *cobra.Command) *cobra.Command {
 		}
 		return c.WithClient(cmd, func(client *kgo.Client) error {
 			p.client, p.broker = client, &responsiveBroker{client: client}
-			return p.run(cmd.Context(), retire, int64(rate), cmd.Flags().Changed("throttle"))
+			return p.run(cmd.Context(), retire, rate, cmd.Flags().Changed("throttle"))
 		})
 	}
 	return cmd

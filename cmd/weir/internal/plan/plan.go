@@ -9,37 +9,39 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/config/units"
 )
 
 // Command returns weir plan.
 func Command(c *cli.CLI) *cobra.Command {
 	var w workload
-	var retention, benchFile string
+	var records, retention, benchFile string
 	cmd := &cobra.Command{
 		Use: "plan", Short: "Size a cluster for a workload", Args: cli.Args(cobra.NoArgs),
 		Long: "Turns a workload into partitions, brokers, disk and network, and shows the arithmetic. To use the speed of a\n" +
 			"broker on this machine: weir bench produce --acks -1 -o json | weir plan --bench - ...",
 	}
 	f := cmd.Flags()
+	f.StringVar(&records, "records", "", "records a day, such as 500M, or with a period, such as 20k/s, 1M/min or 50M/h")
 	amounts := []struct {
-		to   *float64
-		name string
-		text *string
+		to    *float64
+		name  string
+		parse func(string) (int64, bool)
+		text  *string
 	}{
-		{&w.recordsPerDay, "records", f.String("records", "", "records a day, such as 500M")},
-		{&w.recordSize, "size", f.String("size", "1kB", "average size of a record, after compression")},
-		{&w.brokerSpeed, "broker-speed", f.String("broker-speed", "200MB", "bytes per second that one broker can write")},
-		{&w.consumerSpeed, "consumer-speed", f.String("consumer-speed", "10MB", "bytes per second that one consumer can process")},
-		{&w.disk, "disk", f.String("disk", "4TB", "the largest disk that a broker may have")},
-		{&w.network, "network", f.String("network", "1.25GB", "bytes per second of a broker's network; the default is 10 Gbit/s")},
+		{&w.recordSize, "size", units.ParseBytes, f.String("size", "1kB", "average size of a record in bytes, after compression")},
+		{&w.brokerSpeed, "broker-speed", units.ParseRate, f.String("broker-speed", "200MB", "bytes per second that one broker can write")},
+		{&w.consumerSpeed, "consumer-speed", units.ParseRate, f.String("consumer-speed", "10MB", "bytes per second that one consumer can process")},
+		{&w.disk, "disk", units.ParseBytes, f.String("disk", "4TB", "bytes of the largest disk that a broker may have")},
+		{&w.network, "network", units.ParseRate, f.String("network", "1.25GB", "bytes per second of a broker's network; 1.25GB is 10 Gbit/s")},
 	}
 	f.Float64Var(&w.peak, "peak", 3, "the peak rate as a multiple of the average")
 	f.StringVar(&retention, "retention", "7d", "how long records are kept, such as 7d or 12h")
@@ -47,10 +49,14 @@ func Command(c *cli.CLI) *cobra.Command {
 	f.IntVar(&w.groups, "groups", 1, "consumer groups that read every record")
 	f.StringVar(&benchFile, "bench", "", "take --broker-speed from the JSON output of weir bench produce; - for standard input")
 	cmd.RunE = func(*cobra.Command, []string) (err error) {
+		var ok bool
+		if w.recordsPerDay, ok = parseRecordsPerDay(records); !ok {
+			return cli.Usagef("--records %q: want %s", records, f.Lookup("records").Usage)
+		}
 		for _, a := range amounts {
-			n, err := humanize.ParseBytes(strings.TrimSuffix(*a.text, "/s"))
-			if *a.to = float64(n); err != nil || n == 0 || a.name == "records" && strings.ContainsAny(*a.text, "bB") {
-				return cli.Usagef("--%s %q: want %s", a.name, *a.text, f.Lookup(a.name).Usage)
+			n, ok := a.parse(*a.text)
+			if *a.to = float64(n); !ok || n == 0 {
+				return cli.Usagef("--%s %q: want %s, such as %s", a.name, *a.text, strings.Split(f.Lookup(a.name).Usage, ";")[0], f.Lookup(a.name).DefValue)
 			}
 		}
 		if w.retention, err = parseRetention(retention); err != nil {
@@ -79,6 +85,21 @@ func (w *workload) check() error {
 		return cli.Usagef("this workload stores more than an exabyte; check the units of --records and --size")
 	}
 	return nil
+}
+
+// recordRate matches a number, whose commas must separate thousands, a multiplier and a period.
+var recordRate = regexp.MustCompile(`^((?:\d{1,3}(?:,\d{3})+|\d*)(?:\.\d+)?) ?((?i:[kmgtp]i?)?)(?:/(\w+))?$`)
+
+// parseRecordsPerDay parses a number of records, which is for a day unless it names another period.
+func parseRecordsPerDay(text string) (float64, bool) {
+	m := recordRate.FindStringSubmatch(text)
+	if m == nil {
+		return 0, false
+	}
+	n, _ := strconv.ParseFloat(strings.ReplaceAll(m[1], ",", ""), 64) // 0 if there are no digits
+	multiplier, _ := units.ParseBytes("1" + m[2])
+	periods := map[string]float64{"s": 86400, "min": 1440, "h": 24, "d": 1, "day": 1, "": 1}[m[3]]
+	return n * float64(multiplier) * periods, n > 0 && periods > 0
 }
 
 // parseRetention parses a duration, which may also be a number of days.
