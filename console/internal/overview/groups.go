@@ -161,6 +161,9 @@ func planReset(r *http.Request, s *access.Session, req ResetRequest) (Reset, kad
 	if errors.Is(err, inspect.ErrNoCommits) {
 		return Reset{}, nil, rest.Errorf(http.StatusBadRequest, "group %s %v; choose a topic", g.Name, inspect.ErrNoCommits)
 	}
+	if errors.Is(err, inspect.ErrPartitionSyntax) {
+		return Reset{}, nil, rest.Errorf(http.StatusBadRequest, "topic=%v", err)
+	}
 	reset := Reset{Items: []ResetRow{}, Members: len(g.Members)}
 	for _, o := range target.Sorted() {
 		row := ResetRow{Topic: o.Topic, Partition: o.Partition, Offset: o.At}

@@ -159,7 +159,7 @@ type Member struct {
 // ResetRequest is the body of POST api/groups/{name}/reset. GET, with the parameters to and topic, is the preview.
 type ResetRequest struct {
 	To     string   `json:"to"`     // as for weir group reset: start, end, an offset, or a time such as -5m
-	Topics []string `json:"topics"` // if empty, all with a commit
+	Topics []string `json:"topics"` // each NAME or NAME:PARTITION; if empty, all with a commit
 }
 
 // Reset is the response to GET and POST api/groups/{name}/reset.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -51,8 +53,41 @@ func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...stri
 // ErrNoCommits is wrapped by the error for a reset that has no topics.
 var ErrNoCommits = errors.New("has no committed offsets")
 
-// ResetTarget returns the offsets to reset a group to, in topics or else in all topics that it has commits for.
-func ResetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to Position) (kadm.Offsets, error) {
+// ErrPartitionSyntax is wrapped by the error for a topic whose partition is not a number.
+var ErrPartitionSyntax = errors.New("want a topic, or a topic and its partitions, such as orders:0,2")
+
+// parseSelection returns the partitions of each topic, or nil for all. Kafka's orders:0,2 arrives split at its commas, so a number after
+// a partition is another partition.
+func parseSelection(items []string) (map[string][]int32, error) {
+	selected, whole, last := map[string][]int32{}, []string(nil), ""
+	for _, item := range items {
+		topic, number, hasPartition := strings.Cut(item, ":")
+		if !hasPartition {
+			topic, number = last, item
+		}
+		switch n, err := strconv.ParseUint(number, 10, 31); {
+		case err == nil && topic != "":
+			selected[topic], last = append(selected[topic], int32(n)), topic
+		case hasPartition:
+			return nil, fmt.Errorf("%s: %w", item, ErrPartitionSyntax)
+		default:
+			whole, last = append(whole, item), ""
+		}
+	}
+	for _, topic := range whole {
+		selected[topic] = nil
+	}
+	return selected, nil
+}
+
+// ResetTarget returns the offsets to reset a group to. An item of selection is TOPIC or TOPIC:PARTITION. Without any, it selects all topics
+// that the group has commits for.
+func ResetTarget(ctx context.Context, adm *kadm.Client, name string, selection []string, to Position) (kadm.Offsets, error) {
+	selected, err := parseSelection(selection)
+	if err != nil {
+		return nil, err
+	}
+	topics := slices.Sorted(maps.Keys(selected))
 	if len(topics) == 0 {
 		committed, err := kafka.GroupOffsets(ctx, adm, name)
 		if err != nil {
@@ -70,5 +105,16 @@ func ResetTarget(ctx context.Context, adm *kadm.Client, name string, topics []st
 	if err != nil {
 		return nil, err
 	}
-	return target.Offsets(), nil
+	offsets := target.Offsets()
+	for _, topic := range topics {
+		for _, n := range selected[topic] {
+			if _, ok := offsets.Lookup(topic, n); !ok {
+				return nil, fmt.Errorf("partition %d of topic %s %w; the last one is %d", n, topic, ErrNotFound, len(offsets[topic])-1)
+			}
+		}
+	}
+	offsets.KeepFunc(func(o kadm.Offset) bool {
+		return selected[o.Topic] == nil || slices.Contains(selected[o.Topic], o.Partition)
+	})
+	return offsets, nil
 }

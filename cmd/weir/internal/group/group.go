@@ -4,6 +4,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -91,6 +92,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 		Use: "reset NAME", Short: "Reset the committed offsets of an empty group", Args: cli.Args(cobra.ExactArgs(1)),
 		Long: "Shows where the offsets of a group would move, and moves them with --execute.\nThe group must have no members. " +
 			"A share group also forgets its acknowledgements and delivery counts.",
+		Example: "  weir group reset billing --to -1h\n  weir group reset billing --topic orders:1 --to 4712 --execute",
 		RunE: func(cmd *cobra.Command, groups []string) error {
 			at, err := cli.ParsePosition("--to", to)
 			if err != nil {
@@ -99,6 +101,9 @@ func groupReset(c *cli.CLI) *cobra.Command {
 			return c.WithClient(cmd, func(client *kgo.Client) error {
 				adm := kadm.NewClient(client)
 				target, err := inspect.ResetTarget(cmd.Context(), adm, groups[0], topics, at)
+				if errors.Is(err, inspect.ErrPartitionSyntax) {
+					return cli.Usagef("--topic %w", err)
+				}
 				if err != nil {
 					return err
 				}
@@ -113,7 +118,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics (default: every topic with committed offsets)")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics, or partitions as in orders:0,2 (default: every topic with committed offsets)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+inspect.TimeForms)
 	cmd.Flags().BoolVar(&execute, "execute", false, "apply the reset; otherwise it is a dry run")
 	cmd.Flags().BoolVar(&share, "share", false, "create a missing group as a share group; implied if it has share.* configs")

@@ -65,8 +65,8 @@ function effect({ committed, offset }) {
 const moveColumns = [
   { label: "Topic", cell: (m) => m.topic },
   { label: "Partition", numeric: true, cell: (m) => m.partition },
-  { label: "Committed", numeric: true, cell: (m) => count(m.committed) },
-  { label: "New offset", numeric: true, cell: (m) => count(m.offset) },
+  { label: "Committed", numeric: true, optional: true, cell: (m) => count(m.committed) },
+  { label: "New offset", numeric: true, optional: true, cell: (m) => count(m.offset) },
   { label: "Effect", numeric: true, cell: effect },
 ];
 
@@ -82,14 +82,21 @@ function ResetDialog({ group, onClose }) {
   const [target, setTarget] = useState(targets[0]);
   const [typed, setTyped] = useState(target.initial);
   const [topic, setTopic] = useState("");
+  const [partition, setPartition] = useState("");
+  const selection = partition ? `${topic}:${partition}` : topic;
   // Without the @, a Unix time would be taken for an offset, and skip all records.
   const to = target.value === "time" ? typed.trim().replace(/^\d{10,}$/, "@$&") : typed.trim();
   const settled = useDebounced(to);
   const path = url`api/groups/${group.name}/reset`;
   /** @type {import("../kit/api.js").Poll<{items: Move[], members: number}>} */
-  const preview = usePoll(settled && path + search({ to: settled, topic }), { every: 5000 });
+  const preview = usePoll(settled && path + search({ to: settled, topic: selection }), { every: 5000 });
   const members = preview.data?.members ?? group.members;
   const topics = [{ value: "", label: "All with a commit" }, ...group.topics];
+  const partitions = [{ value: "", label: "All" }, ...group.partitions.filter((p) => p.topic === topic).map((p) => String(p.partition))];
+  const chooseTopic = (/** @type {string} */ name) => {
+    setTopic(name);
+    setPartition("");
+  };
   const current = to === settled && !preview.loading && !preview.error && preview.data?.items.length;
   const choose = (/** @type {string} */ value) => {
     const chosen = targets.find((t) => t.value === value) ?? target;
@@ -98,11 +105,12 @@ function ResetDialog({ group, onClose }) {
   };
   return html`
     <${ActionDialog} title="Reset the offsets of ${group.name}" submit="Reset offsets" wide danger disabled=${!current || members > 0}
-      command=${weirKafkaOn(["group", "reset"], group.name, "--to", to, topic ? ["--topic", topic] : [], "--execute")}
-      run=${() => request(path, { body: { to, topics: topic ? [topic] : [] } })} onClose=${onClose}>
+      command=${weirKafkaOn(["group", "reset"], group.name, "--to", to, topic ? ["--topic", selection] : [], "--execute")}
+      run=${() => request(path, { body: { to, topics: topic ? [selection] : [] } })} onClose=${onClose}>
       ${members > 0 && html`<${Notice} tone="warn">The group has ${plural(members, "member")}. Stop its consumers before you reset it.<//>`}
       <div class="fields">
-        <${Field} label="Topic" value=${topic} onChange=${setTopic} options=${topics} />
+        <${Field} label="Topic" value=${topic} onChange=${chooseTopic} options=${topics} />
+        ${topic && html`<${Field} label="Partition" value=${partition} onChange=${setPartition} options=${partitions} />`}
         <${Field} label="Move to" value=${target.value} onChange=${choose} options=${targets} />
         ${target.field && html`<${Field} label=${target.field} value=${typed} onChange=${setTyped} help=${target.help} />`}
       </div>
