@@ -32,8 +32,8 @@ type starter func(*cli.CLI, cli.Embedding) (cli.Service, error)
 type embeddedService struct {
 	start  starter
 	listen string
-	// optionalAPI is set if the service is useful without its REST API. No flag of weir server changes that API's address, so a
-	// port that is in use is only a warning. Otherwise only one broker per machine could run the service.
+	// optionalAPI is set if the service is useful without its REST API. A port that is in use is then only a warning, so that
+	// several brokers on one machine can run the service. That holds only for the default address: another one was asked for.
 	optionalAPI bool
 }
 
@@ -61,10 +61,10 @@ func (f *serverFlags) addresses() addresses {
 	}
 	return addresses{
 		registry: cmp.Or(f.registryListen, when(f.registry, registry.Address)),
-		connect:  when(f.connect, connect.Address),
-		dlq:      when(f.dlq, dlq.Address),
-		delay:    when(f.delay, delay.Address),
-		mirror:   when(f.mirror, mirror.Address),
+		connect:  cmp.Or(f.connectListen, when(f.connect, connect.Address)),
+		dlq:      cmp.Or(f.dlqListen, when(f.dlq, dlq.Address)),
+		delay:    cmp.Or(f.delayListen, when(f.delay, delay.Address)),
+		mirror:   cmp.Or(f.mirrorListen, when(f.mirror, mirror.Address)),
 		console:  cmp.Or(f.consoleListen, when(f.console || f.consoleReadOnly, console.Address)),
 	}
 }
@@ -76,10 +76,10 @@ func (a addresses) start(ctx context.Context, c *cli.CLI, group *errgroup.Group,
 		into *cli.Service
 	}{
 		{embeddedService{registry.Embedded, a.registry, false}, &e.Services.Registry},
-		{embeddedService{connect.Embedded, a.connect, true}, &e.Services.Connect},
+		{embeddedService{connect.Embedded, a.connect, a.connect == connect.Address}, &e.Services.Connect},
 		{embeddedService{a.withRegistry(dlq.Embedded), a.dlq, false}, &e.Services.DeadLetters},
-		{embeddedService{delay.Embedded, a.delay, true}, &e.Services.Delay},
-		{embeddedService{mirror.Embedded, a.mirror, true}, new(cli.Service)},
+		{embeddedService{delay.Embedded, a.delay, a.delay == delay.Address}, &e.Services.Delay},
+		{embeddedService{mirror.Embedded, a.mirror, a.mirror == mirror.Address}, new(cli.Service)},
 		{embeddedService{a.withRegistry(console.Embedded), a.console, false}, &e.Services.Console},
 	} {
 		if s.listen == "" {
@@ -126,7 +126,7 @@ func (f *serverFlags) serviceProperties(node *broker.Node, brokerConfig map[stri
 	if err != nil {
 		return nil, err
 	}
-	if f.delay && f.commandConfig == "" && brokerConfig["authorizer.class.name"] != "" {
+	if f.addresses().delay != "" && f.commandConfig == "" && brokerConfig["authorizer.class.name"] != "" {
 		log.Warn("the delay service runs as the broker, so a user who may write to a delay topic can write to every topic; " +
 			"give it a user with the role delay through --command-config")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestEmbeddedServiceRunsIfPortIsInUse(t *testing.T) {
@@ -52,6 +53,24 @@ func TestServicesUseTheEmbeddedRegistry(t *testing.T) {
 		_, err := start(nil, cli.Embedding{Properties: shared, Services: cli.Services{Registry: cli.Service{URL: "http://127.0.0.1:1234"}}})
 		if err != nil || got != c.want || shared[key] != c.named {
 			t.Errorf("got %q, want %q; the other services get %q", got, c.want, shared[key])
+		}
+	}
+}
+
+func TestListenFlagsStartTheirServices(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for _, service := range []string{"connect", "delay", "dlq", "mirror"} {
+		// The port is in use, so the error shows both that the service starts there, and that it does not go on without its API.
+		args := []string{"server", "--data", t.TempDir(), "--listen=127.0.0.1:0", "--admin=", "--" + service + "-listen", taken.Addr().String()}
+		output := &testkit.LogBuffer{}
+		code := cli.Run(t.Context(), args, cli.Streams{Out: output, Err: output}, commands)
+		if code != 1 || !strings.Contains(output.String(), taken.Addr().String()) {
+			t.Errorf("%s: exit code %d: %s", service, code, output)
 		}
 	}
 }

@@ -30,6 +30,8 @@ type serverFlags struct {
 	registry                            bool
 	console, consoleReadOnly            bool
 	registryListen, consoleListen       string
+	connectListen, dlqListen            string
+	delayListen, mirrorListen           string
 	changed                             func(flag string) bool
 }
 
@@ -57,10 +59,14 @@ func serverCommand(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringVar(&f.admin, "admin", "", "host:port of /metrics, /healthz and /readyz, empty for none; weir.admin.listener")
 	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value of any broker key, repeatable")
 	cmd.Flags().BoolVar(&f.connect, "connect", false, "also run a Connect worker, with its REST API at 127.0.0.1:8083")
+	cmd.Flags().StringVar(&f.connectListen, "connect-listen", "", "run the Connect worker with its REST API at this host:port instead")
 	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "also serve the dead-letter web UI, at "+dlq.Address)
+	cmd.Flags().StringVar(&f.dlqListen, "dlq-listen", "", "serve the dead-letter web UI at this host:port instead")
 	cmd.Flags().BoolVar(&f.delay, "delay", false,
 		"also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
+	cmd.Flags().StringVar(&f.delayListen, "delay-listen", "", "run the delay service with its REST API at this host:port instead")
 	cmd.Flags().BoolVar(&f.mirror, "mirror", false, "also run the mirrors of the cluster, with their metrics at "+mirror.Address)
+	cmd.Flags().StringVar(&f.mirrorListen, "mirror-listen", "", "run the mirrors with their metrics at this host:port instead")
 	cmd.Flags().BoolVar(&f.registry, "registry", false, "also run a schema registry, at "+registry.Address)
 	cmd.Flags().StringVar(&f.registryListen, "registry-listen", "", "run the schema registry at this host:port instead")
 	cmd.Flags().BoolVar(&f.console, "console", false, "also serve the web console, at "+console.Address)
