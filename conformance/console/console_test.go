@@ -73,6 +73,7 @@ func use(t *testing.T, b *browser.Browser, at *site) {
 		{"repair a connector", session.repairConnector},
 		{"reset a group", session.resetGroup},
 		{"read markup and large numbers", session.readMarkup},
+		{"read a schema on a phone", session.readSchema},
 		{"start the backups", session.startBackups},
 		{"inspect a mirror", session.inspectMirror},
 		{"inspect the backups", session.inspectBackups},
@@ -141,6 +142,12 @@ func (s session) followRecord() {
 	for _, part := range []string{"skip-crawlers", "per-minute", "page-stats"} {
 		s.AwaitText(".node-name", part)
 	}
+	for _, width := range []int64{390, 1280} { // the app has 7 calls
+		s.SetView(width, 800, "light")
+		s.Await(`document.querySelectorAll(".node").length === 7 && (g => g.scrollWidth <= g.clientWidth)(document.querySelector(".graph"))`)
+	}
+	s.ClickText("main label", "Show all operators")
+	s.AwaitText(".node-caption", "Repartition")
 	s.Open(s.url + "/#/stores/pv-uv/per-minute?key=" + page)
 	s.AwaitText("main tbody", "ann")
 	s.findRecord("page-stats", page)
@@ -190,6 +197,11 @@ func (s session) resetGroup() {
 	s.Fill("dialog .field input", "100")
 	s.AwaitText("dialog", "skips 100")
 	s.AwaitText("dialog pre", "weir group reset archive --to 100 --execute")
+	s.Fill("dialog .field:nth-child(1) select", "site.views")
+	s.Await(`document.querySelectorAll("dialog select").length === 3`)
+	s.Fill("dialog .field:nth-child(2) select", "0")
+	s.AwaitText("dialog pre", "--to 100 --topic site.views:0 --execute")
+	s.AwaitText("dialog", "skips 100")
 	s.CheckAccessibility("the preview of a reset")
 	s.Screenshot("group-reset")
 	s.Click("dialog button[type=submit]")
@@ -214,6 +226,14 @@ func (s session) readMarkup() {
 	for _, text := range []string{"key " + markup, `"note": "` + markup, "name " + markup, "header " + markup, `"id": ` + large} {
 		s.showsAsText("dialog", text)
 	}
+}
+
+// readSchema expects a schema to have the width of a phone.
+func (s session) readSchema() {
+	s.SetView(390, 800, "light")
+	defer s.SetView(1280, 800, "light")
+	s.Open(s.url + "/#/schemas/signups-value")
+	s.Await(`document.querySelector(".listing")?.clientWidth > 330`)
 }
 
 // seePages opens each page wide in the light theme, and narrow in the dark one. The short form takes turns between the two.

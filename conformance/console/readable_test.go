@@ -115,3 +115,39 @@ func TestReadableRecords(t *testing.T) {
 	b.AwaitText("td", "reminder-for-order-1")
 	look("delays")
 }
+
+// digitsOnScreen is the digits of each value in the list, in the order in which they appear from left to right.
+const digitsOnScreen = `[...document.querySelectorAll("td.record-value")].map((cell) => {
+	const walker = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT), range = document.createRange(), digits = [];
+	while (walker.nextNode()) {
+		for (const found of walker.currentNode.data.matchAll(/[5-9]/g)) {
+			range.setStart(walker.currentNode, found.index);
+			range.setEnd(walker.currentNode, found.index + 1);
+			digits.push([range.getBoundingClientRect().x, found[0]]);
+		}
+	}
+	return digits.sort((a, b) => a[0] - b[0]).map((digit) => digit[1]).join("");
+}).join(" ")`
+
+func TestRecordsShowOnlyTheirData(t *testing.T) {
+	s, b := startDev(t), browser.New(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Properties["bootstrap.servers"]), kgo.AllowAutoTopicCreation())
+	check(t, err)
+	defer client.Close()
+	for _, value := range []string{
+		"{\"name\":\"Ann\u202e\",\"amount\":56789}",
+		"[\"\u05d0\u05d1\",567,89]",
+		`{"before":{"id":56789,"status":"pending"},"source":{"connector":"postgresql"},"op":"d"}`,
+	} {
+		check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "payments", Key: []byte(`{"id":56789}`), Value: []byte(value)}).FirstErr())
+	}
+	b.Open(s.url + "/#/topics/payments")
+	b.AwaitText("td", `"Ann\u202e"`)
+	b.AwaitText("td.record-value", `{"id":56789}`)
+	if got := browser.Eval[string](b, digitsOnScreen); got != "56789 56789 56789" {
+		t.Errorf("the digits read %s", got)
+	}
+	b.Click("a.open")
+	b.AwaitText("dialog p", "only placeholders for them: status")
+	checkLog(t, b)
+}

@@ -5,6 +5,8 @@ import test from "node:test";
 import { send, url } from "./assets/kit/api.js";
 import { bytes, compact, count, duration, prettyJSON, rate, time, weir } from "./assets/kit/format.js";
 import { edgeID, nodeHeight, place } from "./assets/kit/layout.js";
+import { escapeText, splitByDirection } from "./assets/kit/text.js";
+import { groupByCall } from "./assets/pages/apps/calls.js";
 
 test("a shell reads a command's words as they were given", () => {
   const words = ["a b", "", "it's", "$(id)", "`id`", "*", "~", "a\nb", "#", "é;", "-5m", "k=v", "\\", '"'];
@@ -75,11 +77,11 @@ test("no edge passes behind a node", () => {
     seed = (seed * 48271) % 2147483647;
     return seed % n;
   };
-  for (let round = 0; round < 40; round++) {
+  for (let round = 0; round < 60; round++) {
     const boxes = Array.from({ length: 9 }, (_, i) => ({ id: String(i), width: 116 + random(115) }));
     const links = boxes.slice(1).flatMap((to, i) =>
       [...new Set([random(i + 1), random(i + 1)])].map((from) => ({ from: String(from), to: to.id, side: random(3) === 0 })));
-    const { nodes, edges } = place(boxes, links);
+    const { nodes, edges } = place(boxes, links, { compact: round % 3 > 0, down: round % 3 > 1 });
     for (const [id, { path }] of edges) {
       for (const [x, y] of along(path)) {
         const hit = [...nodes].find(([, n]) => Math.abs(x - n.x) < n.width / 2 - 1 && Math.abs(y - n.y) < nodeHeight / 2 - 1);
@@ -87,4 +89,43 @@ test("no edge passes behind a node", () => {
       }
     }
   }
+});
+
+test("text does not change how its neighbors look", () => {
+  for (const [text, want] of [
+    ['"Ann\u202e",10789', String.raw`"Ann\u202e",10789`],
+    ["a\u2067b\u200fc\u2028d\u206e\ufff9", String.raw`a\u2067b\u200fc\u2028d\u206e\ufff9`],
+    ["e\u0301\u0302\u200d\u0303\u0304\u{1d167}", "e\u0301\u0302\u200d\u0303\\u0304\\ud834\\udd67"],
+    ['\u0301a "\u20dd', String.raw`\u0301a "\u20dd`],
+    ["Vie\u0323\u0302t हिन्दी 東京 ❤\ufe0f\u200d🔥"],
+  ]) {
+    assert.equal(escapeText(text), want ?? text);
+  }
+  assert.deepEqual(splitByDirection('["\u05d0, \u05d1",1,"\u05d2"]'), ['["', "\u05d0, \u05d1", '",1,"', "\u05d2", '"]']);
+});
+
+test("the nodes of a call become one box", () => {
+  const node = (name, call, more) => ({ name, call, pos: "main.go:1", type: "processor", ...more });
+  const { calls, links } = groupByCall([
+    {
+      nodes: [
+        node("orders", "From", { successors: ["paid", "large"] }),
+        node("paid", "Filter", { successors: ["write"] }),
+        node("large", "Filter"), // the same line, in a loop
+        node("write", "JoinTable", { sink_topic: "by-user", internal: true }),
+      ],
+    },
+    {
+      nodes: [
+        node("read", "JoinTable", { source_topics: ["by-user"], internal: true, successors: ["join"] }),
+        node("join", "JoinTable", { stores: ["users"] }),
+        node("table", "TableFrom", { stores: ["users"] }),
+      ],
+      stores: [{ name: "users", call: "TableFrom", pos: "main.go:1" }],
+    },
+  ]);
+  const names = (nodes) => nodes.map((n) => n.name).join(" ");
+  assert.deepEqual(calls.map((c) => names(c.nodes)), ["orders", "paid", "large", "write read join", "table"]);
+  assert.equal(names(calls[3].exits), "join");
+  assert.deepEqual(links.map((l) => `${l.from}${l.side ? "~" : ">"}${l.to}`), ["orders>paid", "orders>large", "paid>write", "table~write"]);
 });

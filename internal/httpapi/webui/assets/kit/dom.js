@@ -1,7 +1,20 @@
 import htm from "../lib/htm.js";
-import { h } from "../lib/preact.js";
+import { Fragment, h, options } from "../lib/preact.js";
+import { escapeText, splitByDirection } from "./text.js";
 
 export { useCallback, useEffect, useErrorBoundary, useId, useLayoutEffect, useMemo, useRef, useState } from "../lib/hooks.js";
+
+// Preact makes a node without a type of each string that it renders, so no page can forget this.
+options.vnode = (node) => {
+  if (node.type != null || typeof node.props !== "string") return;
+  const parts = splitByDirection(escapeText(node.props));
+  if (parts.length === 1) {
+    node.props = parts[0];
+    return;
+  }
+  node.type = Fragment;
+  node.props = { children: parts.map((part, i) => (i % 2 ? h("bdi", { textContent: part }) : part)) };
+};
 
 /** Builds elements from a template. Interpolated strings are always text, never markup. */
 export const html = htm.bind(h);

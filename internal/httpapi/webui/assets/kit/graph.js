@@ -13,6 +13,7 @@ await loadStyle(import.meta.resolve("./graph.css"));
 /** @typedef {import("./layout.js").Link & {rate?: number | null, lag?: number | bigint | null}} GraphEdge */
 /** @typedef {import("./layout.js").Layout} Layout */
 
+const cylinder = "M3 4c0-2.7 10-2.7 10 0s-10 2.7-10 0v8c0 2.7 10 2.7 10 0V4M3 8c0 2.7 10 2.7 10 0";
 const icons = {
   table: "M2 3h12v10H2zM2 6.5h12M6.5 6.5V13",
   connector: "M6 1.5v3M10 1.5v3M3.5 4.5h9V7a4.5 4.5 0 0 1-9 0zM8 11.5v3",
@@ -22,10 +23,12 @@ const icons = {
   delay: "M8 14a6 6 0 1 0 0-12 6 6 0 0 0 0 12zM8 4.8V8l2.3 1.5",
   dead_letters: "M1.5 3.5h13v9h-13zM1.5 4l6.5 5 6.5-5",
   operator: "M2 3h12L9.5 8.5V13l-3-1.5v-3z",
-  store: "M3 4c0-2.7 10-2.7 10 0s-10 2.7-10 0v8c0 2.7 10 2.7 10 0V4M3 8c0 2.7 10 2.7 10 0",
+  store: cylinder,
+  stateful: cylinder, // an operator with its stores
 };
 
-const readable = 0.75; // the smallest scale that is chosen without being asked for
+/** The smallest scales that are chosen without being asked for. A graph that runs down has no other way left to fit. */
+const readable = { full: 0.75, compact: 0.66, down: 0.5 };
 
 const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 ruler.font = `600 13px ${getComputedStyle(document.documentElement).fontFamily}`;
@@ -58,14 +61,9 @@ function neighbor(key, id, { nodes }, edges) {
   return candidates?.sort((a, b) => Math.hypot(a.x, a.y) - Math.hypot(b.x, b.y))[0]?.other;
 }
 
-/**
- * Returns the scale, which fits the width until the user zooms. Fitting stops where the text would become unreadable.
- * @param {{current: HTMLElement | null}} viewport
- * @param {number} width of the graph
- */
-function useZoom(viewport, width) {
-  const [available, setAvailable] = useState(width);
-  const [chosen, setChosen] = useState(0);
+/** Returns the width of an element, or Infinity until it is rendered. @param {{current: HTMLElement | null}} viewport */
+function useWidth(viewport) {
+  const [available, setAvailable] = useState(Number.POSITIVE_INFINITY);
   useLayoutEffect(() => {
     const element = /** @type {HTMLElement} */ (viewport.current);
     const measure = () => setAvailable(element.clientWidth - 1);
@@ -74,9 +72,19 @@ function useZoom(viewport, width) {
     measure();
     return () => observer.disconnect();
   }, []);
-  const scale = chosen || Math.min(1, Math.max(readable, available / width));
+  return available;
+}
+
+/**
+ * Returns the scale, which fits the width until the user zooms. Fitting stops where the text would become unreadable.
+ * @param {number} fitting the scale at which the graph fills the width
+ * @param {number} smallest
+ */
+function useZoom(fitting, smallest) {
+  const [chosen, setChosen] = useState(0);
+  const scale = chosen || Math.min(1, Math.max(smallest, fitting));
   const by = (/** @type {number} */ factor) => setChosen(Math.min(2, Math.max(0.2, scale * factor)));
-  return { scale, by, in: () => by(1.25), out: () => by(0.8), fit: () => setChosen(available / width < readable ? available / width : 0) };
+  return { scale, by, in: () => by(1.25), out: () => by(0.8), fit: () => setChosen(fitting < smallest ? fitting : 0) };
 }
 
 /** @param {PointerEvent & {currentTarget: HTMLElement}} event */
@@ -99,8 +107,8 @@ function NodeCard({ node, at, dim, onActive }) {
     <//>`;
 }
 
-/** @param {{edges: GraphEdge[], layout: Layout, dim: (edge: GraphEdge) => boolean, byID: Map<string, GraphNode>}} props */
-function Edges({ edges, layout, dim, byID }) {
+/** @param {{edges: GraphEdge[], layout: Layout, dim: (edge: GraphEdge) => boolean, byID: Map<string, GraphNode>, labeled: boolean}} props */
+function Edges({ edges, layout, dim, byID, labeled }) {
   const id = useId();
   const drawn = edges.flatMap((edge) => {
     const at = layout.edges.get(edgeID(edge));
@@ -118,7 +126,7 @@ function Edges({ edges, layout, dim, byID }) {
             marker-end="url(#${id}-${state})" />`,
       )}
     </svg>
-    ${drawn.map(
+    ${labeled && drawn.map(
       ({ edge, at }) => html`
         <div class=${classes("edge-label", dim(edge) && "dim")} style=${{ left: `${at.x}px`, top: `${at.y}px` }}>
           ${edge.rate != null && html`<span class=${classes("edge-rate", edge.rate > 0 && "flowing")}>${rate(edge.rate)}</span>`}
@@ -131,13 +139,19 @@ function Edges({ edges, layout, dim, byID }) {
 /**
  * Draws nodes from left to right. The layout is computed again only when the nodes or edges change, not their figures.
  * Pointing at a node, or focusing it, fades whatever is neither upstream nor downstream of it.
- * @param {{label: string, nodes: GraphNode[], edges: GraphEdge[]}} props
+ * A compact graph has no figures on its edges, and runs from top to bottom if it would not fit the width otherwise.
+ * @param {{label: string, nodes: GraphNode[], edges: GraphEdge[], compact?: boolean}} props
  */
-export function Graph({ label, nodes, edges }) {
+export function Graph({ label, nodes, edges, compact: isCompact = false }) {
   const shape = JSON.stringify([nodes.map((n) => n.id + n.name).sort(), edges.map(edgeID).sort()]);
-  const layout = useMemo(() => place(nodes.map((n) => ({ id: n.id, band: n.band, width: widthOf(n) })), edges), [shape]);
+  const lay = (/** @type {boolean} */ down) =>
+    place(nodes.map((n) => ({ id: n.id, band: n.band, width: widthOf(n) })), edges, { compact: isCompact, down });
+  const across = useMemo(() => lay(false), [shape]);
   const viewport = useRef(/** @type {HTMLElement | null} */ (null));
-  const zoom = useZoom(viewport, layout.width);
+  const available = useWidth(viewport);
+  const down = isCompact && available / across.width < readable.compact;
+  const layout = useMemo(() => (down ? lay(true) : across), [across, down]);
+  const zoom = useZoom(available / layout.width, down ? readable.down : isCompact ? readable.compact : readable.full);
   const [active, setActive] = useState("");
   const byID = new Map(nodes.map((n) => [n.id, n]));
   const lit = byID.has(active) && new Set([...reachable(active, edges), ...reachable(active, reversed(edges))]);
@@ -158,11 +172,13 @@ export function Graph({ label, nodes, edges }) {
     zoom.by(event.deltaY < 0 ? 1.1 : 1 / 1.1);
   };
   return html`
-    <div class="graph" role="group" aria-label=${label} ref=${viewport} onKeyDown=${onKeyDown} onWheel=${onWheel} onPointerMove=${pan}>
+    <div class=${classes("graph", down && "down")} role="group" aria-label=${label} ref=${viewport}
+      onKeyDown=${onKeyDown} onWheel=${onWheel} onPointerMove=${pan}>
       <div class="graph-extent" style=${{ width: `${layout.width * zoom.scale}px`, height: `${layout.height * zoom.scale}px` }}>
         <div class="graph-canvas" style=${{ width: `${layout.width}px`, transform: `scale(${zoom.scale})` }}>
           ${layout.bands.map(({ title, y }) => html`<div class="band" style=${{ top: `${y}px` }}>${title}</div>`)}
-          <${Edges} edges=${edges} layout=${layout} byID=${byID} dim=${(/** @type {GraphEdge} */ e) => dim(e.from) || dim(e.to)} />
+          <${Edges} edges=${edges} layout=${layout} byID=${byID} labeled=${!isCompact}
+            dim=${(/** @type {GraphEdge} */ e) => dim(e.from) || dim(e.to)} />
           ${[...layout.nodes].map(
             ([id, at]) => html`<${NodeCard} key=${id} node=${byID.get(id)} at=${at} dim=${dim(id)} onActive=${setActive} />`,
           )}
@@ -171,7 +187,8 @@ export function Graph({ label, nodes, edges }) {
     </div>
     <div class="graph-foot row spread small muted">
       <span class="row legend">
-        <span><i class="flowing" />Records per second</span><span><i />Idle or not measured</span><span><i class="side" />Side branch</span>
+        <span><i class="flowing" />${isCompact ? "Records flow" : "Records per second"}</span><span><i />Idle or not measured</span>
+        <span><i class="side" />${isCompact ? "Reads its store" : "Side branch"}</span>
         <span class="optional">Arrow keys move between nodes</span>
       </span>
       <span class="row zoom">

@@ -4,6 +4,7 @@ import { Graph, layout } from "../lib/dagre.js";
 /** @typedef {{id: string, width: number, band?: string}} Box */
 /** @typedef {{from: string, to: string, side?: boolean}} Link */
 /** @typedef {{x: number, y: number}} Point */
+/** @typedef {{compact?: boolean, down?: boolean}} Style compact edges have no room for labels; down is from top to bottom */
 /**
  * Nodes are in reading order, and placed by their centers. An edge's point is the center of its label.
  * @typedef {{width: number, height: number, nodes: Map<string, Point & {width: number}>,
@@ -51,14 +52,19 @@ function split(boxes, links) {
   return parts.sort((a, b) => size(b) - size(a));
 }
 
-/** @param {Point[]} points @returns {string} a path that is horizontal at each point */
-function curve([first, ...rest]) {
+/**
+ * Returns a path that is horizontal at each point, before it is moved.
+ * @param {Point[]} points
+ * @param {(p: Point) => Point} move
+ */
+function curve([first, ...rest], move) {
+  const text = (/** @type {Point[]} */ ...points) => points.map(move).map((p) => `${p.x},${p.y}`).join(" ");
   const segments = rest.map((p, i) => {
     const last = rest[i - 1] ?? first;
     const x = (last.x + p.x) / 2;
-    return `C${x},${last.y} ${x},${p.y} ${p.x},${p.y}`;
+    return `C${text({ x, y: last.y }, { x, y: p.y }, p)}`;
   });
-  return `M${first.x},${first.y}${segments.join("")}`;
+  return `M${text(first)}${segments.join("")}`;
 }
 
 /**
@@ -93,11 +99,15 @@ function route(from, to, edge, columns) {
 }
 
 /**
- * Lays out one part. Its addTo puts it into a layout, with its top left corner at a point.
+ * Lays out one part. Its addTo puts it into a layout, with its top left corner at a point. A part that runs down is laid out from left to
+ * right too, and then mirrored at its diagonal.
  * @param {Box[]} boxes
  * @param {Link[]} all
+ * @param {Style} style
  */
-function arrange(boxes, all) {
+function arrange(boxes, all, { compact, down }) {
+  /** @param {{width: number, height: number}} size */
+  const turn = ({ width, height }) => (down ? { width: height, height: width } : { width, height });
   const ids = new Set(boxes.map((box) => box.id));
   const links = all.filter((link) => ids.has(link.from) && ids.has(link.to));
   const graph = new Graph();
@@ -105,36 +115,38 @@ function arrange(boxes, all) {
   // dagre breaks a cycle where it returns to the node that was added first, so the start of the main path goes first.
   const main = links.filter((link) => !link.side);
   const order = (/** @type {Box} */ { id }) => (main.some((l) => l.to === id) ? 1 : main.some((l) => l.from === id) ? 0 : 2);
-  for (const box of [...boxes].sort((a, b) => order(a) - order(b))) graph.setNode(box.id, { width: box.width, height: nodeHeight });
+  for (const box of [...boxes].sort((a, b) => order(a) - order(b))) graph.setNode(box.id, turn({ width: box.width, height: nodeHeight }));
   for (const link of links) {
     const forks = links.some((l) => l !== link && (l.from === link.from || l.to === link.to));
-    graph.setEdge(link.from, link.to, { width: forks ? 46 + bend : 46, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
+    const label = compact ? { width: forks ? 26 : 10, height: 10 } : { width: forks ? 46 + bend : 46, height: 36 };
+    graph.setEdge(link.from, link.to, { ...label, labelpos: "c", weight: link.side ? 1 : 8 });
   }
   layout(graph);
   /** @type {Map<number, number>} */
   const columns = new Map();
   for (const { x, width } of boxes.map((box) => graph.node(box.id))) columns.set(x, Math.max(width, columns.get(x) ?? 0));
   const addTo = (/** @type {Layout} */ out, /** @type {Point} */ corner) => {
-    const move = (/** @type {Point} */ p) => ({ x: p.x + corner.x, y: p.y + corner.y });
+    const move = (/** @type {Point} */ p) => ({ x: (down ? p.y : p.x) + corner.x, y: (down ? p.x : p.y) + corner.y });
     const placed = boxes.map((box) => ({ ...box, ...move(graph.node(box.id)) }));
-    for (const node of placed.sort((a, b) => a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
+    for (const node of placed.sort((a, b) => (down && a.y - b.y) || a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
     for (const link of links) {
       const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to), columns);
-      out.edges.set(edgeID(link), { ...move(label), path: curve(points.map(move)) });
+      out.edges.set(edgeID(link), { ...move(label), path: curve(points, move) });
     }
   };
-  const { width, height } = graph.graph();
+  const { width, height } = turn(graph.graph());
   return { width, height, addTo, spacing: links.length ? 5 * gap : 12, band: boxes[0].band ?? (links.length ? "" : "Not connected") };
 }
 
 /**
  * @param {Box[]} boxes
  * @param {Link[]} links between these boxes
+ * @param {Style} [style]
  * @returns {Layout}
  */
-export function place(boxes, links) {
-  const parts = split(boxes, links).map((part) => arrange(part, links));
-  const right = margin + Math.max(720, ...parts.map((part) => part.width));
+export function place(boxes, links, style = {}) {
+  const parts = split(boxes, links).map((part) => arrange(part, links, style));
+  const right = margin + Math.max(style.down ? 0 : 720, ...parts.map((part) => part.width));
   /** @type {Layout} */
   const out = { width: 0, height: 0, nodes: new Map(), edges: new Map(), bands: [] };
   let corner = { x: margin, y: margin };

@@ -1,5 +1,6 @@
 import { classes, html, useEffect, useErrorBoundary, useId, useState } from "./dom.js";
 import { href, useRoute } from "./router.js";
+import { escapeText } from "./text.js";
 
 /** @typedef {"ok" | "warn" | "bad" | "info" | "neutral"} Tone */
 
@@ -10,7 +11,7 @@ import { href, useRoute } from "./router.js";
  */
 export function Page({ title, parent, badges, summary, actions, children }) {
   useEffect(() => {
-    document.title = `${title} · Weir`;
+    document.title = `${escapeText(title)} · Weir`;
   }, [title]);
   return html`
     <div class="page-head">

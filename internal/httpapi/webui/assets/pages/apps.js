@@ -1,9 +1,10 @@
 // A streams app, as its instances report it: operators, stores, tasks and dropped records.
 import { Graph } from "../kit/graph.js";
 import {
-  Badge, Empty, List, Loaded, LongTable, Notice, Page, Panel, State, Stats, Tabs,
-  ago, bytes, compact, count, href, html, plural, rate, time, url, usePoll,
+  Badge, Empty, Field, List, Loaded, LongTable, Notice, Page, Panel, State, Stats, Tabs,
+  ago, bytes, compact, count, href, html, plural, rate, setQuery, time, url, usePoll, useRoute,
 } from "../kit/index.js";
+import { groupByCall } from "./apps/calls.js";
 
 /**
  * These mirror package appreport, which omits empty lists.
@@ -134,15 +135,79 @@ function draw(app, { id, nodes = [], stores = [] }, band) {
   };
 }
 
+/**
+ * Returns the name that the user gave to a call: its topic, its store or its operator.
+ * @param {import("./apps/calls.js").Call} call
+ * @param {string[]} topics
+ */
+function givenName({ nodes, stores }, topics) {
+  const names = [...stores, ...nodes.filter((n) => n.type === "processor").map((n) => n.name)];
+  const given = names.find((name) => !isGenerated(name) && !/-STATE-STORE-\d{10}$|-repartition-filter$/.test(name));
+  return topics.join(", ") || nodes.find((n) => n.source_pattern)?.source_pattern || given;
+}
+
+/**
+ * Returns the card of a call, and the rate at which records leave it.
+ * @param {App} app
+ * @param {import("./apps/calls.js").Call} call
+ * @param {string | undefined} pos
+ */
+function describeCall(app, call, pos) {
+  const { id, nodes, exits, stores } = call;
+  const has = (/** @type {Node[]} */ among, /** @type {string} */ name) => among.some((n) => n.name === name);
+  const topics = nodes.flatMap((n) => (n.internal ? [] : (n.sink_topic ?? n.source_topics ?? [])));
+  const isTopic = nodes.every((n) => n.type !== "processor" && !n.internal);
+  const figures = app.operators?.filter((o) => has(exits, o.name));
+  const endsInTopic = exits.every((n) => n.type !== "processor");
+  const [passed, perSecond] = [sum(figures, (o) => (endsInTopic ? o.in : o.out)), sum(figures, (o) => (endsInTopic ? o.in_rate : o.out_rate))];
+  const dropped = sum(app.drops, (d) => (has(nodes, d.operator) && !d.miss ? d.count : 0));
+  const inputs = app.tasks?.flatMap((t) => (!t.standby && t.inputs) || []);
+  const lag = lagOf(inputs?.filter((input) => nodes.some((n) => n.source_topics?.includes(input.topic))));
+  const name = givenName(call, topics);
+  const store = stores.find((s) => s === name) ?? stores[0];
+  const link = topics.length === 1 ? href(["topics", topics[0]]) : store && href(["stores", app.id, store]);
+  const total = `${compact(passed)} ${isTopic ? "records" : "out"}`;
+  return {
+    id, perSecond,
+    kind: isTopic ? "topic" : stores.length ? "stateful" : "operator",
+    name: name ?? call.call,
+    caption: name ? `${call.call} · ${pos}` : pos,
+    note: dropped ? `${compact(dropped)} dropped` : [perSecond ? rate(perSecond) : total, lag && `lag ${compact(lag)}`].filter(Boolean).join(" · "),
+    tone: dropped ? "warn" : undefined,
+    href: dropped ? href(["apps", app.id], { tab: "drops" }) : link,
+    title: [callText(call), ...topics, ...stores.map((s) => `store ${s}`), `${count(passed)} out`].join("\n"),
+  };
+}
+
+/** @param {{app: App, subtopologies: Subtopology[]}} props */
+function Calls({ app, subtopologies }) {
+  const { calls, links } = groupByCall(subtopologies);
+  const inOneFile = new Set(calls.map((c) => c.pos?.replace(/:\d+$/, ""))).size === 1;
+  const nodes = calls.map((c) => describeCall(app, c, inOneFile ? c.pos?.replace(/.*:/, "line ") : c.pos));
+  const edges = links.map((link) => ({ ...link, rate: link.side ? null : nodes.find((n) => n.id === link.from)?.perSecond }));
+  return html`<${Graph} label="Calls" nodes=${nodes} edges=${edges} compact />`;
+}
+
 /** @param {{app: App}} props */
 function Topology({ app }) {
-  const parts = [
-    ...(app.topology?.subtopologies ?? []).map((sub) => draw(app, sub, `Sub-topology ${sub.id}`)),
-    ...(app.topology?.global_stores ?? []).map((g, i) => draw(app, { id: `global${i}`, nodes: [g.source, g.processor] }, "Global stores")),
-  ];
-  const nodes = parts.flatMap((part) => part.nodes);
-  if (!nodes.length) return html`<${Empty} title="No topology yet">Each instance reports it at least once a minute.<//>`;
-  return html`<${Graph} label="Operators and stores" nodes=${nodes} edges=${parts.flatMap((part) => part.edges)} />`;
+  const { query } = useRoute();
+  /** @type {Subtopology[]} */
+  const globals = (app.topology?.global_stores ?? []).map((g, i) => ({ id: `global${i}`, nodes: [g.source, g.processor] }));
+  const subtopologies = [...(app.topology?.subtopologies ?? []), ...globals];
+  const nodes = subtopologies.flatMap((sub) => sub.nodes ?? []);
+  if (!nodes.length) return html`<${Panel}><${Empty} title="No topology yet">Each instance reports it at least once a minute.<//><//>`;
+  const hasCalls = nodes.every((n) => n.call); // earlier releases report none
+  const full = !hasCalls || query.graph === "full";
+  const parts = full ? subtopologies.map((sub) => draw(app, sub, globals.includes(sub) ? "Global stores" : `Sub-topology ${sub.id}`)) : [];
+  const choice = html`
+    <${Field} type="checkbox" label="Show all operators and stores" value=${full}
+      onChange=${(/** @type {boolean} */ on) => setQuery({ graph: on && "full" })} />`;
+  return html`
+    <${Panel} flush actions=${hasCalls && choice}>
+      ${full
+        ? html`<${Graph} label="Operators and stores" nodes=${parts.flatMap((p) => p.nodes)} edges=${parts.flatMap((p) => p.edges)} />`
+        : html`<${Calls} app=${app} subtopologies=${subtopologies} />`}
+    <//>`;
 }
 
 /** @param {Failure | undefined} f */
@@ -233,7 +298,7 @@ function Details({ app }) {
     { label: "Live instances", value: count(live.length), tone: !live.length && "bad" },
   ];
   const tabs = [
-    { id: "topology", label: "Topology", view: () => html`<${Panel} flush><${Topology} app=${app} /><//>` },
+    { id: "topology", label: "Topology", view: () => html`<${Topology} app=${app} />` },
     tab("operators", "Operators", operatorColumns, app.operators, "No operator has reported yet"),
     tab("drops", "Dropped records", dropColumns, app.drops, "No record was dropped"),
     tab("tasks", "Tasks", taskColumns, app.tasks, "No instance runs a task"),

@@ -5,7 +5,7 @@ import { InlineJSON, JSONTree } from "./json.js";
 await loadStyle(import.meta.resolve("./values.css"));
 
 /**
- * @typedef {{operation: string, row: string, changed?: {name: string, before: string, after: string}[]}} Change
+ * @typedef {{operation: string, row: string, changed?: {name: string, before: string, after: string}[], unknown?: string[]}} Change
  * @typedef {{text: string, json?: boolean, truncated?: boolean, origin?: string, window?: {start_ms: number, end_ms?: number},
  *   change?: Change}} View
  */
@@ -45,7 +45,8 @@ export function InlineView({ view }) {
     return html`
       ${operation(change)}
       ${changed.slice(0, 3).map((f) => html`<mark class="changed">${f.name}: ${f.before} → ${f.after}</mark>`)}
-      <${InlineJSON} text=${change.row} marked=${changed.map((f) => f.name)} />`;
+      <${InlineJSON} text=${change.row} marked=${changed.map((f) => f.name)} />
+      ${change.operation !== "delete" && change.unknown && html`<span class="muted">${` not sent: ${change.unknown.join(", ")}`}</span>`}`;
   }
   return html`
     ${guessed(view) && html`<span class="tag">${view.origin}</span>`}
@@ -69,5 +70,7 @@ export function FullView({ view, label }) {
       </span>
     </div>
     ${change.row && html`<${JSONTree} text=${change.row} truncated=${truncated} label="Row" notes=${notes} />`}
-    <details><summary class="small muted">The whole change event</summary>${whole}</details>`;
+    ${change.unknown &&
+    html`<p class="small muted">Not shown, because the event may have only placeholders for them: ${change.unknown.join(", ")}</p>`}
+    <details><summary class="small muted">The whole change event${change.unknown && ", with the placeholders"}</summary>${whole}</details>`;
 }
