@@ -121,6 +121,33 @@ func TestStatsReportLag(t *testing.T) {
 	r.shutdown()
 }
 
+func TestAgeFollowsTheOldestUnfinishedRecord(t *testing.T) {
+	c := newCluster(t)
+	c.topic(1, "in")
+	waited := []time.Duration{2 * time.Hour, time.Hour}
+	for _, d := range waited {
+		if err := c.cl.ProduceSync(t.Context(), &Record{Topic: "in", Key: []byte("k"), Timestamp: time.Now().Add(-d)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	release := make(chan bool)
+	r := c.run(c.config("in"), func(_ context.Context, r *Record, _ *Output) error {
+		r.Timestamp = time.Time{}
+		<-release
+		return nil
+	})
+	for _, want := range waited {
+		c.until("the age is that of the record in the handler", func() bool { return r.Stats().Age.Truncate(time.Hour) == want })
+		first := r.Stats().Age
+		c.until("the age grows", func() bool { return r.Stats().Age > first })
+		release <- true
+	}
+	c.until("the age is zero", func() bool {
+		return strings.Contains(scrape(t, r.Consumer, "/"), `consumer_record_age_seconds{group="group"} 0`+"\n")
+	})
+	r.shutdown()
+}
+
 func TestMissingTopic(t *testing.T) {
 	c := newCluster(t)
 	r := c.run(c.config("missing"), func(context.Context, *Record, *Output) error { return nil })

@@ -19,6 +19,7 @@ func (c *Consumer) Handler() http.Handler {
 		out.Add("consumer_dead_letters_total", float64(s.Dead), group)
 		out.Add("consumer_partitions", float64(s.Partitions), group)
 		out.Add("consumer_lag", float64(s.Lag), group)
+		out.Add("consumer_record_age_seconds", s.Age.Seconds(), group)
 		out.Add("consumer_buffered_records", float64(s.InMemory), group)
 		out.Add("consumer_retrying_records", float64(s.Retrying), group)
 		out.Add("consumer_suspended_records", float64(s.Suspended), group)

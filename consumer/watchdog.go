@@ -139,6 +139,9 @@ type Stats struct {
 	Handling float64 // approximate records per second handled
 	// CaughtUp estimates when the lag will reach zero at these rates. It is zero if there is no lag or the lag is growing.
 	CaughtUp time.Time
+	// Age is the time since the timestamp of the oldest record that is not done. It is zero if the member has caught up.
+	// A record that waits in the delay topics does not count.
+	Age time.Duration
 
 	InMemory int           // records that were read and are not done
 	Longest  time.Duration // longest time that a running handler has spent on its record, at a resolution of 100 ms
@@ -156,11 +159,15 @@ func (s *session) stats() Stats {
 	} else if now.Before(s.unavailable.until) {
 		waiting = unavailableMessage + ": " + s.unavailable.cause
 	}
+	var age time.Duration
+	if oldest := s.flow.Oldest(); oldest > 0 {
+		age = max(0, now.Sub(time.UnixMilli(oldest)))
+	}
 	return Stats{
 		Failures: s.failures, Timeouts: s.timeouts, Retrying: retrying, Suspended: suspended, Waiting: waiting,
 		Partitions: len(s.flow.Partitions()), Lag: lag, Handled: s.flow.Handled() - s.retried - s.deadLettered, Retried: s.retried,
 		Dead:     s.deadLettered,
 		Arriving: s.rates.Arriving, Handling: s.rates.Handling, CaughtUp: s.rates.CaughtUp(now, lag),
-		InMemory: s.flow.Records(), Longest: s.longest,
+		InMemory: s.flow.Records(), Longest: s.longest, Age: age,
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -119,6 +120,50 @@ func TestScrapeDoesNotWaitForAHandler(t *testing.T) {
 		}
 	}
 	wantLines(t, text, `^streams_tasks\{.*role="active",state="running"\} 3$`, `^streams_lag\{.*\} 3$`, `^streams_state\{.*"running"\} 1$`)
+}
+
+func TestRecordAgeFollowsTheRecordInProcess(t *testing.T) {
+	t.Parallel()
+	w := wordCountOn(t, testcluster.Start(t), streams.AtLeastOnce)
+	entered, release := make(chan struct{}, 2), make(chan struct{})
+	defer close(release)
+	if _, err := kadm.NewClient(w.cl).CreateTopics(t.Context(), 1, 1, nil, "in"); err != nil {
+		t.Fatal(err)
+	}
+	waited := []time.Duration{2 * time.Hour, time.Hour}
+	for _, d := range waited {
+		if err := w.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("5"), Timestamp: time.Now().Add(-d)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := streams.NewBuilder()
+	streams.From(b, "in", str, str, streams.TimestampFrom(inValue)).Peek(func(_, _ string) { entered <- struct{}{}; <-release })
+	app := w.appOf(b, func(*streams.Config) {})
+	runApp(t, app)
+	age := func() time.Duration {
+		text := scrape(app)
+		m := regexp.MustCompile(`streams_record_age_seconds\{.*task="0_0"\} (.*)`).FindStringSubmatch(text)
+		if m == nil {
+			t.Fatalf("no age in:\n%s", text)
+		}
+		seconds, err := strconv.ParseFloat(m[1], 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(seconds * float64(time.Second))
+	}
+	for _, want := range waited {
+		<-entered
+		if first, second := age(), age(); first < want || second <= first || second > want+10*time.Minute {
+			t.Errorf("the age is %s and then %s, want it to grow from %s", first, second, want)
+		}
+		release <- struct{}{}
+	}
+	for end := time.Now().Add(time.Minute); age() != 0; {
+		if time.Now().After(end) {
+			t.Fatalf("the age of an idle app is %s", age())
+		}
+	}
 }
 
 func ExampleApp_Handler() {

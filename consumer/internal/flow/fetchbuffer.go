@@ -19,6 +19,14 @@ func (b *fetchBuffer) len() int {
 	return n
 }
 
+// peek returns the next record without removing it, or nil.
+func (b *fetchBuffer) peek() *kgo.Record {
+	if len(b.batches) == 0 {
+		return nil
+	}
+	return b.batches[0][b.index]
+}
+
 // pop returns the next record, or nil.
 func (b *fetchBuffer) pop() *kgo.Record {
 	if len(b.batches) == 0 {

@@ -118,7 +118,11 @@ func (f *Flow) Add(p *PartitionState, records []*kgo.Record) (rewound bool) {
 	if rewound = records[0].Offset < max(p.next, p.read); rewound {
 		p.rewind(records[0].Offset)
 	}
-	p.read = records[len(records)-1].Offset + 1
+	last := records[len(records)-1]
+	p.read, p.backlogTime = last.Offset+1, 0
+	if p.read < p.end {
+		p.backlogTime = last.Timestamp.UnixMilli()
+	}
 	if p.next < 0 {
 		p.next, p.committed = records[0].Offset, records[0].Offset
 	}
@@ -158,7 +162,7 @@ func (f *Flow) nextFetched(p *PartitionState, exclusive bool) *Item {
 			break
 		}
 		it := p.window.append(f)
-		*it = Item{Record: r, Offset: r.Offset, partition: p, size: int32(sizeOf(r))}
+		*it = Item{Record: r, Offset: r.Offset, partition: p, timestamp: r.Timestamp.UnixMilli(), size: int32(sizeOf(r))}
 		if len(p.inherited) > 0 {
 			it.History = p.inheritedHistory(r.Offset)
 		}

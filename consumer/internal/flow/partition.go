@@ -43,7 +43,8 @@ type PartitionState struct {
 	maxTaken   int64  // highest offset that was taken
 	maxAllowed int64  // highest offset that may be taken
 
-	copiedEnds []int64 // see [Flow.SetCopiedEnds]
+	copiedEnds  []int64 // see [Flow.SetCopiedEnds]
+	backlogTime int64   // timestamp of the last fetched record if the broker had more then; otherwise 0
 
 	paused               bool
 	lowRecords, lowBytes int // the thresholds at which fetching resumes
@@ -70,6 +71,7 @@ type Item struct {
 	partition      *PartitionState
 	successor      *Item // next record with the same key
 	next           *Item // next in the ready queue
+	timestamp      int64 // as fetched, in Unix milliseconds; a handler may change Record
 	key            uint64
 	size           int32
 	state          state

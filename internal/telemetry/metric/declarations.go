@@ -13,6 +13,9 @@ func Streams() []Description {
 		declare("streams_processed_records_total", Counter, "Input records processed. A reprocessed record counts again.", app, "task"),
 		declare("streams_commits_total", Counter, "Commits that included the task.", app, "task"),
 		declare("streams_lag", Gauge, "End offset minus committed offset of an assigned partition.", app, "topic", "partition"),
+		declare("streams_record_age_seconds", Gauge,
+			"Time since the timestamp of the task's oldest unprocessed record, which may be in process; 0 if it has caught up. "+
+				"If the task has been restoring or blocked for five seconds or more, at least that time.", app, "task"),
 		declare("streams_restored_records_total", Counter, "Changelog records read since the task was assigned.", app, "task"),
 		declare("streams_restore_remaining", Gauge, "Changelog offsets that the task has yet to read.", app, "task"),
 		declare("streams_watermark_timestamp_seconds", Gauge, "The lowest watermark of the task's operators, as Unix time.", app, "task"),
@@ -42,6 +45,8 @@ func Consumer() []Description {
 		declare("consumer_dead_letters_total", Counter, "Records sent to the dead-letter topic.", "group"),
 		declare("consumer_partitions", Gauge, "Partitions assigned to this member, including those of the retry topic.", "group"),
 		declare("consumer_lag", Gauge, "End offset minus first unfinished offset, summed over the assigned partitions.", "group"),
+		declare("consumer_record_age_seconds", Gauge,
+			"Time since the timestamp of the oldest unfinished record, which may be in a handler; 0 if the member has caught up.", "group"),
 		declare("consumer_buffered_records", Gauge, "Records fetched but not yet finished.", "group"),
 		declare("consumer_retrying_records", Gauge, "Buffered records that have failed at least once.", "group"),
 		declare("consumer_suspended_records", Gauge, "Records that have exhausted their attempts and wait for an outage to end.", "group"),

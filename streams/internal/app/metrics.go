@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"strconv"
 	"sync"
@@ -144,6 +145,9 @@ func (a *App) samples(ctx context.Context) metric.Samples {
 		s.add("streams_state", value, state.String())
 	}
 	s.addTasks(a.metrics.tasks.get(), a.metrics.lag.get())
+	for id, age := range a.ages() {
+		s.samples.Add("streams_record_age_seconds", age.Seconds(), s.application, id.String())
+	}
 	s.addCounters(&a.metrics)
 	s.addOperators(a.topology.Graph())
 	for _, topic := range a.missingSources.get() {
@@ -153,6 +157,18 @@ func (a *App) samples(ctx context.Context) metric.Samples {
 		s.add("streams_warning", 1, w.Code, w.Topic)
 	}
 	return s.samples
+}
+
+// ages returns how far each active task is behind in time.
+func (a *App) ages() map[runtime.TaskID]time.Duration {
+	a.mu.Lock()
+	workers := a.workers
+	a.mu.Unlock()
+	all, now := map[runtime.TaskID]time.Duration{}, time.Now()
+	for _, w := range workers {
+		maps.Copy(all, w.RecordAges(now))
+	}
+	return all
 }
 
 // addOperators adds one sample for each value that the label operator can have, so that a join with it loses no series.

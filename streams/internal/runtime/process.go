@@ -74,6 +74,7 @@ func (w *Worker) round() error {
 		if err != nil {
 			return err
 		}
+		s.task.PublishOldest()
 		w.busy = w.busy || more
 		cached = others + s.task.PendingBytes()
 		exhausted := w.limiter.steps > steps && (w.alarm.fired.Load() || w.limiter.full(cached))

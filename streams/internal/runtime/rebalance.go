@@ -39,6 +39,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TopicPartition) {
 			s.tps = append(s.tps, tp)
 		}
 		w.byTP[tp] = s
+		w.ages.add(s)
 	}
 	if len(tps) > 0 {
 		w.kafka.Pause(tps)

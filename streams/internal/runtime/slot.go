@@ -52,6 +52,7 @@ type slot struct {
 	restored int64    // records
 	stale    []string // stores that may have missed a tombstone; the next open deletes their rows
 	history  task.FailureHistory
+	age      recordAge
 	paused   map[TopicPartition]bool
 	stalls   map[TopicPartition]*stall
 	need     need // as of the task's last tick
@@ -136,6 +137,7 @@ func (w *Worker) remove(s *slot) error {
 	err := w.closeSlot(s)
 	w.release(s.tps)
 	delete(w.slots, s.id)
+	w.ages.remove(s.id)
 	w.order = slices.DeleteFunc(w.order, func(x *slot) bool { return x == s })
 	return err
 }

@@ -86,6 +86,7 @@ type Worker struct {
 	log *slog.Logger
 
 	assignment taskAssignment
+	ages       recordAges
 	setup      atomic.Pointer[Setup] // the last one adopted, for callers that cannot wait for mu
 
 	// mu guards the tasks. It is held by Run except while it polls, by rebalance callbacks and by queries.
@@ -219,6 +220,7 @@ func (w *Worker) step(ctx context.Context) error {
 	if err := w.enqueue(fetched); err != nil {
 		return err
 	}
+	w.updateRecordAges()
 	w.applyAssignment()
 	if err := w.open(ctx); err != nil {
 		return err

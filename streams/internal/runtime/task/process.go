@@ -75,6 +75,7 @@ func (t *Task) processNext() (bool, error) {
 
 // processHead processes the head of a queue, and removes it unless it has to be retried.
 func (t *Task) processHead(q *queue, m *processor.Message) (_ bool, err error) {
+	t.PublishOldest()
 	t.time = max(t.time, m.Timestamp)
 	q.time = max(q.time, m.Timestamp)
 	if t.orders.current = q; q.group != nil {

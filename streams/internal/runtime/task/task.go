@@ -34,6 +34,7 @@ type Options struct {
 	ErrorPolicy                            // nil OnError fails
 	History       FailureHistory           // carried over from before a rewind; may be nil
 	Counters      Counters                 // nil counts for the task alone
+	OldestTime    Gauge                    // gets the timestamp of the oldest unprocessed record, or 0 if there is none; may be nil
 	Flows         Flows                    // nil does not count the records of each operator
 	Trace         TraceFunc                // nil creates no spans
 	OnDisorder    func(topic string)       // see [Task.checkDisorder]; may be nil
