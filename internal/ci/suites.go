@@ -83,6 +83,10 @@ func connectSuites() []suite {
 
 func otherSuites() []suite {
 	return []suite{
+		{dir: "alerts", part: part{components: "deadletter", needs: "prometheus"}, parts: []part{
+			{name: "brokers", run: "^Test(RollingRestart|LostBroker|OfflinePartitions|BrokerKeeps)", fullOnly: true},
+			{name: "connect", run: "^Test(SinkAndWorker|Slot)$", components: "connect postgres", needs: "databases", fullOnly: true},
+		}},
 		{dir: "avro", part: part{needs: "avro", fullOnly: true}},
 		{dir: "console", part: part{
 			components: "console demo streams connect sql registry delay deadletter mirror backup",

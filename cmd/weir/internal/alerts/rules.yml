@@ -1,6 +1,177 @@
-# Prometheus alert rules. Prometheus must scrape /metrics on the brokers (weir.admin.listener), on weir dlq serve,
-# on the Connect workers, on weir mirror run and on weir backup run.
+# Prometheus alert rules. Prometheus must scrape /metrics at least once a minute on the brokers (weir.admin.listener), the stream apps
+# and consumers, the Connect workers, weir dlq serve, weir mirror run and weir backup run. Jobs may have any names, but the brokers of
+# a cluster must share one.
+#
+# A process that is down has no metrics, and service discovery may drop its target. So the rules about such processes look for
+# metrics that existed within the last day.
 groups:
+  - name: weir-brokers
+    rules:
+      - alert: BrokerDown
+        expr: up == 0 and on (job, instance) last_over_time(kafka_controller_kafkacontroller_activecontrollercount[1d])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Broker {{ $labels.instance }} does not respond'
+          description: 'Read its log and start it. See the effect with: weir cluster status. If it was retired, stop scraping it.'
+      # In a rolling restart, some broker may be fenced at every scrape. So each start of a broker begins the wait anew.
+      # Only the controller is asked, because the metadata of a broker that is cut off is stale.
+      - alert: BrokerFenced
+        expr: >-
+          max by (job) (kafka_controller_kafkacontroller_fencedbrokercount and kafka_controller_kafkacontroller_activecontrollercount == 1) > 0
+          unless on (job) (time() - process_start_time_seconds < 180 and kafka_controller_kafkacontroller_activecontrollercount)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The controller of {{ $labels.job }} has lost {{ $value }} of its brokers'
+          description: 'Find them with: weir cluster status. Start them, repair their network, or retire them with: weir cluster retire'
+      # A broker that keeps crashing would otherwise pass for a rolling restart.
+      - alert: BrokerKeepsRestarting
+        expr: changes(process_start_time_seconds[30m]) > 3 and last_over_time(kafka_controller_kafkacontroller_activecontrollercount[30m])
+        labels: {severity: critical}
+        annotations:
+          summary: 'Broker {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes'
+          description: 'Its log says why it exits. If it says nothing, check whether the system kills it for lack of memory.'
+      - alert: NoController
+        expr: >-
+          max by (job) (max_over_time(kafka_controller_kafkacontroller_activecontrollercount[1d])) == 1
+          unless on (job) kafka_controller_kafkacontroller_activecontrollercount == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The brokers of {{ $labels.job }} have no controller, so no partition can get a new leader'
+          description: 'Start brokers until most voters are up; weir cluster status names them. If the cluster was retired, silence this alert for a day.'
+      - alert: PartitionsOffline
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount and kafka_controller_kafkacontroller_activecontrollercount == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} have no leader, and cannot be read or written'
+          description: 'Start the brokers that have their replicas. Find them with: weir cluster status'
+      - alert: PartitionsRejectWrites
+        expr: >-
+          sum by (job) (
+            kafka_server_replicamanager_underreplicatedpartitions
+            and rate(kafka_server_brokertopicmetrics_all_failedproducerequests_total[2m]) > 0
+          ) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Brokers of {{ $labels.job }} reject writes while partitions lack replicas, probably for min.insync.replicas'
+          description: 'Bring the missing replicas back. Find their brokers with: weir cluster status'
+      # Each start of a broker begins the wait anew, as for BrokerFenced.
+      - alert: PartitionsUnderReplicated
+        expr: >-
+          sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+          unless on (job) (time() - process_start_time_seconds < 180 and kafka_controller_kafkacontroller_activecontrollercount)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} have replicas that are not in sync'
+          description: 'Stop no other broker. Find the one that is down or behind with: weir cluster status'
+      - alert: DiskFull
+        expr: weir_log_directory_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is full, and produce requests are rejected'
+          description: 'Consumers can still read. Free disk space, or reduce topic retention (retention.ms, retention.bytes).'
+      - alert: TransactionHangs
+        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A transaction blocks read_committed consumers in {{ $value }} partitions on {{ $labels.instance }}'
+          description: 'Find it with: weir txn find-hanging'
+  - name: weir-apps
+    rules:
+      - alert: AppFailed
+        expr: streams_state{state="failed"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Stream app {{ $labels.application }} has failed on {{ $labels.instance }}'
+          description: 'Its log has the error. Fix the cause, and start the app again.'
+      # Most programs exit when their app fails. An instance counts once it has run for a minute, which one in a crash loop does not.
+      - alert: AppDown
+        expr: >-
+          max by (application) (last_over_time(streams_state{state="running"}[1d]))
+          unless on (application) (streams_state{state=~"running|stopped"} == 1 and streams_state offset 1m == 1)
+          unless on (application) streams_restore_remaining > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No instance of stream app {{ $labels.application }} is running'
+          description: 'Read its log, and run: weir streams why {{ $labels.application }}. If the app was retired, silence this alert for a day.'
+      - alert: AppLags
+        expr: max by (application) (streams_record_age_seconds) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Stream app {{ $labels.application }} is {{ $value | humanizeDuration }} behind its input'
+          description: 'Find out whether it is stuck or slow with: weir streams why {{ $labels.application }}'
+      - alert: ConsumerDown
+        expr: max by (group) (last_over_time(consumer_partitions[1d])) unless on (group) consumer_partitions > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No consumer of group {{ $labels.group }} is running'
+          description: 'Read its log and start it. If the consumer was retired, silence this alert for a day.'
+      - alert: ConsumerLags
+        expr: max by (group) (consumer_record_age_seconds) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A consumer of group {{ $labels.group }} is {{ $value | humanizeDuration }} behind its input'
+          description: 'Its log names a stuck or failing record. If there is none, add workers or members.'
+      - alert: ConsumerGroupLags
+        expr: sum by (consumergroup, topic) (kafka_consumergroup_lag) > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.consumergroup }} is {{ $value }} records behind in {{ $labels.topic }}'
+          description: 'Inspect its members and partitions with: weir group describe {{ $labels.consumergroup }}. The group connect-NAME is the sink connector NAME.'
+  - name: weir-connect
+    rules:
+      - alert: ConnectorFailed
+        expr: max by (connector) (kafka_connect_connector_task_status{status="FAILED"} or kafka_connect_connector_status{status="FAILED"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Connector {{ $labels.connector }} has failed'
+          description: 'Find the cause with: weir connect show {{ $labels.connector }}'
+      - alert: ConnectWorkerDown
+        expr: >-
+          (up == 0 and on (job, instance) last_over_time(kafka_connect_worker_task_count[1d]))
+          or on (job) (max by (job) (last_over_time(kafka_connect_worker_task_count[1d])) unless on (job) kafka_connect_worker_task_count)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A Connect worker of {{ $labels.job }} does not respond{{ with $labels.instance }}: {{ . }}{{ end }}'
+          description: 'Read its log and start it. Unless another worker has taken over, its connectors copy nothing, and their slots retain WAL.'
+      - alert: SlotRetainsWAL
+        expr: max by (connector) (kafka_connect_task_backlog_bytes) and on (connector) kafka_connect_connector_conditions{code="wal_retained"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The slot of connector {{ $labels.connector }} retains {{ $value | humanize1024 }}B of WAL, which can fill the disk of the database'
+          description: 'That is more than its slot.wal.limit.bytes. See the cause and the remedy with: weir connect show {{ $labels.connector }}'
+      # Only a running task measures its slot, so SlotRetainsWAL does not see this WAL.
+      - alert: SlotIsNotRead
+        expr: >-
+          max by (connector) (kafka_connect_connector_status{status=~"PAUSED|STOPPED"})
+          and on (connector) max_over_time(kafka_connect_task_backlog_bytes[7d]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Connector {{ $labels.connector }} is paused or stopped, so its slot retains all new WAL'
+          description: 'Run weir connect resume {{ $labels.connector }}, or remove it and its slot with: weir connect delete {{ $labels.connector }} --cleanup'
+      - alert: ConnectorDataDiffers
+        expr: max by (connector, code) (kafka_connect_connector_conditions{severity="data_differs"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'A copy of connector {{ $labels.connector }} differs from its source: {{ $labels.code }}'
+          description: 'See the tables and the remedy with: weir connect show {{ $labels.connector }}'
   - name: weir-dead-letters
     rules:
       - alert: NewKindOfFailure
@@ -105,27 +276,6 @@ groups:
           description: 'Start weir backup run again, with the same flags. If the backup was retired, silence this alert for a day.'
   - name: weir
     rules:
-      - alert: ConsumerGroupLags
-        expr: sum by (consumergroup, topic) (kafka_consumergroup_lag) > 10000
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: '{{ $labels.consumergroup }} is {{ $value }} records behind in {{ $labels.topic }}'
-          description: 'Inspect its members and partitions with: weir group describe {{ $labels.consumergroup }}'
-      - alert: DiskFull
-        expr: weir_log_directory_full == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: 'The disk of {{ $labels.instance }} is full, and produce requests are rejected'
-          description: 'Consumers can still read. Free disk space, or reduce topic retention (retention.ms, retention.bytes).'
-      - alert: TransactionHangs
-        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: 'A transaction blocks read_committed consumers in {{ $value }} partitions on {{ $labels.instance }}'
-          description: 'Find it with: weir txn find-hanging'
       - alert: ClockIsWrong
         expr: weir_clock_wrong == 1
         for: 2m
@@ -140,16 +290,3 @@ groups:
         annotations:
           summary: 'A certificate in the {{ $labels.store }} of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days'
           description: 'Replace the file with a renewed one. The broker reloads it without a restart.'
-      - alert: ConnectorFailed
-        expr: max by (connector) (kafka_connect_connector_task_status{status="FAILED"} or kafka_connect_connector_status{status="FAILED"}) == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: 'Connector {{ $labels.connector }} has failed'
-          description: 'Find the cause with: weir connect show {{ $labels.connector }}'
-      - alert: ConnectorDataDiffers
-        expr: max by (connector, code) (kafka_connect_connector_conditions{severity="data_differs"}) > 0
-        labels: {severity: critical}
-        annotations:
-          summary: 'A copy of connector {{ $labels.connector }} differs from its source: {{ $labels.code }}'
-          description: 'See the tables and the remedy with: weir connect show {{ $labels.connector }}'
