@@ -269,7 +269,7 @@ func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) erro
 
 func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pace) error {
 	deadLetters, err := s.decodeAll(ctx, b)
-	s.Counts.Read.Add(int64(b.decoded))
+	s.Counts.Read.Add(b.read)
 	if err != nil {
 		return err
 	}

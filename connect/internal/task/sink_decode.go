@@ -21,6 +21,7 @@ type sinkBatch struct {
 	records []plugin.Record // storage for the decoded items
 
 	decoded int      // number of items that have been decoded or have failed
+	read    int64    // those of them that are not transaction markers
 	failed  *failure // of the last of those, until the error policy has seen it
 
 	done     chan struct{} // closed when decoding ahead has ended
@@ -113,6 +114,7 @@ func (s *Sink) decodeUntilFailure(ctx context.Context, b *sinkBatch) {
 		if it.from.Attrs.IsControl() {
 			continue
 		}
+		b.read++
 		if it.record, b.failed = s.decode(ctx, s.original(it.from), &b.records[b.decoded]); b.failed != nil {
 			b.failed.origin, b.failed.record = origin(it.from), it.from
 		} else if it.record != nil {

@@ -250,3 +250,12 @@ func TestPace(t *testing.T) {
 		}
 	}
 }
+
+func TestTransactionMarkerIsNotCountedAsRead(t *testing.T) {
+	t.Parallel()
+	marker := &kgo.Record{Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Transactional: true, Control: true})}
+	b := &sinkBatch{items: []item{{from: marker}}}
+	if new(Sink).decodeUntilFailure(t.Context(), b); b.decoded != 1 || b.read != 0 {
+		t.Errorf("%d items are decoded, and %d read", b.decoded, b.read)
+	}
+}
