@@ -25,6 +25,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/group"
 	"github.com/weirstream/weir/cmd/weir/internal/log"
 	"github.com/weirstream/weir/cmd/weir/internal/mirror"
+	"github.com/weirstream/weir/cmd/weir/internal/newapp"
 	"github.com/weirstream/weir/cmd/weir/internal/pages"
 	"github.com/weirstream/weir/cmd/weir/internal/plan"
 	"github.com/weirstream/weir/cmd/weir/internal/quota"
@@ -53,6 +54,7 @@ func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		serverCommand(c),
 		devCommand(c),
+		newapp.Command(c),
 		healthCommand(),
 		console.Command(c),
 		cluster.Command(c),

@@ -40,8 +40,7 @@ func (s *security) welcome(c *cli.CLI, node *broker.Node) {
 	c.Noticef("         echo hello | %s produce greetings\n", weir)
 	c.Noticef("  kcat:  kcat -b %s %s -L\n", addr, s.kcatFlags())
 	c.Noticef("  Java:  kafka-topics.sh --bootstrap-server %s --command-config %s --list\n", addr, admin)
-	c.Noticef("  Go:    ClientProperties: properties.MustLoadFile(%q, properties.UTF8).Map() // github.com/magiconair/properties\n",
-		s.path(adminFile))
+	c.Noticef("  Go:    with those variables, weirenv.Cluster() returns Brokers and ClientProperties\n")
 	c.Noticef("  other: %s with %s and the password in that file; trust %s\n", secureProtocol, mechanism, s.path(caFile))
 	c.Noticef("Add a user:   %s user create NAME --write-config NAME.properties; %[1]s acl grant --help\n", weir)
 	c.Noticef("Add a broker: %s server --join %s --cluster-key %s\n", weir, joinAddr(node), cli.ShellQuote(s.path(keyFile)))

@@ -23,6 +23,7 @@ func repositoryRules() Rules {
 			"logfile":    list("internal/kafka"),
 			"statestore": nil,
 			"tracing":    list("streams/processor"),
+			"weirenv":    nil,
 
 			// The layers within a component that must not reach up into the rest of it.
 			"broker/internal/commitlog": list("broker/internal/clocks broker/internal/record"),
@@ -58,7 +59,7 @@ func repositoryRules() Rules {
 			// Programs combine components.
 			"internal/testing/apporacle": list("schema/rows streams internal/kafka internal/testing/testkit"),
 
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/backup internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),

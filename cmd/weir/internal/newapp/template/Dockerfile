@@ -1,0 +1,19 @@
+# docker build -t myapp .
+# If go.mod replaces Weir by a directory, or Weir comes from a private repository, run "go mod vendor" first.
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY . .
+# timetzdata builds the time zones into the program.
+RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
+    CGO_ENABLED=0 go build -trimpath -tags timetzdata -o /out/myapp . && mkdir -p /out/root/data /out/root/tmp
+
+FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build --chown=65532:65532 /out/root/ /
+COPY --from=build /out/myapp /myapp
+USER 65532:65532
+ENV STATE_DIR=/data
+ENV LISTEN=:8090
+VOLUME /data
+EXPOSE 8090
+ENTRYPOINT ["/myapp"]

@@ -1,0 +1,64 @@
+// Command myapp runs the topology in topology.go. README.md lists its environment variables.
+package main
+
+import (
+	"cmp"
+	"context"
+	"log"
+	"log/slog"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/weirenv"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx)
+	if stop(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	brokers, properties, err := weirenv.Cluster()
+	if err != nil {
+		return err
+	}
+	dir := cmp.Or(os.Getenv("STATE_DIR"), "data")
+	if len(brokers) > 0 {
+		return runApp(ctx, brokers, properties, filepath.Join(dir, "state"))
+	}
+	return withBroker(ctx, filepath.Join(dir, "broker"), func(ctx context.Context, address string) error {
+		return runApp(ctx, []string{address}, nil, filepath.Join(dir, "embedded-state"))
+	})
+}
+
+// runApp runs one instance until ctx is canceled. All instances with the same ApplicationID share the work.
+func runApp(ctx context.Context, brokers []string, properties map[string]string, stateDir string) error {
+	built, err := topology()
+	if err != nil {
+		return err
+	}
+	app, err := streams.NewApp(built, streams.Config{
+		ApplicationID:    "myapp",
+		Brokers:          brokers,
+		ClientProperties: properties,
+		StateDir:         stateDir,
+		Workers:          streams.WorkersPerCPU,
+		WaitForSources:   true,
+		CreateOutputs:    true,
+		QueryListen:      cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8090"),
+		QueryAdvertise:   os.Getenv("ADVERTISE"),
+		Logger:           slog.Default(),
+		// A record that fails goes to the topic dlq.myapp, and the app continues. Without OnError, it stops at that record.
+		OnError: func(streams.ErrorEvent) streams.Decision { return streams.DeadLetter },
+	})
+	if err != nil {
+		return err
+	}
+	return app.Run(ctx)
+}
