@@ -105,7 +105,7 @@ func TestCodeBlocks(t *testing.T) {
 	for _, page := range pages(t) {
 		for _, b := range read(t, page) {
 			files, ok := sources[b.language]
-			if !ok {
+			if !ok || b.file != "" { // the commands of the page compile that
 				continue
 			}
 			if err := find(b.text, files); err != nil {

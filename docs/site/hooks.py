@@ -27,10 +27,25 @@ def on_config(config):
 
 def on_page_markdown(markdown, page, config, **_):
     """Removes what only the repository and the tests need, and redirects the links that leave the manual."""
+    if page.file.src_uri == "README.md":
+        markdown = front_page(Path(config.docs_dir).parent / "README.md")
     markdown = CONTENTS.sub("", markdown)  # the theme has its own
     markdown = CODE_OR_COMMENT.sub(lambda m: m[1] or "", markdown)
     source = Path(page.file.abs_src_path)
     return CODE_OR_LINK.sub(lambda m: f"]({link(source, m[1], config)}{m[2] or ''})" if m[1] else m[0], markdown)
+
+
+def front_page(readme: Path) -> str:
+    """Returns the repository's README with links from the manual's directory. The sidebar stands in for the index."""
+
+    def rebase(match: re.Match[str]) -> str:
+        if not match[1]:
+            return match[0]
+        path = match[1].removeprefix("docs/") if match[1].startswith("docs/") else "../" + match[1]
+        return f"]({path}{match[2] or ''})"
+
+    text = re.sub(r"(?m)^\[The manual\].*\n", "", readme.read_text(encoding="utf-8"))
+    return CODE_OR_LINK.sub(rebase, text)
 
 
 def on_page_content(html, **_):
