@@ -43,6 +43,10 @@ func runApp(ctx context.Context, brokers []string, properties map[string]string,
 	if err != nil {
 		return err
 	}
+	listen, advertise := cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8090"), os.Getenv("ADVERTISE")
+	if host, err := os.Hostname(); err == nil && advertise == "" && listen[0] == ':' {
+		advertise = host + listen
+	}
 	app, err := streams.NewApp(built, streams.Config{
 		ApplicationID:    "myapp",
 		Brokers:          brokers,
@@ -51,8 +55,8 @@ func runApp(ctx context.Context, brokers []string, properties map[string]string,
 		Workers:          streams.WorkersPerCPU,
 		WaitForSources:   true,
 		CreateOutputs:    true,
-		QueryListen:      cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8090"),
-		QueryAdvertise:   os.Getenv("ADVERTISE"),
+		QueryListen:      listen,
+		QueryAdvertise:   advertise,
 		Logger:           slog.Default(),
 		// A record that fails goes to the topic dlq.myapp, and the app continues. Without OnError, it stops at that record.
 		OnError: func(streams.ErrorEvent) streams.Decision { return streams.DeadLetter },
