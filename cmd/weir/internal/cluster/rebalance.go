@@ -23,17 +23,20 @@ const planHelp = "It shows the plan, asks, and then follows its progress. The co
 	"command or the controller is killed. Clients keep working."
 
 func clusterRebalance(c *cli.CLI) *cobra.Command {
-	return withPlanFlags(c, &cobra.Command{
+	return withPlanFlags(&planCommand{CLI: c}, &cobra.Command{
 		Use: "rebalance", Short: "Even out replicas, leaders and bytes, as after adding a broker", Args: cli.Args(cobra.NoArgs),
 		Long: "Spreads each partition over the racks, and evens out the brokers' replicas, leaders and bytes.\n" + planHelp,
 	})
 }
 
 func clusterRetire(c *cli.CLI) *cobra.Command {
-	return withPlanFlags(c, &cobra.Command{
+	p := &planCommand{CLI: c}
+	cmd := withPlanFlags(p, &cobra.Command{
 		Use: "retire NODE...", Short: "Move everything off brokers, and remove them", Args: cli.Args(cobra.ArbitraryArgs),
 		Long: "Moves the brokers' replicas and votes to the others, and removes the brokers, which then stop.\n" + planHelp,
 	})
+	cmd.Flags().Int32Var(&p.above, "above", 0, "instead of NODE, all brokers with a higher ID than this, if there are any; safe to repeat")
+	return cmd
 }
 
 // planCommand is one run of weir cluster rebalance or retire.
@@ -43,10 +46,10 @@ type planCommand struct {
 	broker                    *responsiveBroker
 	yes, dryRun, wait, cancel bool
 	throttle                  string
+	above                     int32
 }
 
-func withPlanFlags(c *cli.CLI, cmd *cobra.Command) *cobra.Command {
-	p := &planCommand{CLI: c}
+func withPlanFlags(p *planCommand, cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&p.yes, "yes", "y", false, "start without asking")
 	cmd.Flags().BoolVar(&p.dryRun, "dry-run", false, "show the plan, and change nothing")
 	cmd.Flags().BoolVar(&p.wait, "wait", false, "follow the running plan; with --throttle, also change its rate")
@@ -58,27 +61,33 @@ func withPlanFlags(c *cli.CLI, cmd *cobra.Command) *cobra.Command {
 			return cli.Usagef("--throttle %s: want bytes per second, such as 50MB", p.throttle)
 		}
 		retire, err := parseNodes(cmd.Name(), args)
+		above := cmd.Flags().Changed("above")
 		if err == nil {
-			err = p.checkUsage(cmd.Name(), retire)
+			err = p.checkUsage(cmd.Name(), retire, above)
 		}
 		if err != nil {
 			return err
 		}
-		return c.WithClient(cmd, func(client *kgo.Client) error {
+		return p.WithClient(cmd, func(client *kgo.Client) error {
 			p.client, p.broker = client, &responsiveBroker{client: client}
+			if above {
+				return p.retireAbove(cmd.Context(), rate, cmd.Flags().Changed("throttle"))
+			}
 			return p.run(cmd.Context(), retire, rate, cmd.Flags().Changed("throttle"))
 		})
 	}
 	return cmd
 }
 
-func (p *planCommand) checkUsage(command string, retire []int32) error {
+func (p *planCommand) checkUsage(command string, retire []int32, above bool) error {
 	switch existing := p.wait || p.cancel; {
+	case above && (existing || len(retire) > 0):
+		return cli.Usagef("--above selects the brokers; leave out NODE, --wait and --cancel")
 	case p.wait && p.cancel, p.dryRun && existing:
 		return cli.Usagef("use only one of --dry-run, --wait and --cancel")
 	case p.wait && p.yes:
 		return cli.Usagef("--wait does not start a plan; --yes alone starts one and waits for it")
-	case command == "retire" && len(retire) == 0 && !existing:
+	case command == "retire" && len(retire) == 0 && !existing && !above:
 		return cli.Usagef("name the brokers to retire, as in: weir cluster retire 4")
 	}
 	return nil
@@ -118,6 +127,31 @@ func (p *planCommand) run(ctx context.Context, retire []int32, rate int64, rateG
 		return fmt.Errorf("another plan is running (%s); follow it with weir cluster rebalance --wait, or end it with --cancel", progressText(&status, 0))
 	}
 	return p.start(ctx, retire, rate)
+}
+
+// retireAbove shrinks a cluster whose brokers are numbered, as those of a StatefulSet are. A caller that has timed out can
+// run it again: it follows the plan that it has started, and succeeds if that has finished.
+func (p *planCommand) retireAbove(ctx context.Context, rate int64, rateGiven bool) error {
+	brokers, err := inspect.Brokers(ctx, p.broker)
+	if err != nil {
+		return err
+	}
+	var retire []int32
+	for _, b := range brokers {
+		if b.Node > p.above {
+			retire = append(retire, b.Node)
+		}
+	}
+	if len(retire) == 0 {
+		p.Noticef("nothing to do: no broker has an ID above %d\n", p.above)
+		return nil
+	}
+	status, err := inspect.PlanStatus(ctx, p.broker)
+	if err != nil {
+		return err
+	}
+	p.wait = status.State == extension.PlanRunning && checkRetires(&status, retire) == nil && !p.dryRun
+	return p.run(ctx, retire, rate, rateGiven)
 }
 
 // checkRetires fails unless the latest plan retires the named brokers. Otherwise the success of another plan would suggest
