@@ -97,6 +97,10 @@ func otherSuites() []suite {
 		{dir: "delay", part: part{components: "delay", needs: "kafka"}},
 		{dir: "deploy", part: part{components: "streams", needs: "kafka"}},
 		{dir: "gomodule", part: part{builds: binary, reads: "*go.mod *go.sum"}},
+		{dir: "kubernetes", part: part{components: allComponents, needs: "kubernetes", reads: "deploy", fullOnly: true}, parts: []part{
+			{name: "services", run: "^TestChartRunsServices$", alone: true},
+			{name: "operations", run: "^TestChartOperatesBrokers$", alone: true},
+		}},
 		{dir: "mongodb/streams", part: part{needs: "mongodb"}},
 		{dir: "pvuv", part: part{builds: "examples/pv-uv", needs: "browser"}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},

@@ -1,0 +1,50 @@
+// Command app counts the records of the topic words by key. It takes its settings as the chart passes them to a user's app.
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	config := streams.Config{
+		ApplicationID: "counter", Brokers: strings.Split(os.Getenv("WEIR_BROKERS"), ","), StateDir: os.Getenv("STATE_DIR"),
+		QueryListen: os.Getenv("LISTEN"), QueryAdvertise: os.Getenv("ADVERTISE"),
+	}
+	if file := os.Getenv("WEIR_COMMAND_CONFIG"); file != "" {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if config.ClientProperties, err = textfile.Properties(file, text); err != nil {
+			return err
+		}
+	}
+	b := streams.NewBuilder()
+	streams.GroupByKey(streams.From(b, "words", serde.String(), serde.String())).Count(streams.Store("counts"))
+	topology, err := b.Build()
+	if err != nil {
+		return err
+	}
+	app, err := streams.NewApp(topology, config)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	return app.Run(ctx)
+}

@@ -1,0 +1,10 @@
+connect:
+  enabled: true
+  secrets: [target]
+registry:
+  enabled: true
+console:
+  enabled: true
+backup:
+  enabled: true
+  args: [--interval=5s]

@@ -1,0 +1,86 @@
+{{/*
+weir.workload is a component's StatefulSet or Deployment, its Service, its disruption budget and its ConfigMap. It takes the
+dict of weir.pod, and in it also:
+
+  annotations  of the StatefulSet
+  singleton    whether an update must stop the old pod before it starts the new one
+*/}}
+{{- define "weir.workload" -}}
+{{- $id := list .root .component }}
+{{- $v := include "weir.settings" . | fromYaml }}
+{{- $replicas := dig "replicas" 1 $v | int }}
+---
+apiVersion: apps/v1
+kind: {{ if .stateful }}StatefulSet{{ else }}Deployment{{ end }}
+metadata:
+  {{- include "weir.metadata" $id | nindent 2 }}
+  {{- with .annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  replicas: {{ $replicas }}
+  selector:
+    matchLabels:
+      {{- include "weir.labels" $id | nindent 6 }}
+  template:
+    {{- include "weir.pod" . | nindent 4 }}
+  {{- if .stateful }}
+  serviceName: {{ include "weir.name" $id }}
+  # No broker is ready before the others have started. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ quote $v.storage }}}}
+        {{- with $v.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+  {{- else if .singleton }}
+  strategy: {type: Recreate}
+  {{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "weir.metadata" $id | nindent 2 }}
+spec:
+  {{- if or .stateful .singleton }}
+  # Headless, so that each pod has a name. Brokers need each other's names before they are ready.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  {{- end }}
+  selector:
+    {{- include "weir.labels" $id | nindent 4 }}
+  ports:
+    {{- range $name, $port := .ports }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
+    {{- end }}
+{{- if gt $replicas 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "weir.metadata" $id | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  {{- if ne .component "broker" }}
+  # A pod that keeps failing must not block a drain. A broker that is not ready may still be serving.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
+  selector:
+    matchLabels:
+      {{- include "weir.labels" $id | nindent 6 }}
+{{- end }}
+{{- if .config }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "weir.metadata" $id | nindent 2 }}
+data:
+  {{ .component }}.properties: |
+    {{- include "weir.properties" .config | trim | nindent 4 }}
+{{- end }}
+{{- end }}

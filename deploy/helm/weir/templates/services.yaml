@@ -1,0 +1,50 @@
+{{- $scheme := include "weir.scheme" . }}
+{{- $registry := include "weir.url" (list . "registry" 8081) }}
+{{- $login := ternary (list "--login") list .Values.security.enabled }}
+
+{{- if .Values.connect.enabled }}
+{{- $config := dict
+  "listeners" (print $scheme "://0.0.0.0:8083")
+  "config.providers" "dir"
+  "config.providers.dir.class" "org.apache.kafka.common.config.provider.DirectoryConfigProvider"
+  "config.providers.dir.param.allowed.paths" "/etc/weir/secrets"
+}}
+{{- range $key, $value := .Values.connect.config }}{{ $_ := set $config $key $value }}{{ end }}
+{{- $args := list "connect" "worker" "/etc/weir/config/connect.properties" "--host" (include "weir.hosts" (list . "connect")) }}
+{{- include "weir.workload" (dict
+  "root" . "component" "connect" "values" .Values.connect "identity" "services" "args" (concat $args $login) "config" $config
+  "ports" (dict "http" 8083) "scheme" $scheme "live" "/health" "ready" "/health"
+) }}
+{{- end }}
+
+{{- if .Values.registry.enabled }}
+{{- $args := list "registry" "run" "--listen" (print $scheme "://0.0.0.0:8081") "--host" (include "weir.hosts" (list . "registry")) }}
+{{- include "weir.workload" (dict
+  "root" . "component" "registry" "values" .Values.registry "identity" "services" "args" (concat $args $login)
+  "ports" (dict "http" 8081) "scheme" $scheme
+) }}
+{{- end }}
+
+{{- if .Values.console.enabled }}
+{{- $args := list "console" "--listen" (print $scheme "://0.0.0.0:8080") "--host" (include "weir.hosts" (list . "console")) }}
+{{- if .Values.connect.enabled }}{{ $args = concat $args (list "--connect" (include "weir.url" (list . "connect" 8083))) }}{{ end }}
+{{- if .Values.registry.enabled }}{{ $args = concat $args (list "--registry" $registry) }}{{ end }}
+{{- range $name, $app := .Values.apps }}
+{{- with include "weir.pods" (list $ (print "app-" $name) (dig "replicas" 1 $app) 8090) }}
+{{- $args = concat $args (list "--app-host" .) }}
+{{- end }}
+{{- end }}
+{{- include "weir.workload" (dict
+  "root" . "component" "console" "values" .Values.console "identity" "services" "args" (concat $args $login)
+  "ports" (dict "http" 8080) "scheme" $scheme
+) }}
+{{- end }}
+
+{{- if .Values.backup.enabled }}
+{{- $location := .Values.backup.location }}
+{{- include "weir.workload" (dict
+  "root" . "component" "backup" "values" .Values.backup "identity" "services" "stateful" (empty $location) "singleton" true
+  "args" (list "backup" "run" ($location | default "/data/backup") "--listen" "0.0.0.0:8087")
+  "ports" (dict "http" 8087) "scheme" "http"
+) }}
+{{- end }}

@@ -1,0 +1,107 @@
+# docs/start/kubernetes.md is the guide.
+
+# The image of deploy/Dockerfile, such as registry.example.com/weir:v1.2.3. Required.
+image: ""
+imagePullSecrets: []
+clusterDomain: cluster.local
+
+security:
+  # TLS, logins and ACLs on the brokers and on every HTTP API. It cannot change after the installation.
+  enabled: true
+  # The chart generates its Secrets once, and reads them back at each upgrade. "helm template", and so Argo CD, cannot read
+  # them back: turn both of these off there, and create the Secrets yourself.
+  #
+  # RELEASE-broker-tls, RELEASE-services-tls and RELEASE-app-NAME-tls have the keys ca.crt and tls-combined.pem, as cert-manager
+  # writes them with the output format CombinedPEM. A certificate covers SERVICE.NAMESPACE.svc.DOMAIN, and for brokers and apps
+  # also *.SERVICE.NAMESPACE.svc.DOMAIN. Pods load a renewed one without a restart.
+  generateCertificates: true
+  # RELEASE-admin, RELEASE-broker, RELEASE-services and RELEASE-app-NAME have the keys password and client.properties.
+  # "helm template --show-only templates/logins.yaml" prints examples.
+  generateLogins: true
+
+# Settings of all pods. The brokers, each service and each app can override them with the same keys.
+defaults:
+  imagePullPolicy: IfNotPresent
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  # The volume of each broker and app instance, and of a backup to a directory. Kubernetes lets neither change later.
+  storage: 10Gi
+  storageClass: ""
+  terminationGracePeriodSeconds: 120
+  env: []
+  envFrom: []
+  # Names of Secrets to mount, each at /etc/weir/secrets/NAME.
+  secrets: []
+  volumes: []
+  volumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  serviceAccountName: ""
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  # If it is empty, the pods of a component prefer different nodes.
+  affinity: {}
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
+
+broker:
+  # Three or more, or one for experiments. A broker's ID is the number of its pod.
+  replicas: 3
+  storage: 100Gi
+  resources:
+    requests: {cpu: "1", memory: 2Gi}
+  # Keys of docs/reference/config.md. With three brokers, the chart sets default.replication.factor=3 and min.insync.replicas=2.
+  config: {}
+  # A job before each upgrade and rollback retires the brokers that would be removed, and fails unless the cluster is healthy.
+  # Argo CD also runs it before the first sync, so turn it off for that one.
+  upgradeHook: true
+  # Bytes per second into and out of each broker while brokers are retired.
+  retireThrottle: 100MB
+  # An admission policy refuses to remove brokers with kubectl. Installing it needs permissions on the whole Kubernetes cluster.
+  scaleGuard: true
+
+# The three HTTP services take hosts: further names under which they are called, such as that of an Ingress.
+connect:
+  enabled: false
+  replicas: 2
+  hosts: []
+  # Worker keys of docs/reference/connect-keys.md. A connector refers to a key of one of connect.secrets as
+  # ${dir:/etc/weir/secrets/NAME:KEY}.
+  config: {}
+
+registry:
+  enabled: false
+  replicas: 2
+  hosts: []
+  # Further flags of weir registry run.
+  args: []
+
+console:
+  enabled: false
+  replicas: 1
+  hosts: []
+  # Further flags of weir console, such as --read-only.
+  args: []
+
+backup:
+  enabled: false
+  # s3://BUCKET/PREFIX, with the credentials in envFrom. If it is empty, the backup goes to a volume of its own.
+  location: ""
+  storage: 100Gi
+  # Further flags of weir backup run, such as --keep=30d.
+  args: []
+
+# Your stream apps, by name. Each reads WEIR_BROKERS, WEIR_COMMAND_CONFIG, STATE_DIR, LISTEN and ADVERTISE, as a project
+# of "weir new" does; the last two are Config.QueryListen and Config.QueryAdvertise. With the registry it also gets WEIR_REGISTRY.
+#   shop:
+#     image: registry.example.com/shop:v1
+#     replicas: 2
+#     args: []
+apps: {}
