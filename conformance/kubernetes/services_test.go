@@ -155,5 +155,8 @@ func (s services) refuseStrangers() {
 	app := s.shell("weir-app-counter-0")
 	app.image = s.images["weir"]
 	_, err = app.exec(ctx, "x\n", "weir", "produce", "beats")
-	s.refused(err, "AUTHORIZATION")
+	s.refused(err, "user app-counter lacks the ACL") // the registry says so first
+	if out, err := app.exec(ctx, "", "weir", "topic", "list"); err != nil || !strings.Contains(out, "words") || strings.Contains(out, "beats") {
+		s.t.Errorf("the app's topics: %v\n%s", err, out)
+	}
 }

@@ -9,12 +9,13 @@ import (
 // TestValues covers the values that the tests with processes cannot use. The API server must accept what they render.
 func TestValues(t *testing.T) {
 	r := release{&kubelet{controlPlane: startControlPlane(t), t: t, namespace: "default", dir: t.TempDir()}} // it runs no pods
+	longName := "image=weir,apps." + strings.Repeat("a", 50) + ".image=a"
 	for values, want := range map[string]string{
 		"image=":                          "set image",
 		"image=weir,broker.replicas=2":    "run three or more",
 		"image=weir,broker.replica=4":     "replica",
 		"image=weir,apps.shop.replicas=2": "image",
-		"image=weir,apps." + strings.Repeat("a", 50) + ".image=a": "shorten the name",
+		longName:                          "shorten the name",
 	} {
 		r.refused(r.tryHelm("template", "weir", chart, "--set", values), want)
 	}
