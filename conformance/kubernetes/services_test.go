@@ -20,11 +20,11 @@ func TestChartRunsServices(t *testing.T) {
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	run(t, build)
 	plane := startControlPlane(t)
-	for _, name := range []string{"secure", "plain"} {
+	for name, values := range map[string]string{"secure": "broker.replicas=3", "plain": "broker.replicas=1,security.enabled=false"} {
 		t.Run(name, func(t *testing.T) {
 			s := services{release{startKubelet(t, plane, name, images)}, name == "secure"}
 			check(s.call(t.Context(), "POST", s.path("secrets"), object{"metadata": object{"name": "target"}, "stringData": object{"topic": "beats"}}, nil))
-			s.install("--values", "testdata/services.yaml", "--set", fmt.Sprint("security.enabled=", s.secure))
+			s.install("--values", "testdata/services.yaml", "--set", values)
 			s.useApp()
 			s.useRegistry()
 			s.useConnect()
@@ -32,6 +32,8 @@ func TestChartRunsServices(t *testing.T) {
 			s.useConsole()
 			if s.secure {
 				s.refuseStrangers()
+			} else {
+				s.growToThree()
 			}
 		})
 	}
@@ -135,6 +137,16 @@ func (s services) get(ctx context.Context, service string, port int, path, passw
 		req.SetBasicAuth("admin", password)
 	}
 	return fetch(&http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trust}}, req)
+}
+
+// growToThree turns a single broker into a cluster, as the manual says.
+func (s services) growToThree() {
+	s.helm(upgrade("broker.replicas=3", "--wait")...)
+	s.weir("", "cluster replicate")
+	if out := s.weir("", "cluster status --check"); strings.Count(out, "online") != 3 || strings.Contains(out, "only one replica") {
+		s.t.Errorf("not three brokers with replicas of all topics:\n%s", out)
+	}
+	s.useConsole()
 }
 
 // refuseStrangers checks that everything asks for a login, and that the app has only its own permissions.
