@@ -50,7 +50,8 @@ type Target struct {
 	// times, so old logs may need retention.ms=-1.
 	Topic string
 	// Name identifies the shipper across runs. Its positions are in the compacted topic NAME-positions, which it creates, and its
-	// transactional ID is NAME-feeder. A new run fences the one before it, so each machine needs a name of its own. The default is Topic.
+	// transactional ID is NAME-feeder. A new run fences the one before it, so each machine needs a name of its own for each topic.
+	// The default is Topic. To send all lines again, as to a topic that was created anew, delete the positions or choose another name.
 	Name string
 	// ClientProperties configures TLS and authentication, like the client.properties file of Kafka's own tools:
 	// security.protocol, sasl.* and ssl.*. Other properties are ignored.

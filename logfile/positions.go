@@ -18,6 +18,9 @@ import (
 // topicTimeout limits the wait for a new topic: Apache Kafka confirms a creation before its brokers know the topic.
 const topicTimeout = 30 * time.Second
 
+// topicKey has the name of the topic that the positions are for.
+const topicKey = "topic"
+
 // savedPositions returns the last committed value of each key in the positions topic.
 func (p *producer) savedPositions(ctx context.Context) (map[string][]byte, error) {
 	saved := map[string][]byte{}
@@ -32,6 +35,12 @@ func (p *producer) savedPositions(ctx context.Context) (map[string][]byte, error
 	if err != nil {
 		return nil, fmt.Errorf("read the positions: %w", err)
 	}
+	topic, known := saved[topicKey]
+	if known && string(topic) != p.topic {
+		return nil, fmt.Errorf("topic %s has the positions of the lines in %s; use another Target.Name for %s", p.positions, topic, p.topic)
+	}
+	p.namesTopic = known
+	delete(saved, topicKey)
 	return saved, nil
 }
 

@@ -26,6 +26,7 @@ type producer struct {
 	client           *kgo.Client
 	topic, positions string
 	transactional    bool
+	namesTopic       bool      // the positions have topicKey
 	began            time.Time // of the open transaction; zero if there is none
 	fail             context.CancelCauseFunc
 	onAck            func(*kgo.Record, error)
@@ -100,6 +101,9 @@ func (p *producer) isDue() bool { return !p.began.IsZero() && time.Since(p.began
 func (p *producer) commit(ctx context.Context, positions map[string][]byte) error {
 	if p.transactional && ctx.Err() == nil {
 		p.begin()
+		if !p.namesTopic {
+			positions[topicKey], p.namesTopic = []byte(p.topic), true
+		}
 		for key, value := range positions {
 			p.client.Produce(ctx, &kgo.Record{Topic: p.positions, Key: []byte(key), Value: value}, p.onAck)
 		}

@@ -170,6 +170,8 @@ func (s *Shipper) sendLines(ctx context.Context, p *producer, text files.Source,
 	var firstInvalid error
 	for e, err := range text.Entries() {
 		switch passed++; {
+		case err != nil && !p.transactional: // a stream cannot be read again
+			return errors.Join(err, p.client.Flush(ctx))
 		case err != nil:
 			return err
 		case e.Err == nil:

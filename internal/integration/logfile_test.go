@@ -5,10 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -153,6 +155,26 @@ func TestStreamHasNoPosition(t *testing.T) {
 	s.expect(logfile.Config{Reader: strings.NewReader(logtest.Gzipped(t, "a\nb"))}, "a b a b")
 	if _, err := s.run(t.Context(), logfile.Config{Reader: strings.NewReader("a\n"), Parse: accesslog.Parse}); !errors.Is(err, logfile.ErrNoRecords) {
 		t.Errorf("without a valid line: %v", err)
+	}
+}
+
+func TestStreamThatFailsSendsWhatItHasRead(t *testing.T) {
+	t.Parallel()
+	s := newShipping(t, "logs")
+	_, err := s.run(t.Context(), logfile.Config{Reader: io.MultiReader(strings.NewReader("a\nb\n"), iotest.ErrReader(os.ErrClosed))})
+	if got := s.values(); !errors.Is(err, os.ErrClosed) || got != "a b" {
+		t.Errorf("got %q and %v", got, err)
+	}
+}
+
+func TestPositionsOfAnotherTopicAreRefused(t *testing.T) {
+	t.Parallel()
+	s, c := newShipping(t, "logs"), logfile.Config{Paths: []string{logtest.Write(t, "app.log", "a\n")}, Once: true}
+	s.to.Name = "host"
+	s.expect(c, "a")
+	s.to.Topic = "other"
+	if _, err := s.run(t.Context(), c); err == nil || !strings.Contains(err.Error(), "use another Target.Name") {
+		t.Errorf("got %v", err)
 	}
 }
 

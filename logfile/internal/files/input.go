@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 
 	"github.com/weirstream/weir/internal/config/textfile"
@@ -96,8 +95,8 @@ func validateSource(name string, format lines.Format, open func() (io.ReadCloser
 		return s, err
 	}
 	defer func() { _ = in.Close() }()
-	sum, rest := sha256.New(), &io.LimitedReader{R: in, N: math.MaxInt64}
-	text := bufio.NewReaderSize(io.TeeReader(rest, sum), chunk)
+	sum, seen := sha256.New(), checksums{}
+	text := bufio.NewReaderSize(io.TeeReader(in, io.MultiWriter(sum, &seen)), chunk)
 	head, err := text.Peek(chunk)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return s, err
@@ -114,15 +113,14 @@ func validateSource(name string, format lines.Format, open func() (io.ReadCloser
 	if err != nil {
 		return s, err
 	}
-	length := math.MaxInt64 - rest.N
 	s = Source{name: name, format: format, Fingerprint: hex.EncodeToString(sum.Sum(nil)), open: func() (io.ReadCloser, error) {
 		in, err := open()
-		return readCloser{io.LimitReader(in, length), in}, err // the file may have grown
+		return readCloser{&verifiedReader{checksums: seen, in: in, name: name}, in}, err
 	}}
 	if revised {
 		s.Fingerprint += " revised"
 	}
-	if length == 0 {
+	if seen.length == 0 {
 		return s, NoneValid(errors.New("it is empty"))
 	}
 	if err = checkParsable(format, s.open); err != nil && hasZeros {
