@@ -34,7 +34,7 @@ func Command(c *cli.CLI) *cobra.Command {
 			"and a Dockerfile. The last part of NAME is the application id. It needs the go command, which downloads the dependencies.\n\n" +
 			"The project uses the release of this binary, or else the clone that it was built in. --weir names another source.",
 		Example: "  weir new shop\n  weir new shop --weir ../weir\n  weir new shop --weir ssh://git.example.com/weir.git --module example.com/shop",
-		RunE: func(cmd *cobra.Command, args []string) error { return create(cmd.Context(), c, args[0], module, from) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return create(cmd.Context(), c, args[0], module, from) },
 	}
 	cmd.Flags().StringVar(&module, "module", "", "module path (default: the application id)")
 	cmd.Flags().StringVar(&from, "weir", "", "where Weir comes from: a version, the directory of a clone, or a git URL with an optional @revision")

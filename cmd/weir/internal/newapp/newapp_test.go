@@ -52,7 +52,7 @@ func TestFailureLeavesNothing(t *testing.T) {
 		{"My App", "--weir=v1.0.0", "cannot be an application id", 2},
 		{"shop", "--weir=" + t.TempDir(), "is not a clone of Weir", 2},
 		{"shop", "--weir=v9.9.9", "Name a version, a clone or a git URL", 1},
-		{"shop", "--module=a b", "choose another path with --module", 1},
+		{"shop", "--module=a b", "Choose another path with --module", 1},
 	} {
 		parent := t.TempDir()
 		code, out := weirNew(t, filepath.Join(parent, c.name), c.flag)

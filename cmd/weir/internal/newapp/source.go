@@ -81,33 +81,39 @@ func isClone(dir string) bool {
 	return regexp.MustCompile(`(?m)^module ` + regexp.QuoteMeta(weirModule) + `\s*$`).Match(text)
 }
 
-// addTo makes a directory a module that builds with this source. The go command's messages go to progress.
+// addTo makes a directory a module that builds with this source.
 func (s source) addTo(ctx context.Context, dir, module string, progress io.Writer) error {
-	get := []string{"get", weirModule + "@" + s.version}
-	if s.clone != "" {
-		get = []string{"mod", "edit", "-require", weirModule + "@v0.0.0", "-replace", weirModule + "=" + s.clone}
-	}
-	// Unlike go mod tidy, the last step does not download what only the tests of the dependencies need.
-	for i, args := range [][]string{{"mod", "init", module}, get, {"list", "-mod=mod", "-deps", "-test", "./..."}} {
+	run := func(args ...string) error {
 		var messages strings.Builder
 		cmd := exec.CommandContext(ctx, "go", args...) //nolint:gosec // the user chooses the module and the version
-		if cmd.Dir, cmd.Env, cmd.Stderr = dir, s.environment(), &messages; i > 0 {
-			cmd.Stderr = &downloads{progress, &messages}
+		cmd.Dir, cmd.Env, cmd.Stderr = dir, s.environment(), &downloads{progress, &messages}
+		if err := cmd.Run(); err != nil {
+			return fmt.Errorf("%w\n%s", err, &messages)
 		}
-		switch err := cmd.Run(); {
-		case errors.Is(err, exec.ErrNotFound):
-			return errors.New("the go command is not in the PATH; install Go from https://go.dev/dl")
-		case err != nil && i == 0:
-			return fmt.Errorf("%s; choose another path with --module", strings.TrimSpace(messages.String()))
-		case err != nil:
-			return fmt.Errorf("cannot get %s: %w\n%sName a version, a clone or a git URL with --weir", s, err, &messages)
+		return nil
+	}
+	switch err := run("mod", "init", module); {
+	case errors.Is(err, exec.ErrNotFound):
+		return errors.New("the go command is not in the PATH; install Go from https://go.dev/dl")
+	case err != nil:
+		return fmt.Errorf("go mod init: %wChoose another path with --module", err)
+	}
+	var err error
+	if s.clone == "" {
+		err = run("get", weirModule+"@"+s.version)
+	} else {
+		// With the clone's checksums, the go command needs no network for the modules in its cache.
+		sums, _ := os.ReadFile(filepath.Clean(filepath.Join(s.clone, "go.sum")))
+		err = errors.Join(os.WriteFile(filepath.Join(dir, "go.sum"), sums, 0o644), //nolint:gosec // source code is no secret
+			run("mod", "edit", "-require", weirModule+"@v0.0.0", "-replace", weirModule+"="+s.clone))
+	}
+	if err == nil && run("mod", "tidy") != nil { // it needs more modules than a build on this machine, which may be offline
+		if err = run("list", "-mod=mod", "-deps", "-test", "./..."); err == nil {
+			_, err = io.WriteString(progress, "go mod tidy has failed; the project builds here, but run that before you build its image\n")
 		}
-		if i == 0 && s.clone != "" { // with the clone's checksums, the go command needs no network for the modules in its cache
-			sums, _ := os.ReadFile(filepath.Clean(filepath.Join(s.clone, "go.sum")))
-			if err := os.WriteFile(filepath.Join(dir, "go.sum"), sums, 0o644); err != nil { //nolint:gosec // source code is no secret
-				return err
-			}
-		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot get %s: %wName a version, a clone or a git URL with --weir", s, err)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 # docker build -t myapp .
 # If go.mod replaces Weir by a directory, or Weir comes from a private repository, run "go mod vendor" first.
 FROM golang:1.26 AS build
+ENV GOTOOLCHAIN=auto
 WORKDIR /src
 COPY . .
 # timetzdata builds the time zones into the program.
