@@ -59,6 +59,8 @@ broker:
     requests: {cpu: "1", memory: 2Gi}
   # Keys of docs/reference/config.md. With three brokers, the chart sets default.replication.factor=3 and min.insync.replicas=2.
   config: {}
+  # With OnDelete, an upgrade restarts no broker, and a pod gets the new settings when you delete it.
+  updateStrategy: RollingUpdate
   # A job before each upgrade and rollback retires the brokers that would be removed, and fails unless the cluster is healthy.
   # Argo CD also runs it before the first sync, so turn it off for that one.
   upgradeHook: true

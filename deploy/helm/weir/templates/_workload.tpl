@@ -28,7 +28,11 @@ spec:
   serviceName: {{ include "weir.name" $id }}
   # No broker is ready before the others have started. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  {{- if eq (dig "updateStrategy" "" $v) "OnDelete" }}
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
   updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -4,11 +4,11 @@
 {{- if eq $replicas 2 }}
 {{- fail "broker.replicas=2: two brokers cannot survive the loss of one; run three or more, or one for experiments" }}
 {{- end }}
-{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weir.name" $id)).metadata }}
-{{- if ne (dig "annotations" "weir/secure" "" .) (toString $secure) }}
+{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weir.name" $id)) }}
+{{- if ne (dig "metadata" "annotations" "weir/secure" "" .) (toString $secure) }}
 {{- fail "security.enabled cannot change: restarted brokers could not reach the others. Install another release, and move to it with weir mirror" }}
 {{- end }}
-{{- if and (not $.Values.broker.upgradeHook) (lt $replicas (dig "annotations" "weir/brokers" "0" . | atoi)) }}
+{{- if and (not $.Values.broker.upgradeHook) (lt $replicas (dig "spec" "replicas" 0 . | int)) }}
 {{- fail "brokers must be retired before they are removed; set broker.upgradeHook=true, which does that" }}
 {{- end }}
 {{- end }}
