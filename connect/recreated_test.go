@@ -81,10 +81,12 @@ func TestARecreatedTopicIsReadFromItsStart(t *testing.T) {
 			recreate(t, at, topic, "3", "4", "5") // while the sink runs
 			db.waitForRows(u, "1 2 3 4 5")
 			u.waitForStatus("c", `"code":"topic_recreated"`)
+			u.want(200, "DELETE", "/connectors/c/conditions", nil)
 			u.stop()
 			recreate(t, at, topic, "6") // while it is stopped
 			u = startWorker(t, at, nil)
 			db.waitForRows(u, "1 2 3 4 5 6")
+			u.waitForStatus("c", `"code":"topic_recreated"`)
 			u.stop()
 			produce(t, at, topic, "7")
 			db.waitForRows(startWorker(t, at, nil), "1 2 3 4 5 6 7")

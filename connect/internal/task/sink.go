@@ -84,7 +84,6 @@ type Sink struct {
 	mu            sync.Mutex // the client calls adjustOffsets while the task is polling
 	positions     *sinkposition.Machine
 	logs          map[string]kafka.LogID  // by topic
-	formerLogs    map[string]kafka.LogID  // the same, but it outlasts a rejoin
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
 	samples       map[plugin.Place]*keySample
 
@@ -119,7 +118,6 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	if err = s.open(ctx); err != nil {
 		return err
 	}
-	s.formerLogs = map[string]kafka.LogID{}
 	defer s.stopRechecks()
 	defer s.rejected.stopRecheck()
 	defer func() { err = errors.Join(err, s.close()) }()

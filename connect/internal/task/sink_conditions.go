@@ -96,6 +96,8 @@ type topicState struct {
 	Log        string `json:"log"`
 	Partitions int    `json:"partitions"`
 	Whole      bool   `json:"whole"` // retention had deleted nothing when the sink first got a partition of it
+
+	former string // the log that the sink had met before, if that is another one
 }
 
 // loadTopic returns the state of the current log of a topic. It has no partitions if the sink has not met that log.
@@ -105,7 +107,7 @@ func (s *Sink) loadTopic(ctx context.Context, topic string) (state topicState, _
 		return state, fmt.Errorf("read the sink's state: %w", err)
 	}
 	if id := s.logs[topic].String(); json.Unmarshal([]byte(stored), &state) != nil || state.Log != id {
-		state = topicState{Log: id}
+		state = topicState{Log: id, former: state.Log}
 	}
 	return state, nil
 }
@@ -132,6 +134,10 @@ func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLo
 	}
 	for topic, log := range topics {
 		state, err := s.loadTopic(ctx, topic)
+		// The offsets do not show it if they are in the group, which loses them with the topic.
+		if validity, _ := log.classifyCommitted(plugin.Place{Topic: topic}, 0, state.former); validity == sinkposition.Recreated {
+			s.raiseRecreated(topic)
+		}
 		switch overwrites, followsAdded := s.overwrites(topic); {
 		case err != nil:
 			return err

@@ -243,10 +243,7 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 		if was, known := s.logs[topic]; !ok || known && was != lineage.ID {
 			return nil, errRejoin
 		}
-		if was, known := s.formerLogs[topic]; known && was != lineage.ID { // the group's offsets were deleted with the topic
-			s.raiseRecreated(topic)
-		}
-		s.logs[topic], s.formerLogs[topic] = lineage.ID, lineage.ID
+		s.logs[topic] = lineage.ID
 		whole := isWhole(starts[topic])
 		for partition := range partitions {
 			tp := plugin.Place{Topic: topic, Partition: partition}
