@@ -18,6 +18,9 @@ func TestTheREADMEBeginsWithItsCommands(t *testing.T) {
 		if b.language == "sh" && b.line < screen {
 			commands += b.text
 		}
+		if b.language == "go" && (b.line > screen || !strings.Contains(b.text, "func main()")) {
+			t.Errorf("%s: want a whole program on the first screen", b)
+		}
 	}
 	want := []string{"go build -o bin/weir ./cmd/weir", "bin/weir server", "go run ./examples/pv-uv -once", "go test ./..."}
 	for _, command := range want {

@@ -29,6 +29,7 @@ func TestHeadlineFiguresAgreeWithTheResults(t *testing.T) {
 	const nexmark = `geometric mean.*\| ([\d.]+)×`
 	for _, c := range []struct{ page, claim, result string }{
 		{"README.md", `([\d.]+) times\s+as\s+many\s+records`, `three replicas, franz-go, batches \| records/s .*?\| ([\d.]+)×`},
+		{"README.md", `([\d.]+) times\s+as\s+fast\s+as\s+in\s+Kafka\s+Streams`, `keyed count, exactly_once_v2 \| records/s .*?\| ([\d.]+)×`},
 		{"README.md", `uses\s+(\d+) MiB`, `idle broker \| memory \| (\d+) MiB`},
 		{"README.md", `([\d.]+) times\s+as\s+many\s+events`, nexmark},
 		{performance, `([\d.]+) times\s+as\s+many\s+events`, nexmark},

@@ -5,10 +5,10 @@ package weirenv
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Cluster returns the values for the fields Brokers and ClientProperties of a Config.
@@ -17,7 +17,7 @@ import (
 // WEIR_BROKERS, separated by commas, or else in the property bootstrap.servers. There are none if neither is set.
 func Cluster() (brokers []string, properties map[string]string, err error) {
 	if file := os.Getenv(config.EnvCommandConfig); file != "" {
-		text, err := os.ReadFile(filepath.Clean(file)) //nolint:gosec // the user names the file
+		text, err := env.ReadFile(env.Real().FS, file)
 		if err == nil {
 			properties, err = textfile.Properties(file, text)
 		}
