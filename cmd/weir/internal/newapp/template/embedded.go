@@ -30,7 +30,7 @@ func withBroker(ctx context.Context, dir string, use func(ctx context.Context, a
 	}()
 	select {
 	case <-node.Ready():
-		slog.Info("embedded broker is ready; README.md has commands to try", slog.String("address", address), slog.String("dir", dir))
+		slog.Default().Info("embedded broker is ready; README.md has commands to try", slog.String("address", address), slog.String("dir", dir))
 		err = use(using, address)
 	case <-using.Done():
 	}
