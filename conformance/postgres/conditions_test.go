@@ -198,7 +198,9 @@ func TestPartitionThatLeavesItsTable(t *testing.T) {
 		"CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2)", "CREATE TABLE p3 PARTITION OF p FOR VALUES IN (3)", "INSERT INTO p VALUES (1), (2), (3)")
 	x := db.watching(nil)
 	db.run("DROP TABLE p1", "ALTER TABLE p DETACH PARTITION p2")
-	x.readWhile(func() bool { return !strings.Contains(x.Backlog, "partition public.p1 was") || !strings.Contains(x.Backlog, "partition public.p2 was") })
+	x.readWhile(func() bool {
+		return !strings.Contains(x.Backlog, "partition public.p1 was") || !strings.Contains(x.Backlog, "partition public.p2 was")
+	})
 	x.wantNotes(false, "public.p3")
 }
 
