@@ -14,13 +14,17 @@ import (
 func main() {
 	b, text := streams.NewBuilder(), serde.String()
 	lines := streams.From(b, "lines", text, text)
-	words := streams.FlatMapValues(lines, func(_, line string) iter.Seq[string] { return strings.FieldsSeq(line) })
-	streams.GroupBy(words, func(_, word string) string { return word }, text).Count().ToStream().To("counts", text, serde.JSON[int64]())
+	words := streams.FlatMapValues(lines, func(_, line string) iter.Seq[string] {
+		return strings.FieldsSeq(line)
+	})
+	streams.GroupBy(words, func(_, word string) string { return word }, text).
+		Count().ToStream().To("counts", text, serde.JSON[int64]())
 	topology, err := b.Build()
 	if err != nil {
 		log.Fatal(err)
 	}
-	app, err := streams.NewApp(topology, streams.Config{ApplicationID: "hello", Brokers: []string{"127.0.0.1:9092"}})
+	config := streams.Config{ApplicationID: "hello", Brokers: []string{"127.0.0.1:9092"}}
+	app, err := streams.NewApp(topology, config)
 	if err != nil {
 		log.Fatal(err)
 	}
