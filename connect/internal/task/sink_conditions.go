@@ -41,6 +41,8 @@ func (s *Sink) reportGap(ctx context.Context, tp plugin.Place, whole sinkpositio
 		return err
 	}
 	s.raise(s.gapCondition(tp, gap, topic.Whole && s.keeper != nil)) // a group may have lost the offsets of records that were written
+	ctx, cancel := WithGracePeriod(ctx)                              // a dismissal stops the task
+	defer cancel()
 	if err := s.State.Set(ctx, key, log+fmt.Sprint(whole.From, whole.To)); err != nil {
 		return fmt.Errorf("store the sink's state: %w", err)
 	}
