@@ -101,7 +101,7 @@ func writeFiles(dir, name string) (written []string, err error) {
 			return nil, fmt.Errorf("%s exists; name a new or empty directory", filepath.Join(dir, file))
 		}
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // source code is no secret
+	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // the usual permissions of a source tree
 		return nil, err
 	}
 	for file, text := range texts {

@@ -104,7 +104,7 @@ func (s source) addTo(ctx context.Context, dir, module string, progress io.Write
 	} else {
 		// With the clone's checksums, the go command needs no network for the modules in its cache.
 		sums, _ := os.ReadFile(filepath.Clean(filepath.Join(s.clone, "go.sum")))
-		err = errors.Join(os.WriteFile(filepath.Join(dir, "go.sum"), sums, 0o644), //nolint:gosec // source code is no secret
+		err = errors.Join(os.WriteFile(filepath.Join(dir, "go.sum"), sums, 0o644), //nolint:gosec // the usual permissions of a source tree
 			run("mod", "edit", "-require", weirModule+"@v0.0.0", "-replace", weirModule+"="+s.clone))
 	}
 	if err == nil && run("mod", "tidy") != nil { // it needs more modules than a build on this machine, which may be offline

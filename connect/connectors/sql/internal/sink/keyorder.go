@@ -27,18 +27,18 @@ func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plug
 		return false, err
 	}
 	older, changed := k.Compare(from)
-	superseded := false
-	if older {
-		var certain bool
-		superseded, certain = k.Supersedes(from)
-		changed, k.Unordered = !certain && !k.Unordered, k.Unordered || !certain
-	} else {
-		k.Add(from, func() bool { return s.hasPlaceholder(r) })
+	if !older {
+		if k.Add(from, func() bool { return s.hasPlaceholder(r) }); changed {
+			err = s.saveKeyTypes(ctx, at, k)
+		}
+		return false, err
 	}
-	if changed {
-		err = s.saveKeyTypes(ctx, at, k)
+	superseded, certain := k.Supersedes(from)
+	if certain || k.Unordered {
+		return superseded, nil
 	}
-	return superseded, err
+	k.Unordered = true
+	return superseded, s.saveKeyTypes(ctx, at, k)
 }
 
 func (s *sink) hasPlaceholder(r *record) bool {

@@ -139,7 +139,8 @@ func (s *sink) Tick(ctx context.Context) error {
 	return errors.Join(s.retryWaiting(ctx), s.checkTriggers(ctx))
 }
 
-// OverwritesByKey implements sinkstate.Overwriter. Only the records of change capture are put in order, and only Debezium's class has no others.
+// OverwritesByKey implements sinkstate.Overwriter. Debezium's class orders all its records itself.
+// The other classes do that only for change capture.
 func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
 	return s.events == nil && s.mode != insert && s.keys.mode != sinkkeys.KafkaKey, false
 }
