@@ -64,6 +64,7 @@ type world struct {
 	open     map[TopicPartition]*modelTxn
 	txns     []*modelTxn
 	owner    *client // the client whose requests may succeed; nil if none has a valid epoch
+	timedOut *client // the last owner, if a timeout has fenced it; it gets the id back by aborting too (KIP-890)
 	nextID   int64
 	noFaults bool // nothing fails any more
 }
@@ -146,14 +147,16 @@ func (w *world) wait(d time.Duration) {
 		delete(w.timers, next)
 		ongoing := w.m.durable["tx"].state == Ongoing
 		if w.input(machine.Input{Event: machine.Fired{Key: next}}, w.crashPoint()) && next.Kind == timerAbort && ongoing {
+			owner := w.owner
 			w.fenceOwner()
+			w.timedOut = owner
 		}
 	}
 }
 
 // fenceOwner fences the current owner and allows the open transactions to end.
 func (w *world) fenceOwner() {
-	w.owner = nil
+	w.owner, w.timedOut = nil, nil
 	for _, j := range w.open {
 		j.endable = true
 	}
@@ -259,7 +262,9 @@ func (c *client) retry(event func(newID int64) any, then func(value any)) error 
 	fresh := int64(noProducer)
 	for {
 		wasOwner := c.w.owner == c
-		r, _, lost := c.w.request(event(fresh))
+		e := event(fresh)
+		r, _, lost := c.w.request(e)
+		end, isEnd := e.(*EndTxn)
 		switch {
 		case lost:
 		case errors.Is(r.Err, ErrProducerIDNeeded):
@@ -267,6 +272,10 @@ func (c *client) retry(event func(newID int64) any, then func(value any)) error 
 			fresh = c.w.nextID
 		case errors.Is(r.Err, kerr.ConcurrentTransactions):
 			c.w.backOff()
+		case r.Err == nil && c.w.timedOut == c && isEnd && end.Bump && !end.Commit:
+			c.w.owner, c.w.timedOut = c, nil
+			then(r.Value)
+			return nil
 		case r.Err == nil && !wasOwner:
 			c.w.t.Fatalf("a fenced client got %v", r.Value)
 		case r.Err == nil:
