@@ -14,6 +14,7 @@ func components() map[string]string {
 	const commands, connectors = "cmd/weir/internal/", "connect/connectors/"
 	return map[string]string{
 		"broker":     "broker",
+		"alerts":     commands + "alerts",
 		"backup":     commands + "backup",
 		"bench":      commands + "bench",
 		"connect":    commands + "connect",
@@ -22,6 +23,7 @@ func components() map[string]string {
 		"delay":      commands + "delay",
 		"demo":       commands + "demo",
 		"mirror":     commands + "mirror",
+		"new":        commands + "newapp",
 		"registry":   commands + "registry",
 		"streams":    commands + "streams",
 		"http":       connectors + "internal/httpsink",

@@ -83,7 +83,7 @@ func connectSuites() []suite {
 
 func otherSuites() []suite {
 	return []suite{
-		{dir: "alerts", part: part{components: "deadletter", needs: "prometheus"}, parts: []part{
+		{dir: "alerts", part: part{components: "alerts deadletter", needs: "prometheus"}, parts: []part{
 			{name: "brokers", run: "^Test(RollingRestart|LostBroker|OfflinePartitions|BrokerKeeps)", fullOnly: true},
 			{name: "connect", run: "^Test(SinkAndWorker|Slot)$", components: "connect postgres", needs: "databases", fullOnly: true},
 		}},
@@ -93,7 +93,7 @@ func otherSuites() []suite {
 			builds:     "cmd/weir/internal/demo/standalone", needs: "browser kafka",
 		}},
 		{dir: "consumer", part: part{needs: "kafka"}},
-		{dir: "deadletters", part: part{components: "deadletter connect mirror backup", needs: "browser prometheus"}},
+		{dir: "deadletters", part: part{components: "alerts deadletter connect mirror backup", needs: "browser prometheus"}},
 		{dir: "delay", part: part{components: "delay", needs: "kafka"}},
 		{dir: "deploy", part: part{components: "streams", needs: "kafka"}},
 		{dir: "gomodule", part: part{builds: binary, reads: "*go.mod *go.sum"}},
