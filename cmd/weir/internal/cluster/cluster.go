@@ -29,7 +29,9 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the brokers, any problems, and how to fix them", Args: cli.Args(cobra.NoArgs),
 		Long: "Shows the brokers, any problems, and how to fix them. With --check, these problems set the exit code to 1:\n" +
-			"  - a broker is down or refuses writes\n" +
+			"  - a broker is down, refuses writes, or has a full or failed disk\n" +
+			"  - a broker's clock differs from those of the others\n" +
+			"  - a hanging transaction blocks consumers\n" +
 			"  - a broker has a certificate that other brokers would refuse\n" +
 			"  - there is no controller\n" +
 			"  - a partition is offline or under-replicated",
