@@ -2,6 +2,7 @@ package rig
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"os/exec"
@@ -79,7 +80,12 @@ func (m *MongoDB) withMongos(t testing.TB, configServer string) *MongoDB {
 func retryAdmin(t testing.TB, client *mongo.Client, command bson.D) {
 	t.Helper()
 	if err := RetryFor(t.Context(), time.Minute, func(ctx context.Context) error {
-		return client.Database("admin").RunCommand(ctx, command).Err()
+		const alreadyInitialized = 23 // an attempt that timed out has succeeded
+		err := client.Database("admin").RunCommand(ctx, command).Err()
+		if e, ok := errors.AsType[mongo.CommandError](err); ok && e.Code == alreadyInitialized {
+			return nil
+		}
+		return err
 	}); err != nil {
 		t.Fatalf("%s: %v", command[0].Key, err)
 	}
