@@ -102,6 +102,19 @@ func copyWithForeignKeys(t *testing.T, replica string) {
 	})
 }
 
+func TestForeignKeyFromAnotherDatabase(t *testing.T) {
+	db, other := open(t, "mariadb"), open(t, "mariadb")
+	db.run("CREATE TABLE p (id int PRIMARY KEY, v int)")
+	other.run("CREATE TABLE p (id int PRIMARY KEY, v int)",
+		"CREATE TABLE c (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES "+db.name+".p (id) ON DELETE CASCADE)")
+	for d, want := range map[*database]string{db: "cascade to " + other.name + ".c", other: ""} {
+		var e events
+		s, note := d.notingSink(debeziumSink(nil))
+		s.apply(e.row("p", 0, "c", 1, 0))
+		wantNote(t, note, want)
+	}
+}
+
 func TestReplicaRunsNoTriggers(t *testing.T) {
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id int PRIMARY KEY, v int)", "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.v = 0; RETURN NEW; END'",

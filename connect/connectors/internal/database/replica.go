@@ -84,8 +84,8 @@ func (d *DB) effectsQueries(t Table, asReplica bool) (triggers, keys string, par
 	default:
 		const schema = " = coalesce(nullif(?, ''), database()) ORDER BY 1"
 		return "SELECT trigger_name FROM information_schema.triggers WHERE event_object_table = ? AND event_object_schema" + schema,
-			"SELECT table_name, update_rule, delete_rule FROM information_schema.referential_constraints " +
-				"WHERE referenced_table_name = ? AND constraint_schema" + schema, []any{t.Name, t.Schema}
+			`SELECT if(constraint_schema = unique_constraint_schema, table_name, concat(constraint_schema, '.', table_name)), update_rule, delete_rule
+			FROM information_schema.referential_constraints WHERE referenced_table_name = ? AND unique_constraint_schema` + schema, []any{t.Name, t.Schema}
 	}
 }
 

@@ -109,6 +109,20 @@ func TestIndexThatTheSourceLacksLosesNoRow(t *testing.T) {
 	}
 }
 
+func TestTooManyWaitingRowsStopTheTask(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, uniqueTable)
+	e.resume(l, "write.as.replica=true")
+	e.bisect([]*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x")})
+	waiting := e.Sink.(*logIDSink).waiting
+	for table := range waiting {
+		waiting[table] = waitingRows{count: maxWaiting}
+	}
+	if err := e.Write(t.Context(), []*plugin.Record{l.add("a", 0, "c", 3, "x")}); err == nil || !strings.Contains(err.Error(), "Drop that index") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestRowWithOtherColumnsDoesNotWait(t *testing.T) {
 	t.Parallel()
 	l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT UNIQUE, own TEXT); "+
