@@ -215,3 +215,19 @@ func TestPublicationWithoutTruncations(t *testing.T) {
 	x.Values["skipped.operations"] = "none"
 	x.mustStart().wantNotes(true, "sends no truncations")
 }
+
+func TestRemovingNoRowsIsNoDifference(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	for _, name := range []string{"dropped_full", "dropped_empty"} {
+		db.script(name, partitions+"; CREATE TABLE @_2 PARTITION OF @ DEFAULT; ANALYZE @")
+	}
+	db.run("CREATE TABLE always_empty (id int PRIMARY KEY)", "CREATE TABLE filled_later (id int PRIMARY KEY)")
+	x := db.watching(config{"publish.via.partition.root": true})
+	x.Stop()
+	db.run("DROP TABLE dropped_full_1, dropped_empty_2", "INSERT INTO filled_later VALUES (1)", "TRUNCATE always_empty, filled_later")
+	x.mustStart().drain()
+	x.drain()
+	x.wantNotes(true, "Copies differ from public.dropped_full", "Copies may differ from public.dropped_empty", "Copies differ from public.filled_later")
+	x.wantNotes(false, "always_empty")
+}

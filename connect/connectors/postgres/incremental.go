@@ -213,6 +213,7 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
 		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
 	}
+	s.expectRows(t.OID)
 	if want.Key == nil && want.Condition == "" {
 		s.expectAllRows(t)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
@@ -113,7 +114,7 @@ func (s *source) reportDetached(now *continuity.Layouts) {
 		partitions[t.OID] = t.Partition
 	}
 	for _, old := range s.layouts.Tables {
-		if old.Partition && !partitions[old.OID] && old.Copied > 0 {
+		if old.Partition && !partitions[old.OID] { // also if it has had no rows yet, since the stream may be behind
 			s.status.Detached(old.Name)
 		}
 		old.Partition = partitions[old.OID] // the digest omits it
@@ -288,6 +289,26 @@ func (s *source) settleGaps(todo plan) {
 		s.unsaved = true
 	}
 	s.storeLayouts()
+}
+
+// scanned accounts for a table that a snapshot has begun to read. If the first snapshot finds no rows, copies have none, so a
+// TRUNCATE changes nothing. The end of the snapshot stores that, because many tables may be empty.
+func (s *source) scanned(p *catalog.PublishedTable, empty bool) {
+	n, t := s.snapshot, s.layouts.ByOID(p.OID)
+	whole := n.resumed.table != p.String() && !n.repeats && s.Overrides.ForTable(p.String()) == ""
+	if !empty {
+		s.expectRows(p.OID)
+	} else if t != nil && whole && !s.at.repeated && s.at.only == "" {
+		t.Copied = 0
+	}
+}
+
+// expectRows records that a snapshot gives rows to the copies of a table.
+func (s *source) expectRows(oid uint32) {
+	if t := s.layouts.ByOID(oid); t != nil && t.Copied == 0 {
+		t.Copied = len(t.Columns)
+		s.storeLayouts()
+	}
 }
 
 // written accounts for an insert or an update of a table with doubts. Under another name, it does not reach the table's copies.

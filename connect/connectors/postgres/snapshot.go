@@ -254,6 +254,7 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 		if n.lookahead, err = n.scan.next(); err != nil {
 			return false, s.readError(&n.tables[i], err)
 		}
+		s.scanned(&n.tables[i], n.lookahead == nil)
 	}
 	if row := n.lookahead; row != nil {
 		if n.lookahead, err = n.scan.next(); err != nil {
@@ -304,6 +305,7 @@ func (s *source) finishSnapshot(ctx context.Context) (plugin.Batch, error) {
 		s.finishRequest(nil)
 	}
 	s.at.tables, s.at.only = nil, ""
+	s.storeLayouts()
 	s.status.Replace(snapshotContinues)
 	s.Log.Info("the snapshot is complete", slog.Int("tables", len(s.snapshot.tables)))
 	batch := s.batch()

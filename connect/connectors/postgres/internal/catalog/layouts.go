@@ -78,7 +78,7 @@ func (c *Catalog) layoutQuery() string {
 	if c.bySchema() != "false" {
 		bySchema = "(SELECT " + version("s") + " FROM pg_publication_namespace s WHERE pnpubid = pub.oid AND pnnspid = n.oid)"
 	}
-	return withTree() + `SELECT n.nspname, c.relname, c.relispartition, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
+	return withTree() + `SELECT n.nspname, c.relname, c.relispartition, leaves.filled, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
 		'j', coalesce(CASE WHEN NOT pub.puballtables THEN coalesce(` + bySchema + ", " + version("r") + `, (SELECT ` + version("s") + `
 			FROM pg_publication_rel s JOIN pg_inherits ON inhparent = s.prrelid WHERE s.prpubid = pub.oid AND inhrelid = c.oid LIMIT 1)) END, 0),
 		'k', k.keys, 'kv', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
@@ -97,7 +97,8 @@ func (c *Catalog) layoutQuery() string {
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = c.oid
 		LEFT JOIN (SELECT root, array_agg(x.oid) AS oids, json_agg(json_build_object('o', x.oid::bigint, 'f', x.relfilenode::bigint,
-				'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list
+				'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list,
+				array_agg(x.oid <> root AND (x.reltuples > 0 OR pg_stat_get_tuples_inserted(x.oid) > 0) ORDER BY x.oid) AS filled
 			FROM tree JOIN pg_class x USING (oid) WHERE x.relkind = 'r' GROUP BY root) leaves ON leaves.root = c.oid
 		LEFT JOIN LATERAL (SELECT ` + keyOf("i") + ` AS keys, i.indisprimary, i.indimmediate, rank() OVER (ORDER BY x.relname) AS place,
 				coalesce((SELECT ` + version("s") + ` FROM pg_constraint s WHERE conrelid = c.oid AND contype = 'p'), ` + version("i") + `) AS since
@@ -170,12 +171,16 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	var table change.Table
 	var raw []byte
 	var partition bool
-	if err := row.Scan(&table.Schema, &table.Name, &partition, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
+	var filled []bool
+	if err := row.Scan(&table.Schema, &table.Name, &partition, &filled, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
 		return nil, err
 	}
 	t := &continuity.Layout{Name: table.String(), Partition: partition}
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
+	}
+	for i := range filled {
+		t.Leaves[i].Filled = filled[i]
 	}
 	custom := c.CustomKey(t)
 	for i := range t.Columns {

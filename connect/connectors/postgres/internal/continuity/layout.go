@@ -2,11 +2,13 @@ package continuity
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"encoding/base64"
 	"encoding/json"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
 )
@@ -43,8 +45,8 @@ type Layout struct {
 	Key        []int    `json:"k,omitempty"`
 	KeyVersion XID      `json:"kv,omitempty"` // 0 if the table was created with it
 	Columns    []Column `json:"c"`            // by number, from 1, including dropped ones
-	Leaves     []Leaf   `json:"l,omitempty"`
-	Digest     uint32   `json:"h"` // checksum of the catalog's description
+	Leaves     []Leaf   `json:"l,omitempty"`  // sorted by OID
+	Digest     uint32   `json:"h"`            // checksum of the catalog's description
 
 	Partition  bool `json:"pt,omitempty"` // it is one, with a topic of its own
 	Deferrable bool `json:"df,omitempty"` // the primary key is deferrable
@@ -67,6 +69,18 @@ type Leaf struct {
 	File     uint32 `json:"f"` // equals the OID until the table is rewritten or truncated
 	Version  XID    `json:"v"`
 	Attached XID    `json:"a,omitempty"` // 0 unless it became a partition after it was created
+	Filled   bool   `json:"r,omitempty"` // it is a partition, and the server's statistics have shown rows; the digest omits this
+}
+
+// markFilled marks the leaves that are filled in another layout of the table. It reports whether that is news.
+func (t *Layout) markFilled(other *Layout) (changed bool) {
+	for _, p := range other.Leaves {
+		i, found := slices.BinarySearchFunc(t.Leaves, p.OID, func(p Leaf, oid uint32) int { return cmp.Compare(p.OID, oid) })
+		if found && p.Filled && !t.Leaves[i].Filled {
+			t.Leaves[i].Filled, changed = true, true
+		}
+	}
+	return changed
 }
 
 // Column is a column of a [Layout].
@@ -175,13 +189,26 @@ func (t *Layout) LosesBitLengths(customKey func(*Layout) []string) bool {
 	return false
 }
 
-// Suspect records the cause of a gap, unless it is "" or the table has one. It reports whether it did.
+// Suspect records the cause of a gap, unless the table has one that is as certain. It reports whether it did.
 func (t *Layout) Suspect(cause string) bool {
-	if cause == "" || cause == t.Cause || t.Cause != "" && t.Cause != Rewritten {
+	if certainty(cause) <= certainty(t.Cause) {
 		return false
 	}
 	t.Cause = cause
 	return true
+}
+
+// certainty ranks the causes of gaps. Those that say "may have" become advice, so they must not hide the others.
+func certainty(cause string) int {
+	switch {
+	case cause == "":
+		return 0
+	case cause == Rewritten:
+		return 1
+	case strings.Contains(cause, " may have "):
+		return 2
+	}
+	return 3
 }
 
 // maxLayoutBytes limits the layouts in an offset, which has to fit in one Kafka record.

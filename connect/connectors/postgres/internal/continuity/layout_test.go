@@ -100,3 +100,14 @@ func TestUnreadableSampleGetsAGap(t *testing.T) {
 		t.Errorf("the causes are %q and %q", a, b)
 	}
 }
+
+func TestCertainCauseReplacesAPossibleOne(t *testing.T) {
+	var l Layout
+	for _, step := range []struct{ cause, want string }{
+		{Rewritten, Rewritten}, {Retyped, Retyped}, {Rewritten, Retyped}, {keyChanged, Retyped}, {joined, joined}, {Replaced, joined}, {"", joined},
+	} {
+		if l.Suspect(step.cause); l.Cause != step.want {
+			t.Fatalf("after %q the cause is %q, want %q", step.cause, l.Cause, step.want)
+		}
+	}
+}

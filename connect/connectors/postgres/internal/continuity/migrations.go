@@ -72,7 +72,7 @@ func (c *Check) Run() (changed bool) {
 		case old == nil:
 			c.first(t, names[t.Name])
 		case old.Digest == t.Digest && !c.publicationAltered():
-			c.Now.Tables[i] = old
+			c.Now.Tables[i], changed = old, old.markFilled(t) || changed
 			continue
 		default:
 			c.compare(old, t)
@@ -181,6 +181,7 @@ func (c *Check) newLeaf(t *Layout, p Leaf, published XID) string {
 // compare examines a table that has changed.
 func (c *Check) compare(old, t *Layout) {
 	t.Cause, t.Copied, t.Doubts = old.Cause, old.Copied, old.Doubts
+	t.markFilled(old)
 	if old.Name != t.Name {
 		t.Suspect("it was renamed from " + old.Name)
 	}
@@ -271,10 +272,19 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 			rewritten, replaced = true, replaced || rows != OlderRows && !streamed
 		}
 	}
-	if len(before) > 0 {
-		t.Suspect("a partition was detached or dropped")
-	}
+	t.Suspect(removalCause(before))
 	return rewritten, replaced
+}
+
+// removalCause returns the cause for the partitions that have left a table. One that seemed empty may have got rows since.
+func removalCause(removed map[uint32]Leaf) (cause string) {
+	for _, p := range removed {
+		if cause = "a partition was detached or dropped"; p.Filled {
+			return cause
+		}
+		cause += ", which may have had rows"
+	}
+	return cause
 }
 
 // inherit keeps what is known of a column's past.
