@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
@@ -233,4 +234,37 @@ func TestPartitionsThatWereAddedBeforeTheSinkAreReported(t *testing.T) {
 		"connector.class": "Overwriter", "topics": "numbers", "key.converter": "StringConverter", "value.converter": "StringConverter",
 	})
 	u.waitForStatus("c", `"code":"partitions_added","table":"numbers"`)
+}
+
+func TestNewConnectorReportsTheRecordsOfADeletedOne(t *testing.T) {
+	at, source := startBroker(t), make(deltaSource)
+	connector := source.connector()
+	connector.Conditions = []plugin.ConditionType{conditions.TopicInheritedType()}
+	u := startWorker(t, at, nil, connector, new(memorySink).connector())
+	sent := 0
+	send := func(name string, inherits bool) {
+		t.Helper()
+		source <- "whole"
+		sent++
+		consume(t, at, "whole", sent)
+		if inherits {
+			u.waitForStatus(name, `"code":"topic_inherited","table":"whole"`)
+		} else if status := u.waitForStatus(name); strings.Contains(status, `"code"`) {
+			t.Errorf("got %s", status)
+		}
+		u.want(204, "PUT", "/connectors/"+name+"/stop", nil)
+		u.waitForStatus(name, "STOPPED", `"tasks":[]`)
+	}
+	config := map[string]string{"connector.class": "Deltas"}
+	u.want(201, "PUT", "/connectors/first/config", config)
+	send("first", false)
+	u.want(202, "PUT", "/connectors/first/resume", nil) // without offsets, as after a reset
+	send("first", false)
+	u.want(201, "PUT", "/connectors/sink/config", map[string]string{
+		"connector.class": "Memory", "topics": "whole", "value.converter": "ByteArrayConverter", "key.converter": "ByteArrayConverter",
+	})
+	u.waitForText("/connectors/sink/topics", "whole")
+	u.want(204, "DELETE", "/connectors/first", nil)
+	u.want(201, "PUT", "/connectors/second/config", config)
+	send("second", true)
 }

@@ -139,6 +139,24 @@ func TestRecordRejectedByKafkaFailsAlone(t *testing.T) {
 	}
 }
 
+func TestErrorAdviceFixesKeylessRecordInCompactedTopic(t *testing.T) {
+	at := startBroker(t)
+	adm := admin(t, at)
+	if _, err := adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "rows"); err != nil {
+		t.Fatal(err)
+	}
+	table := &keyless{rows: numbered(5, rand.Text)}
+	table.rows[2].Key = plugin.Value{}
+	u := startWorker(t, at, nil, table.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
+	u.waitForStatus("c", "FAILED", "set its cleanup.policy=delete")
+	if _, err := adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("delete")}}, "rows"); err != nil {
+		t.Fatal(err)
+	}
+	u.want(204, "POST", "/connectors/c/tasks/0/restart", nil)
+	consume(t, at, "rows", 5)
+}
+
 func TestErrorAdviceFixesOversizedRecord(t *testing.T) {
 	at := startBroker(t)
 	table := &keyless{rows: numbered(30, rand.Text)}

@@ -60,6 +60,16 @@ func Common() []plugin.ConditionType {
 	}
 }
 
+// TopicInherited is raised by the worker, for the sources that declare [TopicInheritedType].
+const TopicInherited = "topic_inherited"
+
+// TopicInheritedType is declared by the sources whose topics hold the changes of tables.
+func TopicInheritedType() plugin.ConditionType {
+	return LastingAdvice(TopicInherited, "A new connector has begun to write to a topic that has the records of a deleted one, or of another program.",
+		"Copies keep the rows that were deleted while neither connector ran. If there are such copies, empty them and take a new snapshot. "+
+			"Then dismiss this condition. "+WithoutCascades)
+}
+
 // RemarkError is a [plugin.RemarkError] with which a transform also raises a condition.
 type RemarkError struct {
 	plugin.RemarkError

@@ -155,6 +155,16 @@ func (s *Statuses) Tasks(name string) []int { return slices.Sorted(maps.Keys(s.t
 // Topics returns the topics that a connector has used, sorted.
 func (s *Statuses) Topics(name string) []string { return slices.Sorted(maps.Keys(s.topics[name])) }
 
+// Users returns the connectors that have used a topic.
+func (s *Statuses) Users(topic string) (names []string) {
+	for name, topics := range s.topics {
+		if topics[topic] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // SetConnectorStatus returns the record that stores a connector's status.
 func SetConnectorStatus(name string, s Status) Record { return record(connectorStatus+name, s) }
 

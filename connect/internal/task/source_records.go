@@ -157,6 +157,10 @@ func (s *Source) reject(ctx context.Context, records []*kgo.Record, reasons map[
 			if s.DLQTopic != "" && r.Topic == s.DLQTopic {
 				return nil, fmt.Errorf("dead letter: %w; change that topic, or name another in errors.deadletterqueue.topic.name", reason)
 			}
+			if errors.Is(reason, kerr.InvalidRecord) && r.Key == nil {
+				reason = fmt.Errorf("%w; a compacted topic accepts no record without a key, such as that of a TRUNCATE or of a table "+
+					"without a primary key; set its cleanup.policy=delete, or leave such records out", reason)
+			}
 			f := unsendable(r, reason)
 			f.sent = true
 			if r, err = s.fail(ctx, f); err != nil {

@@ -3,14 +3,18 @@ package worker
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, values, own map[string]string, pipeline task.Pipeline, info plugin.Task, started func()) error {
@@ -43,6 +47,7 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
 		timeout = time.Duration(ms) * time.Millisecond
 	}
+	var isNew bool // the connector had no offsets when the task was opened
 	s := &task.Source{
 		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval, JoinFor: joinFor(values),
 		ID:      w.transactionalID(info.Connector, info.Number),
@@ -51,19 +56,59 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			if err := w.checkCurrent(ctx, info, own); err != nil {
 				return nil, err
 			}
-			if err := stores.refresh(ctx); err != nil { // read the offsets that the previous task committed
+			positions, err := stores.positions(ctx, info.Connector) // this reads the offsets that the previous task committed
+			if err != nil {
 				return nil, err
 			}
+			isNew = len(positions) == 0
 			return connector.Source(ctx, info)
 		},
 		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(info.Connector, p) },
 		Topic: func(ctx context.Context, topic string) error {
+			if isNew && topic != policy.DLQTopic && w.isInherited(ctx, connector, values, topic) {
+				found.Raise(plugin.TaskCondition{
+					Code: conditions.TopicInherited, Table: topic, Text: "The topic " + topic + " had records before this connector first wrote to it.",
+				})
+			}
 			w.trackTopic(topic, info)
 			return w.createSourceTopic(ctx, values, topic)
 		},
 		DeltaTopic: compaction.add,
 	}
 	return s.Run(ctx, started)
+}
+
+// isInherited reports whether a topic for the changes of a table has records that no existing connector has written. A connector keeps its
+// active topics when its offsets are reset, which is how users rebuild a copy.
+func (w *Worker) isInherited(ctx context.Context, connector *plugin.Connector, values map[string]string, topic string) bool {
+	if w.hasSource(topic) || !w.settings.flag("topic.tracking.enable") || !slices.Contains(connector.Conditions, conditions.TopicInheritedType()) {
+		return false
+	}
+	cl, done, err := w.admin(ctx, values)
+	if err != nil { // the task itself reports a cluster that it cannot use
+		return false
+	}
+	defer done()
+	if described, err := kafka.DescribeTopics(ctx, cl, []string{topic}); err != nil || len(described) == 0 || !kafka.Exists(&described[0]) {
+		return false
+	}
+	ends, _ := kadm.NewClient(cl).ListEndOffsets(ctx, topic) // a partition that fails has its own error
+	for _, end := range ends[topic] {
+		if end.Err == nil && end.Offset > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// hasSource reports whether a topic is an active topic of a source connector.
+func (w *Worker) hasSource(topic string) bool {
+	var users []string
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { users = s.Users(topic) })
+	return slices.ContainsFunc(users, func(name string) bool {
+		c, exists := w.state.connector(name)
+		return exists && w.kindOf(c.Config) != "sink"
+	})
 }
 
 // errReplaced stops a task whose configuration changed while it was starting. The worker is about to start its

@@ -71,6 +71,7 @@ func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
 			"If a copy has the rows of several tables, such as partitions, delete those of this one from it. Then dismiss this condition."),
 		conditions.Advice(signalsUnreadable, "The signal topic cannot be read, so signals have no effect.",
 			"Check signal.kafka.bootstrap.servers, the keys signal.consumer.*, and the ACL Read on the topic."),
+		conditions.TopicInheritedType(),
 	}, lossy.Types(rebuildForNewType), own)
 }
 
