@@ -54,6 +54,74 @@ func TestDropMattersOnlyWithDocuments(t *testing.T) {
 	}
 }
 
+func TestCappedCollections(t *testing.T) {
+	for name, c := range map[string]config{"plain": nil, "pipeline": {"pipeline": `[{$match: {"ns.coll": {$ne: "unwanted"}}}]`}} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.insert("kept", `{_id: 1}`)
+			f.insert("cut", fmt.Sprintf(`{_id: 1, text: %q}, {_id: 2, text: %[1]q}`, strings.Repeat("x", 3000)))
+			task := f.streaming(3, c)
+			f.run(`{create: "fresh", capped: true, size: 4096}`)
+			f.insert("fresh", `{_id: 1}`)
+			want(t, task, "fresh insert {_id: 1}")
+			if c != nil {
+				f.run(`{cloneCollectionAsCapped: "kept", toCollection: "unwanted", size: 4096}`)
+			}
+			f.run(`{convertToCapped: "kept", size: 4096}`)
+			f.run(`{convertToCapped: "cut", size: 4096}`)
+			f.run(`{cloneCollectionAsCapped: "kept", toCollection: "clone", size: 4096}`)
+			f.skipRecords(task)
+			wantNote(t, task, ".clone was created with documents", ".cut has not sent")
+			for _, equal := range []string{"kept", "fresh", "unwanted", "cut was renamed to " + f.Name() + ".cut at"} {
+				if strings.Contains(task.Backlog, equal) {
+					t.Errorf("%s\nnames %q", task.Backlog, equal)
+				}
+			}
+		})
+	}
+}
+
+func TestRenameThatIsUndone(t *testing.T) {
+	f := newFixture(t)
+	rename := func(from, to string) {
+		f.runIn("admin", `{renameCollection: "%s.%s", to: "%[1]s.%[3]s"}`, f.Name(), from, to)
+	}
+	for _, name := range []string{"slowly", "quickly", "changed", "intruder", "replaced"} {
+		f.insert(name, `{_id: 1}`)
+	}
+	task := f.streaming(5, nil)
+	rename("slowly", "slowly2")
+	f.skipRecords(task)
+	wantNote(t, task, ".slowly was renamed")
+	rename("slowly2", "slowly")
+	rename("quickly", "quickly2")
+	rename("quickly2", "quickly")
+	f.runIn("admin", `{renameCollection: "%s.intruder", to: "%[1]s.replaced", dropTarget: true}`, f.Name())
+	rename("replaced", "intruder")
+	rename("changed", "changed2")
+	f.insert("changed2", `{_id: 2}`)
+	rename("changed2", "changed")
+	f.run(`{cloneCollectionAsCapped: "changed", toCollection: "clone", size: 4096}`)
+	rename("clone", "clone2")
+	rename("clone2", "clone")
+	f.skipRecords(task)
+	wantNote(t, task, ".changed has not sent", ".replaced has not sent", ".clone ")
+	if strings.Contains(task.Backlog, "slowly") || strings.Contains(task.Backlog, "quickly") {
+		t.Error(task.Backlog)
+	}
+}
+
+func TestValueThatJSONChanges(t *testing.T) {
+	f := newFixture(t)
+	if _, err := f.Collection("c").InsertOne(t.Context(), map[string]any{"q": map[string]any{"$numberLong": "5"}}); err != nil {
+		t.Fatal(err)
+	}
+	wantNote(t, f.streaming(1, nil), ".c has a stored object", "output.format.value=bson")
+	if note := f.streaming(1, config{"output.format.value": "bson"}).Backlog; note != "" {
+		t.Error(note)
+	}
+}
+
 func TestTimeSeriesIsReported(t *testing.T) {
 	f := newFixture(t)
 	f.run(`{create: "readings", timeseries: {timeField: "at"}}`)

@@ -29,6 +29,7 @@ type Builder struct {
 	key, value                            encoder
 	documentOnly, tombstones, documentKey bool
 	keyFromEvent                          bool
+	writesJSON                            bool // values are JSON that is meant to be read back with all types
 	json                                  bsonjson.Format
 	text, bytes                           *plugin.Schema
 	valueSchema                           *plugin.Schema // nil unless all values have it
@@ -53,6 +54,7 @@ func NewBuilder(c plugin.Config) (b *Builder, err error) {
 	case "SimplifiedJson":
 		b.json = bsonjson.Simplified
 	}
+	b.writesJSON = c.String("output.format.value") == "json" && b.json != bsonjson.Simplified
 	if b.topics, err = newTopicNames(c); err != nil {
 		return nil, fmt.Errorf("topic.namespace.map: %w", err)
 	}
@@ -160,6 +162,17 @@ func (b *Builder) Record(event []byte) *plugin.Record {
 		r.Value = plugin.Value{Schema: b.text, Data: string(bsonjson.Legacy.AppendDocument(nil, value))}
 	}
 	return r
+}
+
+// Loss describes a value of an event that a reader of its record would get changed, or returns "".
+func (b *Builder) Loss(event []byte) string {
+	if !b.writesJSON {
+		return ""
+	}
+	if b.documentOnly {
+		event = documentOf(bsonjson.Field(event, "fullDocument"))
+	}
+	return bsonjson.Loss(event, b.scratch)
 }
 
 // lookupHeader returns the header that an update without a document needs if its value would mislead a reader, and otherwise nil.

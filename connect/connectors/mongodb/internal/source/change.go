@@ -12,17 +12,29 @@ import (
 type change struct {
 	token token
 	event []byte // as the pipeline has left it
-	// outline has the event's operationType, ns, to, documentKey and lsid as they were before the pipeline. It is nil if they are not needed.
+	// outline has the event's operationType, ns, to, documentKey, lsid and operationDescription.capped as they were before the pipeline.
+	// It is nil if they are not needed.
 	outline  []byte
 	uncopied bool // the snapshot is yet to read the document
 	moved    bool // the event is an insert in place of the delete from the old shard
+	hidden   bool // the event was only read for [source.gapsOf]
 }
 
 func (c *change) is(operation string) bool {
 	return string(bsonjson.Text(bsonjson.Field(c.outline, "operationType"))) == operation
 }
 
-func (c *change) removesCollection() bool { return c.is("drop") || c.is("rename") }
+// altersCollection reports whether the event is one that can add or remove documents without further events.
+func (c *change) altersCollection() bool {
+	operation := bsonjson.Text(bsonjson.Field(c.outline, "operationType"))
+	return string(operation) == "drop" || string(operation) == "rename" || string(operation) == "create"
+}
+
+func (c *change) isCapped() bool {
+	description, _ := bsonjson.Field(c.outline, "operationDescription").DocumentOK()
+	capped, _ := bsonjson.Field(description, "capped").BooleanOK()
+	return capped
+}
 
 // namespace returns the namespace in the field ns or to.
 func (c *change) namespace(field string) string { return namespaceIn(c.outline, field) }

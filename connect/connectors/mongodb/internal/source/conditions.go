@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
@@ -16,6 +17,7 @@ const (
 	snapshotAbandoned  = "snapshot_abandoned"
 	collectionDropped  = "collection_dropped"
 	collectionRenamed  = "collection_renamed"
+	collectionCloned   = "collection_cloned"
 	changesRepeated    = "changes_repeated"
 	deletedUnsent      = "deleted_unsent"
 	restoreUnverified  = "restore_unverified"
@@ -44,6 +46,9 @@ func conditionTypes(connector string) []plugin.ConditionType {
 		differs(snapshotAbandoned, "startup.mode was changed during the snapshot."),
 		differs(collectionDropped, "A collection with documents was dropped, which sends no deletes."),
 		differs(collectionRenamed, "A collection with documents was renamed or replaced, which sends no deletes or inserts."),
+		differs(collectionCloned, "cloneCollectionAsCapped has created a collection with documents, which sends no inserts."),
+		conditions.DataDiffers(lossy.ValueChanged, `A document has a value that JSON cannot hold: invalid UTF-8, or a stored object such as {"$date": 1}.`,
+			"Set output.format.value=bson, with ByteArrayConverter in the source and its sinks. Then "+again),
 		{
 			Code: changesRepeated, Severity: plugin.Advice, Lasting: true,
 			Doc:    "A snapshot could not read a collection at the time that it needed, so it repeats changes that were sent as events.",
@@ -68,6 +73,7 @@ func conditionTypes(connector string) []plugin.ConditionType {
 		conditions.Advice(timeSeriesOmitted, "The scope has a time series, for which MongoDB sends no change events.",
 			"Copy it in another way, such as mongodump. A pipeline that names the wanted collections ends this condition."),
 		client.OptionIgnored(),
+		conditions.TopicInheritedType(),
 	}
 }
 

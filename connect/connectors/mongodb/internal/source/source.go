@@ -8,7 +8,8 @@
 //	omitted.go     documents that are deleted before the snapshot reaches them
 //	continuity.go  lost history and restored servers
 //	lastevent.go   the search for an event by which to recognize the server
-//	gaps.go        drops and renames
+//	gaps.go        drops, renames and clones
+//	evidence.go    the queries that tell whether those matter
 //	conditions.go  what the status may say
 //	doctor.go      the checks of the server and the user
 package source
@@ -24,6 +25,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
@@ -67,6 +69,10 @@ type source struct {
 	scratch          []byte
 	marked           []byte          // the field ns of the last record
 	deltaTopics      map[string]bool // those that have received an update without its document
+	// renames has the cause of each condition collection_renamed, by namespace. It is nil if there are several, or it precedes this task.
+	renames       map[string]*rename
+	createdCapped map[string]bool // the namespaces that may be clones
+	changedValues map[string]bool // the namespaces for which this task has raised value_changed
 
 	out     []*plugin.Record // the next batch
 	behind  bool
@@ -96,7 +102,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s := &source{
 		settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}, deltaTopics: map[string]bool{},
-		conditions: conditions.Of(&t, conditionTypes(t.Connector)), waits: true,
+		conditions: conditions.Of(&t, conditionTypes(t.Connector)), waits: true, createdCapped: map[string]bool{}, changedValues: map[string]bool{},
 	}
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
@@ -240,6 +246,12 @@ func (s *source) send(event []byte) *plugin.Record {
 		return nil
 	}
 	s.out, s.unsent = append(s.out, r), false
+	if what := s.records.Loss(event); what != "" {
+		if name := namespaceIn(event, "ns"); !s.changedValues[name] {
+			s.changedValues[name] = true
+			s.conditions.Raise(plugin.TaskCondition{Code: lossy.ValueChanged, Table: name, Text: name + " has " + what + "."})
+		}
+	}
 	if s.allSent() {
 		return r
 	}

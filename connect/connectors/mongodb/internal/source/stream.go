@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
-	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -48,7 +47,11 @@ func matchOperations(names ...string) bson.D {
 func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration) *cursor {
 	pipeline := append(slices.Clone(s.pipeline), stage(splitStage, bson.D{}))
 	if !s.expanded {
-		pipeline = slices.Insert(pipeline, 0, any(matchOperations("insert", "update", "replace", "delete", "drop", "rename", "dropDatabase")))
+		operations := []string{"insert", "update", "replace", "delete", "drop", "rename", "dropDatabase"}
+		if len(s.pipeline) == 0 { // the events are their own outlines
+			operations = append(operations, "create")
+		}
+		pipeline = slices.Insert(pipeline, 0, any(matchOperations(operations...)))
 	}
 	c := s.newCursor(cl, from, wait, pipeline...)
 	if s.postImages != "" {
@@ -64,15 +67,16 @@ func (s *settings) eventCursor(cl *client.Client, from token, wait time.Duration
 }
 
 // openStreams opens the events at the position. A pipeline may remove or change anything but their tokens, so a second stream
-// then has the outlines: of drops and renames, or of all events.
+// then has the outlines: of the events about collections, or of all events.
 func (s *source) openStreams() {
 	s.closeStreams()
-	wait, outline := briefWait, []any{stage("$project", bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1})}
+	fields := bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1, "operationDescription.capped": 1}
+	wait, outline := briefWait, []any{stage("$project", fields)}
 	if s.copied == nil {
 		wait = idleWait
 	}
 	if !s.needsAllOutlines() {
-		outline = []any{matchOperations("drop", "rename")}
+		outline = []any{matchOperations("drop", "rename", "create")}
 	}
 	if s.events = s.eventCursor(s.client, s.position, wait); len(s.pipeline) > 0 {
 		s.outlines = s.newCursor(s.client, s.position, briefWait, outline...)
@@ -106,27 +110,27 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		if ahead {
 			s.reportRepeats(c.namespace("ns"), " has changes that were sent before the inserts that include them, because the snapshot could not keep its first time.")
 		}
-		if !c.uncopied || ahead {
+		switch {
+		case c.hidden:
+		case !c.uncopied || ahead:
 			s.sendEvent(c.event)
-		} else if s.omitsEvents() {
+		case s.omitsEvents():
 			s.omit(c)
 		}
 		s.lastEvent = c.token.time()
 	}
-	for _, gap := range found {
-		s.conditions.Raise(gap)
-	}
+	s.reportGaps(found)
 	s.position = s.events.position
 	return reached, nil
 }
 
 // examine marks or replaces the changes that cannot be sent as they are, and returns the gaps up to the position of the events.
-func (s *source) examine(ctx context.Context, changes []change) (_ []plugin.TaskCondition, err error) {
-	var removals []change
+func (s *source) examine(ctx context.Context, changes []change) (_ []gap, err error) {
+	var alterations []change
 	if s.outlines == nil {
-		removals = useEventsAsOutlines(changes)
+		alterations = s.useEventsAsOutlines(changes)
 	} else {
-		removals, err = s.readOutlines(ctx, changes)
+		alterations, err = s.readOutlines(ctx, changes)
 	}
 	if err == nil && s.copied != nil {
 		err = s.markUncopied(ctx, changes)
@@ -137,7 +141,7 @@ func (s *source) examine(ctx context.Context, changes []change) (_ []plugin.Task
 	if err != nil {
 		return nil, err
 	}
-	return s.gapsOf(ctx, removals, changes)
+	return s.gapsOf(ctx, alterations, changes)
 }
 
 // takeChanges waits for events, and returns those that the server has sent at once.
@@ -169,22 +173,23 @@ func (s *source) hasScanned(c *cursor, limit clusterTime) bool {
 }
 
 // useEventsAsOutlines is readOutlines without a pipeline.
-func useEventsAsOutlines(changes []change) (removals []change) {
+func (s *source) useEventsAsOutlines(changes []change) (alterations []change) {
 	for i := range changes {
-		if changes[i].outline = changes[i].event; changes[i].removesCollection() {
-			removals = append(removals, changes[i])
+		c := &changes[i]
+		if c.outline = c.event; c.altersCollection() {
+			alterations, c.hidden = append(alterations, *c), !s.expanded && c.is("create")
 		}
 	}
-	return removals
+	return alterations
 }
 
-// readOutlines sets the outlines of changes, and returns the drops and renames up to the position of the events.
-func (s *source) readOutlines(ctx context.Context, changes []change) (removals []change, err error) {
+// readOutlines sets the outlines of changes, and returns the events about collections up to the position of the events.
+func (s *source) readOutlines(ctx context.Context, changes []change) (alterations []change, err error) {
 	end := s.events.position
 	for end.after(s.outlines.position) && (s.outlines.buffered() || s.outlines.scanned < end.time() || s.needsAllOutlines() && len(changes) > 0) {
 		next, err := s.outlines.peek(ctx)
 		if err != nil || next != nil && next.token.after(end) {
-			return removals, err
+			return alterations, err
 		}
 		if next == nil {
 			continue
@@ -197,11 +202,11 @@ func (s *source) readOutlines(ctx context.Context, changes []change) (removals [
 			}
 			changes = changes[1:]
 		}
-		if o.removesCollection() {
-			removals = append(removals, o)
+		if o.altersCollection() {
+			alterations = append(alterations, o)
 		}
 	}
-	return removals, nil
+	return alterations, nil
 }
 
 func (s *source) sendEvent(event []byte) {
