@@ -45,9 +45,10 @@ func findLoss(document []byte) (loss string) {
 	return ""
 }
 
+// looksWrapped reports whether a stored object is read back as another type. A DBRef, which is common, never is.
 func looksWrapped(v bsoncore.Value) bool {
 	const firstName = 5 // after the length and a type
-	if len(v.Data) <= firstName || v.Data[firstName] != '$' || bytes.HasPrefix(v.Data[firstName:], []byte("$ref\x00")) { // a DBRef
+	if len(v.Data) <= firstName || v.Data[firstName] != '$' || bytes.HasPrefix(v.Data[firstName:], []byte("$ref\x00")) {
 		return false
 	}
 	read, err := ParseValue(Legacy.AppendValue(nil, v))

@@ -9,9 +9,15 @@ import (
 
 func TestLossFindsWhatIsNotReadBack(t *testing.T) {
 	for _, value := range []any{
-		"$date", "caf\xe9", "\uFFFD", int64(5), bson.DateTime(1), []byte("$oid\xff"), bson.M{}, bson.M{"\xff": 1},
-		bson.M{"$numberLong": "5"}, bson.M{"$numberLong": "five"}, bson.A{bson.M{"a": bson.M{"$date": 1}}}, bson.M{"$gt": 1},
-		bson.D{{Key: "$ref", Value: "orders"}, {Key: "$id", Value: 1}}, bson.D{{Key: "$regex", Value: "a"}, {Key: "$options", Value: "i"}},
+		"$date", "caf\xe9", "\uFFFD", int64(5), bson.DateTime(1), []byte("$oid\xff"),
+		bson.M{},
+		bson.M{"\xff": 1},
+		bson.M{"$numberLong": "5"},
+		bson.M{"$numberLong": "five"},
+		bson.A{bson.M{"a": bson.M{"$date": 1}}},
+		bson.M{"$gt": 1},
+		bson.D{{Key: "$ref", Value: "orders"}, {Key: "$id", Value: 1}},
+		bson.D{{Key: "$regex", Value: "a"}, {Key: "$options", Value: "i"}},
 	} {
 		document, err := bson.Marshal(bson.M{"v": value})
 		if err != nil {
