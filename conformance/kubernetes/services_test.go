@@ -29,6 +29,7 @@ func TestChartRunsServices(t *testing.T) {
 			s.useRegistry()
 			s.useConnect()
 			s.useBackup()
+			s.useDeadLetters()
 			s.useConsole()
 			if s.secure {
 				s.refuseStrangers()
@@ -103,6 +104,17 @@ func (s services) useBackup() {
 	eventuallyPrints(s.t, s.shell("weir-backup-0"), "", "weir", "backup", "verify", "/data/backup")
 }
 
+// useDeadLetters scrapes the metric that only this service has.
+func (s services) useDeadLetters() {
+	eventually(s.t, "the lag of the app", func(ctx context.Context) error {
+		out, err := s.get(ctx, "weir-dlq", 8085, "/metrics", "")
+		if err == nil && !strings.Contains(out, `kafka_consumergroup_lag{consumergroup="counter"`) {
+			err = fmt.Errorf("no lag in %s", out)
+		}
+		return err
+	})
+}
+
 // useConsole reads a page of the console for each component that the chart tells it about.
 func (s services) useConsole() {
 	password := s.adminPassword()
@@ -157,7 +169,7 @@ func (s services) refuseStrangers() {
 		path string
 	}{
 		"weir-connect": {8083, "/connectors"}, "weir-registry": {8081, "/subjects"},
-		"weir-console": {8080, "/api/topics"}, "weir-app-counter": {8090, "/apps/counter/stores"},
+		"weir-console": {8080, "/api/topics"}, "weir-app-counter": {8090, "/apps/counter/stores"}, "weir-dlq": {8085, "/api/letters"},
 	} {
 		_, err := s.get(ctx, service, at.port, at.path, "")
 		s.refused(err, "401")

@@ -5,6 +5,8 @@ registry:
   enabled: true
 console:
   enabled: true
+dlq:
+  enabled: true
 backup:
   enabled: true
   args: [--interval=5s]

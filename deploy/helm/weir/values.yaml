@@ -69,7 +69,7 @@ broker:
   # An admission policy refuses to remove brokers with kubectl. Installing it needs permissions on the whole Kubernetes cluster.
   scaleGuard: true
 
-# The three HTTP services take hosts: further names under which they are called, such as that of an Ingress.
+# The four HTTP services take hosts: further names under which they are called, such as that of an Ingress.
 connect:
   enabled: false
   replicas: 2
@@ -90,6 +90,13 @@ console:
   replicas: 1
   hosts: []
   # Further flags of weir console, such as --read-only.
+  args: []
+
+# The page for dead letters. Its metrics feed the alert rules for dead letters and for the lag of consumer groups.
+dlq:
+  enabled: false
+  hosts: []
+  # Further arguments of weir dlq serve, such as topics.
   args: []
 
 backup:

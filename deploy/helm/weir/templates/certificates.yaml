@@ -19,7 +19,7 @@ data:
   ca.key: {{ b64enc $ca.Key }}
 
 {{- /* Each identity has its own key, so that an app cannot pose as a broker. */}}
-{{- $components := dict "broker" (list "broker") "services" (list "connect" "registry" "console") }}
+{{- $components := dict "broker" (list "broker") "services" (list "connect" "registry" "console" "dlq") }}
 {{- range $name, $_ := .Values.apps }}{{ $_ := set $components (print "app-" $name) (list (print "app-" $name)) }}{{ end }}
 {{- range $identity, $covered := $components }}
 {{- $hosts := list "localhost" }}

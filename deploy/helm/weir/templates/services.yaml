@@ -40,6 +40,15 @@
 ) }}
 {{- end }}
 
+{{- if .Values.dlq.enabled }}
+{{- $args := list "dlq" "serve" "--listen" (print $scheme "://0.0.0.0:8085") "--host" (include "weir.hosts" (list . "dlq")) }}
+{{- if .Values.registry.enabled }}{{ $args = concat $args (list "--registry" $registry) }}{{ end }}
+{{- include "weir.workload" (dict
+  "root" . "component" "dlq" "values" .Values.dlq "identity" "services" "args" (concat $args $login)
+  "ports" (dict "http" 8085) "scheme" $scheme
+) }}
+{{- end }}
+
 {{- if .Values.backup.enabled }}
 {{- $location := .Values.backup.location }}
 {{- include "weir.workload" (dict
