@@ -124,7 +124,7 @@ func TestStatsReportLag(t *testing.T) {
 func TestAgeFollowsTheOldestUnfinishedRecord(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
-	waited := []time.Duration{2 * time.Hour, time.Hour}
+	waited := []time.Duration{2 * time.Hour, time.Hour, -time.Minute}
 	for _, d := range waited {
 		if err := c.cl.ProduceSync(t.Context(), &Record{Topic: "in", Key: []byte("k"), Timestamp: time.Now().Add(-d)}).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -137,7 +137,7 @@ func TestAgeFollowsTheOldestUnfinishedRecord(t *testing.T) {
 		return nil
 	})
 	for _, want := range waited {
-		c.until("the age is that of the record in the handler", func() bool { return r.Stats().Age.Truncate(time.Hour) == want })
+		c.until("the age is that of the record in the handler", func() bool { return r.Stats().Age.Truncate(time.Hour) == max(0, want) })
 		first := r.Stats().Age
 		c.until("the age grows", func() bool { return r.Stats().Age > first })
 		release <- true

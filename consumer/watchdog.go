@@ -140,7 +140,7 @@ type Stats struct {
 	// CaughtUp estimates when the lag will reach zero at these rates. It is zero if there is no lag or the lag is growing.
 	CaughtUp time.Time
 	// Age is the time since the timestamp of the oldest record that is not done. It is zero if the member has caught up.
-	// A record that waits in the delay topics does not count.
+	// It is at least Longest, since a timestamp may be in the future. A record that waits in the delay topics does not count.
 	Age time.Duration
 
 	InMemory int           // records that were read and are not done
@@ -168,6 +168,6 @@ func (s *session) stats() Stats {
 		Partitions: len(s.flow.Partitions()), Lag: lag, Handled: s.flow.Handled() - s.retried - s.deadLettered, Retried: s.retried,
 		Dead:     s.deadLettered,
 		Arriving: s.rates.Arriving, Handling: s.rates.Handling, CaughtUp: s.rates.CaughtUp(now, lag),
-		InMemory: s.flow.Records(), Longest: s.longest, Age: age,
+		InMemory: s.flow.Records(), Longest: s.longest, Age: max(age, s.longest),
 	}
 }
