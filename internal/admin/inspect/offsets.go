@@ -56,22 +56,25 @@ var ErrNoCommits = errors.New("has no committed offsets")
 // ErrPartitionSyntax is wrapped by the error for a topic whose partition is not a number.
 var ErrPartitionSyntax = errors.New("want a topic, or a topic and its partitions, such as orders:0,2")
 
-// parseSelection returns the partitions of each topic, or nil for all. Kafka's orders:0,2 arrives split at its commas, so a number after
-// a partition is another partition.
-func parseSelection(items []string) (map[string][]int32, error) {
-	selected, whole, last := map[string][]int32{}, []string(nil), ""
-	for _, item := range items {
-		topic, number, hasPartition := strings.Cut(item, ":")
-		if !hasPartition {
-			topic, number = last, item
-		}
-		switch n, err := strconv.ParseUint(number, 10, 31); {
-		case err == nil && topic != "":
-			selected[topic], last = append(selected[topic], int32(n)), topic
-		case hasPartition:
-			return nil, fmt.Errorf("%s: %w", item, ErrPartitionSyntax)
-		default:
-			whole, last = append(whole, item), ""
+// parseSelection returns the partitions of each topic, or nil for all. Within a list, a number after a partition is another partition,
+// as in Kafka's orders:0,2.
+func parseSelection(lists []string) (map[string][]int32, error) {
+	selected, whole := map[string][]int32{}, []string(nil)
+	for _, list := range lists {
+		var last string
+		for item := range strings.SplitSeq(list, ",") {
+			topic, number, hasPartition := strings.Cut(item, ":")
+			if !hasPartition {
+				topic, number = last, item
+			}
+			switch n, err := strconv.ParseUint(number, 10, 31); {
+			case err == nil && topic != "":
+				selected[topic], last = append(selected[topic], int32(n)), topic
+			case hasPartition || item == "": // an unset shell variable must not select all topics
+				return nil, fmt.Errorf("%q: %w", item, ErrPartitionSyntax)
+			default:
+				whole, last = append(whole, item), ""
+			}
 		}
 	}
 	for _, topic := range whole {
@@ -80,8 +83,8 @@ func parseSelection(items []string) (map[string][]int32, error) {
 	return selected, nil
 }
 
-// ResetTarget returns the offsets to reset a group to. An item of selection is TOPIC or TOPIC:PARTITION. Without any, it selects all topics
-// that the group has commits for.
+// ResetTarget returns the offsets to reset a group to. An item of selection lists TOPIC or TOPIC:PARTITION, with commas. Without any, it
+// selects all topics that the group has commits for.
 func ResetTarget(ctx context.Context, adm *kadm.Client, name string, selection []string, to Position) (kadm.Offsets, error) {
 	selected, err := parseSelection(selection)
 	if err != nil {

@@ -108,17 +108,22 @@ func groupReset(c *cli.CLI) *cobra.Command {
 					return err
 				}
 				warnOfTypo(cmd.Context(), c, client, groups[0])
-				if err := printReset(c, target, execute); err != nil || !execute {
+				switch {
+				case !execute:
+					warnOfMembers(cmd.Context(), c, client, groups[0])
+				case share || willBeShareGroup(cmd.Context(), client, groups[0]):
+					err = kafka.ResetShareOffsets(cmd.Context(), adm, groups[0], target)
+				default:
+					err = kafka.ResetOffsets(cmd.Context(), adm, groups[0], target)
+				}
+				if err != nil {
 					return err
 				}
-				if share || willBeShareGroup(cmd.Context(), client, groups[0]) {
-					return kafka.ResetShareOffsets(cmd.Context(), adm, groups[0], target)
-				}
-				return kafka.ResetOffsets(cmd.Context(), adm, groups[0], target)
+				return printReset(c, target, execute)
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics, or partitions as in orders:0,2 (default: every topic with committed offsets)")
+	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "only these topics, or partitions as in orders:0,2 (default: every topic with committed offsets)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+inspect.TimeForms)
 	cmd.Flags().BoolVar(&execute, "execute", false, "apply the reset; otherwise it is a dry run")
 	cmd.Flags().BoolVar(&share, "share", false, "create a missing group as a share group; implied if it has share.* configs")
@@ -131,6 +136,13 @@ func groupReset(c *cli.CLI) *cobra.Command {
 // warnOfTypo is for the commands that also accept a group that does not exist yet.
 func warnOfTypo(ctx context.Context, c *cli.CLI, client *kgo.Client, group string) {
 	c.WarnOfTypo("group", group, inspect.GroupHint(ctx, kadm.NewClient(client), group))
+}
+
+// warnOfMembers tells a dry run that the reset would be refused.
+func warnOfMembers(ctx context.Context, c *cli.CLI, client *kgo.Client, group string) {
+	if described, err := inspect.DescribeGroups(ctx, client, group); err == nil && described[0].Members > 0 {
+		c.Noticef("group %s has members; stop them before you add --execute\n", group)
+	}
 }
 
 type resetRow struct {
