@@ -30,6 +30,7 @@ type starter func(*cli.CLI, cli.Embedding) (cli.Service, error)
 
 // embeddedService is a service that runs in a broker's process. It connects to the broker like any other client.
 type embeddedService struct {
+	flag   string // that sets its address
 	start  starter
 	listen string
 	// optionalAPI is set if the service is useful without its REST API. A port that is in use is then only a warning, so that
@@ -40,8 +41,11 @@ type embeddedService struct {
 func (s embeddedService) open(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	e.Listen = s.listen
 	service, err := s.start(c, e)
-	if !s.optionalAPI || !errors.Is(err, syscall.EADDRINUSE) {
+	switch {
+	case !errors.Is(err, syscall.EADDRINUSE):
 		return service, err
+	case !s.optionalAPI: // the service's own error names its key, which is not how the user has chosen the port
+		return service, fmt.Errorf("%s: %w; choose another port with %s", s.listen, syscall.EADDRINUSE, s.flag)
 	}
 	e.Log.Warn("running an embedded service without its REST API: the port is in use", slog.String("address", s.listen))
 	e.Listen = ""
@@ -75,12 +79,12 @@ func (a addresses) start(ctx context.Context, c *cli.CLI, group *errgroup.Group,
 		embeddedService
 		into *cli.Service
 	}{
-		{embeddedService{registry.Embedded, a.registry, false}, &e.Services.Registry},
-		{embeddedService{connect.Embedded, a.connect, a.connect == connect.Address}, &e.Services.Connect},
-		{embeddedService{a.withRegistry(dlq.Embedded), a.dlq, false}, &e.Services.DeadLetters},
-		{embeddedService{delay.Embedded, a.delay, a.delay == delay.Address}, &e.Services.Delay},
-		{embeddedService{mirror.Embedded, a.mirror, a.mirror == mirror.Address}, new(cli.Service)},
-		{embeddedService{a.withRegistry(console.Embedded), a.console, false}, &e.Services.Console},
+		{embeddedService{"--registry-listen", registry.Embedded, a.registry, false}, &e.Services.Registry},
+		{embeddedService{"--connect-listen", connect.Embedded, a.connect, a.connect == connect.Address}, &e.Services.Connect},
+		{embeddedService{"--dlq-listen", a.withRegistry(dlq.Embedded), a.dlq, false}, &e.Services.DeadLetters},
+		{embeddedService{"--delay-listen", delay.Embedded, a.delay, a.delay == delay.Address}, &e.Services.Delay},
+		{embeddedService{"--mirror-listen", mirror.Embedded, a.mirror, a.mirror == mirror.Address}, new(cli.Service)},
+		{embeddedService{"--console-listen", a.withRegistry(console.Embedded), a.console, false}, &e.Services.Console},
 	} {
 		if s.listen == "" {
 			continue

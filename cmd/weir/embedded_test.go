@@ -20,7 +20,7 @@ func TestEmbeddedServiceRunsIfPortIsInUse(t *testing.T) {
 	}
 	defer taken.Close()
 	addr := taken.Addr().String()
-	for name, service := range map[string]embeddedService{"connect": {connect.Embedded, addr, true}, "delay": {delay.Embedded, addr, true}} {
+	for name, service := range map[string]embeddedService{"connect": {"", connect.Embedded, addr, true}, "delay": {"", delay.Embedded, addr, true}} {
 		var output strings.Builder
 		opened, err := service.open(&cli.CLI{Streams: cli.Streams{Err: &output}}, cli.Embedding{
 			Properties: map[string]string{"bootstrap.servers": addr}, Log: slog.New(slog.NewTextHandler(&output, nil)),
@@ -69,7 +69,7 @@ func TestListenFlagsStartTheirServices(t *testing.T) {
 		args := []string{"server", "--data", t.TempDir(), "--listen=127.0.0.1:0", "--admin=", "--" + service + "-listen", taken.Addr().String()}
 		output := &testkit.LogBuffer{}
 		code := cli.Run(t.Context(), args, cli.Streams{Out: output, Err: output}, commands)
-		if code != 1 || !strings.Contains(output.String(), taken.Addr().String()) {
+		if code != 1 || !strings.Contains(output.String(), taken.Addr().String()+": address already in use; choose another port with --"+service) {
 			t.Errorf("%s: exit code %d: %s", service, code, output)
 		}
 	}
