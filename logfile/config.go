@@ -35,8 +35,8 @@ type Config struct {
 	// Rate limits the records per second. 0 means no limit.
 	Rate int
 
-	// OnWarning receives a message about each file that cannot be read, possible gaps and double counts, and the first invalid line
-	// of each followed log, or of any other input. The default logs it with slog.Default().
+	// OnWarning receives a message about each file that cannot be read, possible gaps and double counts, an outage of the brokers,
+	// and the first invalid line of each followed log, or of any other input. The default logs it with slog.Default().
 	OnWarning func(message string)
 	// OnStatus, if set, is called after each poll of followed files, and at the end of any other input.
 	OnStatus func(Status)

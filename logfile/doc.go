@@ -13,7 +13,7 @@
 // # Following files
 //
 // A shipper reads each file from its start, and then looks for new lines and new files five times a second. Files that were rotated before
-// the first run are read only if a path names them, as "app.log*" does, or through [Config.Backfill].
+// the first run are read only if a path of that run names them, as "app.log*" does, or through [Config.Backfill].
 //
 //   - A log that is renamed is still read, beside the new one. One that is deleted, or gets an unrelated name, is read until it has been
 //     idle for a minute.
@@ -23,6 +23,8 @@
 //   - A log that got another name during a stop is found by its text. A file that is named like it, such as app_0302.log after
 //     app_0301.log, is read and reported as an "extra file" if its times lie between the log's last and the current file's first. Any other
 //     file that may lie in between is a "possible gap".
+//   - If a symbolic link has moved on during a stop, as with cronolog, the files in between are read if their paths differ from its targets
+//     only in numbers. Otherwise there is a "possible gap".
 //   - A log that was truncated or deleted during a stop and has no copy, or was compressed with anything but gzip, is a "possible gap".
 //   - A log that is trimmed or edited, as with tail or sed -i, is read from after the last counted lines, with a report of the "skipped
 //     lines". If those lines are gone or changed, older ones count again, as a "possible double count".
@@ -45,7 +47,8 @@
 // # How a log is recognized
 //
 // A log is recognized by its first KiB and by the KiB before its position, so names, inodes and first lines may repeat. A file with a rotated
-// name that has only the start of another log of that name is taken for its copy, with a warning if a path is its exact name.
+// name that has only the start of another log of that name is taken for its copy, with a warning if both still exist after a minute.
+// Files with different dates in their names are different logs.
 //
 // Health checks put equal lines into different logs, so lines are skipped only in a file that has taken another log's place:
 //

@@ -12,8 +12,10 @@ import (
 	"github.com/weirstream/weir/logfile/internal/lines"
 )
 
-// maxRecords limits a transaction of followed files.
-const maxRecords = 20_000
+const (
+	maxRecords = 20_000           // limits a transaction of followed files
+	outageWait = 10 * time.Second // a transaction that takes longer is reported
+)
 
 // Shipper sends the lines of its input to a topic. Its methods must not be called concurrently.
 type Shipper struct {
@@ -138,11 +140,26 @@ func (s *Shipper) sendPoll(ctx context.Context, p *producer, logs *files.Followe
 	if err != nil || len(positions) == 0 {
 		return err
 	}
+	defer s.warnAfter(outageWait, "the brokers have not accepted the last lines yet; the files are not read until they do")()
 	for _, r := range records {
 		p.send(ctx, r)
 		pace.wait(ctx)
 	}
 	return p.commit(ctx, positions)
+}
+
+// warnAfter gives a warning unless stop is called in time. stop waits for it, so that callbacks never overlap.
+func (s *Shipper) warnAfter(wait time.Duration, message string) (stop func()) {
+	done := make(chan struct{})
+	timer := time.AfterFunc(wait, func() {
+		defer close(done)
+		s.config.OnWarning(message)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-done
+		}
+	}
 }
 
 // sendText sends a snapshot from its saved position, or a stream.

@@ -68,7 +68,7 @@ func (t *Follower) poll(now time.Time, limit int) (records []lines.Record, posit
 	known := t.problems
 	t.problems = map[string]bool{}
 	// A copy is complete before its original is truncated or deleted. In this order, a log that has lost its file finds the copy.
-	t.verify()
+	t.verify(now)
 	paused := t.resumed && now.Sub(t.polled) > stall
 	t.discover(now, paused)
 	if !t.resumed && t.backfill != nil {
@@ -113,13 +113,18 @@ func (t *Follower) warn(path string, err error) {
 }
 
 // verify takes the logs from the files that no longer have them.
-func (t *Follower) verify() {
+func (t *Follower) verify(now time.Time) {
 	for _, f := range slices.Clone(t.files) {
-		if err := f.refresh(); err != nil {
+		size := f.info.Size()
+		switch err := f.refresh(); {
+		case err != nil:
 			t.warn(f.path, err)
 			t.drop(f)
-		} else if f.log != nil && (f.log.Offset == 0 || !f.continues(&f.log.position)) {
+		case f.log == nil:
+		case f.log.Offset == 0 || !f.continues(&f.log.position):
 			t.release(f)
+		case f.role == rotated && f.log.Began == f.path && isRotated(f.path) && f.gz == nil && f.info.Size() > size:
+			t.report(&t.Notices, now, "extra file", f.path+" is counted as a rotated file by its name, but it grows, so it may be another log")
 		}
 	}
 }
@@ -136,6 +141,7 @@ func (t *Follower) discover(now time.Time, paused bool) {
 		}
 		found = append(found, more...)
 	}
+	t.followLinks(found, now, paused)
 	found = append(found, t.strays(paused)...)
 	slices.SortStableFunc(found, func(a, b candidate) int { return cmp.Compare(a.role, b.role) })
 	seen := map[*file]bool{}
@@ -169,11 +175,11 @@ func (t *Follower) strays(paused bool) (found []candidate) {
 	for _, dir := range slices.Compact(dirs) {
 		entries, _ := readDir(dir) // the patterns report errors
 		for _, e := range entries {
-			found = append(found, candidate{filepath.Join(dir, e.Name()), stray})
+			found = append(found, candidate{path: filepath.Join(dir, e.Name()), role: stray})
 		}
 	}
 	for _, path := range t.Between {
-		found = append(found, candidate{path, rotated})
+		found = append(found, candidate{path: path, role: rotated})
 	}
 	return found
 }
@@ -248,7 +254,7 @@ func (t *Follower) peek(l *log, now time.Time) (ok bool) {
 	if err != nil && !errors.Is(err, errTruncated) {
 		t.warn(l.file.path, err)
 	}
-	l.drained = now
+	l.drained, l.waits = now, !l.unpacked() && l.Offset < l.file.length()
 	if ok || err != nil {
 		l.drained = time.Time{}
 	}

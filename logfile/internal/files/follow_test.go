@@ -415,3 +415,85 @@ func TestCheckAcceptsLogsThatAreStarting(t *testing.T) {
 		}
 	}
 }
+
+// values returns the records of a reader of whole lines, sorted.
+func (r *reader) values() string {
+	r.catchUp()
+	var all []string
+	for _, v := range r.views {
+		all = append(all, string(v.Value))
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+func TestEqualFilesOfTwoDaysBothCount(t *testing.T) {
+	for first, second := range map[string]string{
+		"job-2026-03-01.log": "job-2026-03-02.log", "job.log.20260301": "job.log.20260302.gz", "10.0.0.1.log": "10.0.0.2.log",
+	} {
+		dir := filepath.Dir(write(t, first, "a\nb\n"))
+		r := newReader(t, filepath.Join(dir, "*"))
+		r.format = wholeLines
+		r.catchUp()
+		appendTo(t, filepath.Join(dir, first+".gz"), gzipped(t, "a\nb\n"))
+		if filepath.Ext(second) == ".gz" {
+			appendTo(t, filepath.Join(dir, second), gzipped(t, "a\n"))
+		} else {
+			appendTo(t, filepath.Join(dir, second), "a\n")
+		}
+		if got := r.values(); got != "a a b" {
+			t.Errorf("%s: got %q", second, got)
+		}
+	}
+}
+
+func TestLastingCopyIsReported(t *testing.T) {
+	path := write(t, "app.log", "a\n")
+	r := newReader(t, path)
+	r.format = wholeLines
+	r.catchUp()
+	appendTo(t, path+".1", "a\n")
+	r.catchUp()
+	r.expectMessages()
+	r.now = r.now.Add(quiet)
+	r.catchUp()
+	r.expectMessages("app.log.1: not read: it seems to be a copy")
+}
+
+func TestHeaderAfterARotationIsNoDoubleCount(t *testing.T) {
+	path := write(t, "app.log", "id\n1\n")
+	r := newReader(t, path)
+	r.format = wholeLines
+	r.catchUp()
+	must(t, os.Rename(path, path+".1"))
+	appendTo(t, path, "id\n")
+	if got := r.values(); got != "1 id id" {
+		t.Errorf("got %q", got)
+	}
+	r.expectMessages()
+}
+
+func TestNeighborWithARotatedNameIsReported(t *testing.T) {
+	path := write(t, "app.log", requests(0, 5))
+	r := newReader(t, path)
+	r.catchUp()
+	for i := range 2 {
+		appendTo(t, filepath.Join(filepath.Dir(path), "app.2.log"), requests(10+i, 11+i))
+		r.catchUp()
+	}
+	r.expectNotice("app.2.log is counted as a rotated file")
+}
+
+func TestUnfinishedLineWaits(t *testing.T) {
+	path := write(t, "app.log", "10%\r50%\r")
+	r := newReader(t, path)
+	r.format = wholeLines
+	r.catchUp()
+	appendTo(t, path, "done\nlast")
+	if got := r.values(); got != "10%\r50%\rdone" {
+		t.Errorf("got %q", got)
+	}
+	must(t, os.Truncate(path, 0))
+	r.catchUp()
+	r.expectWarnings("before its line 2 was complete")
+}

@@ -42,13 +42,15 @@ func (t *Follower) identify(now time.Time) {
 	}
 }
 
-// warnOfCopy reports an input that is left out as a copy, since it may be another server's log. The copies that rotation makes are
-// expected, unless an input is the very name of one.
+// warnOfCopy reports a file that is left out as a copy, since it may be the log of another server or day. The copies that rotation makes
+// are expected, unless an input is the very name of one, or the original stays.
 func (t *Follower) warnOfCopy(f *file, now time.Time) {
-	if !f.copied || f.role != named || now.Sub(f.since) < settle {
+	age := now.Sub(f.since)
+	if !f.copied || f.role == stray || age < settle {
 		return
 	}
-	if isBackupName(f.path) || slices.ContainsFunc(t.patterns, func(input string) bool { return absolute(input) == f.path }) {
+	wanted := isBackupName(f.path) || slices.ContainsFunc(t.patterns, func(input string) bool { return absolute(input) == f.path })
+	if f.role == named && wanted || age > quiet && f.copyOf == nil && f.listed.Equal(now) {
 		t.warn(f.path, errCopy)
 	}
 }
@@ -181,6 +183,8 @@ func (t *Follower) giveUp(now time.Time) {
 		case now.Sub(l.drained) > stall:
 			l.Gap = now
 			t.say(l.gap())
+		case l.waits:
+			t.report(&t.Gaps, now, "possible gap", fmt.Sprintf("%s was truncated before its line %d was complete", l.Path, l.Lines+1))
 		default:
 			t.say(fmt.Sprintf("%s was truncated; it had been read to its end, line %d, a moment before", l.Path, l.Lines))
 		}

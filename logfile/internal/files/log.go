@@ -86,6 +86,7 @@ type log struct {
 	position
 	file    *file     // nil if no file has it
 	drained time.Time // when it was last read to its end; zero if it has unread text
+	waits   bool      // then it had an unfinished line
 	missed  bool      // a poll has not found its file
 
 	buffer excerpt      // from a sample before Offset; empty between polls
@@ -179,7 +180,7 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		l.next, err = l.file.format.Record(&l.after.Parser, line)
 		final := err == nil && (idle || l.next.Complete)
 		switch {
-		case !ended && !final && mayBecomeValid(line):
+		case !ended && !final && (err == nil || mayBecomeValid(line)):
 			return false, nil
 		case err == nil:
 			l.after.Rest = !ended && l.next.Complete // otherwise any more text matters, and is a line of its own

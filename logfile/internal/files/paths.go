@@ -23,6 +23,7 @@ const (
 type candidate struct {
 	path string
 	role role
+	link string // the symbolic link that leads to it, if an input names that
 }
 
 // rotation matches what rotation adds to a name: access.log.1, access.log-20260301, access.log.old, access-2026-03-01.log, access.1.log.
@@ -44,8 +45,20 @@ func family(path string) string {
 // isRotated reports whether path has a name that rotation or compression gives.
 func isRotated(path string) bool { return family(path) != filepath.Base(path) }
 
+// shifting matches the end of a name that the next rotation changes again.
+var shifting = regexp.MustCompile(`\.\d{1,3}$`)
+
+// isFinal reports whether rotation would only compress the file at path. Another name of its family, such as the next date, is another log.
+func isFinal(path string) bool {
+	name := unpackedName(path)
+	return isRotated(name) && !shifting.MatchString(name)
+}
+
 // rotatedFrom reports whether rotation could give the name path to the file at from, or to a copy of it.
 func rotatedFrom(path, from string) bool {
+	if isFinal(from) {
+		return path != from && filepath.Base(unpackedName(path)) == filepath.Base(unpackedName(from))
+	}
 	return path != from && isRotated(path) && family(path) == family(from)
 }
 
@@ -57,7 +70,11 @@ func isDerived(path string) bool { return isRotated(path) || backup.MatchString(
 
 // copiedFrom reports whether path has a name that rotation or a person would give to a copy of the file at from.
 func copiedFrom(path, from string) bool {
-	return rotatedFrom(path, from) || path != from && extends(path, filepath.Join(filepath.Dir(from), family(from)))
+	stem := from
+	if !isFinal(from) {
+		stem = filepath.Join(filepath.Dir(from), family(from))
+	}
+	return rotatedFrom(path, from) || path != from && extends(path, stem)
 }
 
 // namesCopy reports whether path has a name for a copy of the log.
@@ -116,20 +133,18 @@ func list(pattern string) (found []candidate, err error) {
 		entries, failed := readDir(dir)
 		err = errors.Join(err, failed)
 		if _, statErr := os.Stat(filepath.Join(dir, base)); failed != nil && statErr == nil { // it may be readable all the same
-			found = append(found, candidate{filepath.Join(dir, base), named})
+			found = append(found, candidate{path: filepath.Join(dir, base), role: named})
 		}
 		matches := matcher(dir, base)
 		for _, e := range entries {
 			switch path := filepath.Join(dir, e.Name()); {
 			case matches(e.Name()) && e.Type() == fs.ModeSymlink:
-				if target, failed := filepath.EvalSymlinks(path); failed == nil {
-					beside, failed := list(target)
-					found, err = append(found, beside...), errors.Join(err, failed)
-				}
+				beside, failed := listTarget(path)
+				found, err = append(found, beside...), errors.Join(err, failed)
 			case matches(e.Name()):
-				found = append(found, candidate{path, named})
+				found = append(found, candidate{path: path, role: named})
 			case matches(family(path)):
-				found = append(found, candidate{path, rotated})
+				found = append(found, candidate{path: path, role: rotated})
 			}
 		}
 	}

@@ -23,6 +23,7 @@ type overview struct {
 	Seen    time.Time         `json:"seen,omitzero"`     // the last change to a file before a poll that read everything
 	Empty   map[string]uint64 `json:"empty,omitempty"`   // the inodes of the inputs that have no position yet
 	Between []string          `json:"between,omitempty"` // rotated files that no pattern finds, until they have a position
+	Links   map[string]string `json:"links,omitempty"`   // the targets of the inputs that are symbolic links
 	Gaps    []string          `json:"gaps,omitempty"`    // those that belong to no log
 	Doubles []string          `json:"doubles,omitempty"`
 	Notices []string          `json:"notices,omitempty"` // lines that were skipped, and files that were read unasked
@@ -43,9 +44,15 @@ func (t *Follower) record(list *[]string, now time.Time, kind, text string) {
 }
 
 // reportUnread reports a file that may have missing lines.
-func (t *Follower) reportUnread(f *file, now time.Time, why string) {
+func (t *Follower) reportUnread(path string, info os.FileInfo, now time.Time, why string) {
 	t.report(&t.Gaps, now, "possible gap", fmt.Sprintf("%s was written at %s, while the input was not being read, and is not counted: %s",
-		f.path, f.info.ModTime().UTC().Format(time.RFC3339), why))
+		path, info.ModTime().UTC().Format(time.RFC3339), why))
+}
+
+// countAsRotated queues a file that no pattern finds.
+func (t *Follower) countAsRotated(path, of string, now time.Time) {
+	t.report(&t.Notices, now, "extra file", fmt.Sprintf("%s is counted as a rotated file of %s, by its name and times", path, of))
+	t.Between, t.unsaved = append(t.Between, path), true
 }
 
 // homes returns the directories in which logs were being written.
@@ -69,16 +76,16 @@ func (t *Follower) afterPause(now time.Time) {
 		}
 		if f.role != stray {
 			if err := checkText(f.head); err != nil {
-				t.reportUnread(f, now, err.Error())
+				t.reportUnread(f.path, f.info, now, err.Error())
 			}
 			continue
 		}
 		switch of, possible := t.isBetween(f); {
 		case of != nil:
-			t.report(&t.Notices, now, "extra file", fmt.Sprintf("%s is counted as a rotated file of %s, by its name and times", f.path, of.Path))
-			f.role, t.Between, t.unsaved = rotated, append(t.Between, f.path), true
+			f.role = rotated
+			t.countAsRotated(f.path, of.Path, now)
 		case possible:
-			t.reportUnread(f, now, "it may be a rotated log")
+			t.reportUnread(f.path, f.info, now, "it may be a rotated log")
 		}
 	}
 	t.identify(now)

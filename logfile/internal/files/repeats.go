@@ -258,10 +258,10 @@ func (l *log) describe() string {
 	return l.file.path
 }
 
-// original returns an earlier log that starts with the whole text of f, if there is one.
+// original returns an earlier log that starts with the whole text of f, if there is one. After a rotation, an equal start is a header.
 func (t *Follower) original(f *file) *log {
 	for _, l := range t.logs[:slices.Index(t.logs, f.log)] {
-		if l.file != nil && l.file.startsWith(f) {
+		if l.file != nil && l.file.startsWith(f) && (l.Began != f.path || f.length() == l.file.length()) {
 			return l
 		}
 	}

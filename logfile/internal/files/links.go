@@ -1,0 +1,114 @@
+package files
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Tools such as rotatelogs and cronolog rename nothing: they start a file with the next date, and point a symbolic link to it. The files to
+// which the link has pointed during a pause are found by their names, which differ from its last and present target only in numbers.
+
+// listTarget returns the file to which a link leads, and its rotated files.
+func listTarget(link string) ([]candidate, error) {
+	target, err := filepath.EvalSymlinks(link)
+	if err != nil {
+		return nil, nil //nolint:nilerr // it is like a file that does not exist yet
+	}
+	found, err := list(target)
+	for i := range found {
+		if found[i].role == named {
+			found[i].link = absolute(link)
+		}
+	}
+	return found, err
+}
+
+// followLinks notes the targets of the links. After a pause, it looks for the files in between.
+func (t *Follower) followLinks(found []candidate, now time.Time, paused bool) {
+	links := map[string]string{}
+	for link, target := range t.Links {
+		if _, err := os.Lstat(link); err == nil { // it may point to a file that does not exist yet
+			links[link] = target
+		}
+	}
+	for _, c := range found {
+		if c.link == "" {
+			continue
+		}
+		before, target := links[c.link], absolute(c.path)
+		if links[c.link] = target; before == "" || before == target {
+			continue
+		}
+		if t.lacksPosition(before) {
+			t.Between = append(t.Between, before)
+		}
+		if paused {
+			t.findFormerTargets(before, target, now)
+		}
+	}
+	if !maps.Equal(links, t.Links) {
+		t.Links, t.unsaved = links, true
+	}
+}
+
+// lacksPosition reports whether a file has text, but no position that would lead to it.
+func (t *Follower) lacksPosition(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() > 0 && !slices.ContainsFunc(t.logs, func(l *log) bool { return l.Path == path && l.Offset > 0 })
+}
+
+var (
+	number   = regexp.MustCompile(`\d+`)
+	wildcard = regexp.MustCompile(`[*?[\\]`)
+)
+
+// findFormerTargets queues or reports the files that were written while a link moved from one target to another.
+func (t *Follower) findFormerTargets(from, to string, now time.Time) {
+	words, first, final := number.Split(from, -1), number.FindAllString(from, -1), number.FindAllString(to, -1)
+	if !slices.Equal(words, number.Split(to, -1)) {
+		t.report(&t.Gaps, now, "possible gap",
+			fmt.Sprintf("a link has moved from %s to %s while the input was not being read; any file in between is not counted", from, to))
+		return
+	}
+	fixed := 0 // the numbers before the first that differs, as in web1-2026-
+	for first[fixed] == final[fixed] {
+		fixed++
+	}
+	var pattern strings.Builder
+	for i, word := range words {
+		if pattern.WriteString(wildcard.ReplaceAllString(word, "?")); i < fixed {
+			pattern.WriteString(first[i])
+		} else {
+			pattern.WriteString("*")
+		}
+	}
+	paths, _ := filepath.Glob(pattern.String()) // it is well-formed
+	for _, path := range paths {
+		name := unpackedName(path)
+		info, err := os.Stat(path)
+		switch {
+		case err != nil || info.Size() == 0 || !info.ModTime().After(t.Seen):
+		case name == from || name == to || !slices.Equal(words, number.Split(name, -1)):
+		case keepsSharedNumbers(number.FindAllString(name, -1), first, final):
+			t.countAsRotated(path, from, now)
+		default:
+			t.reportUnread(path, info, now, "a link may have pointed to it")
+		}
+	}
+}
+
+// keepsSharedNumbers reports whether a name has the numbers that two others share. One of those may be a server's as well as an hour.
+func keepsSharedNumbers(numbers, first, final []string) bool {
+	for i := range numbers {
+		if first[i] == final[i] && numbers[i] != first[i] {
+			return false
+		}
+	}
+	return true
+}
