@@ -48,6 +48,9 @@ func create(ctx context.Context, c *cli.CLI, dir, module, from string) error {
 	}
 	// The name must do for a topic, an image and a file.
 	name := filepath.Base(absolute)
+	if dir == "" { // as from an unset variable
+		name = ""
+	}
 	if !regexp.MustCompile(`^[a-z][a-z0-9]*([_-][a-z0-9]+)*$`).MatchString(name) || len(name) > 60 {
 		return cli.Usagef("%q cannot be an application id: use up to 60 lowercase letters and digits, with - or _ between them, as in fraud-alerts", name)
 	}
@@ -65,6 +68,9 @@ func create(ctx context.Context, c *cli.CLI, dir, module, from string) error {
 	}
 	if err != nil {
 		return errors.Join(err, removeFiles(absolute, files))
+	}
+	if isBelowWorkspace(ctx, absolute) {
+		c.Noticef("the project is below a go.work file; add it with: go work use %s\n", cli.ShellQuote(dir))
 	}
 	if c.JSON() {
 		return c.PrintLine(map[string]any{"dir": absolute, "module": module, "files": files}, "")

@@ -22,8 +22,14 @@ func weirNew(t *testing.T, args ...string) (code int, output string) {
 
 func TestProjectHasItsNameAndAllRequirements(t *testing.T) {
 	t.Setenv("GOPROXY", "off")
-	dir := filepath.Join(t.TempDir(), "my projects", "fraud-alerts")
-	if code, out := weirNew(t, dir, "--module", "example.com/fraud", "--weir", repository); code != 0 || !strings.Contains(out, "\n  go run .\n") {
+	workspace := t.TempDir()
+	if err := os.WriteFile(filepath.Join(workspace, "go.work"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOWORK", "")
+	dir := filepath.Join(workspace, "my projects", "fraud-alerts")
+	code, out := weirNew(t, dir, "--module", "example.com/fraud", "--weir", repository)
+	if code != 0 || !strings.Contains(out, "\n  go run .\n") || !strings.Contains(out, "go work use") {
 		t.Fatalf("exit %d: %s", code, out)
 	}
 	for file, want := range map[string]string{
@@ -52,6 +58,7 @@ func TestFailureLeavesNothing(t *testing.T) {
 		{"My App", "--weir=v1.0.0", "cannot be an application id", 2},
 		{"shop", "--weir=" + t.TempDir(), "is not a clone of Weir", 2},
 		{"shop", "--weir=v9.9.9", "Name a version, a clone or a git URL", 1},
+		{"log", "--weir=" + repository, "--module example.com/log", 1},
 		{"shop", "--module=a b", "Choose another path with --module", 1},
 	} {
 		parent := t.TempDir()
@@ -59,6 +66,9 @@ func TestFailureLeavesNothing(t *testing.T) {
 		if left, _ := os.ReadDir(parent); code != c.code || !strings.Contains(out, c.want) || len(left) > 0 {
 			t.Errorf("%s: exit %d, %d files: %s", c.flag, code, len(left), out)
 		}
+	}
+	if code, out := weirNew(t, ""); code != 2 {
+		t.Errorf("without a name: exit %d: %s", code, out)
 	}
 	t.Setenv("PATH", "")
 	if code, out := weirNew(t, filepath.Join(t.TempDir(), "shop")); code != 1 || !strings.Contains(out, "install Go") {

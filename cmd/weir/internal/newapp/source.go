@@ -112,10 +112,21 @@ func (s source) addTo(ctx context.Context, dir, module string, progress io.Write
 			_, err = io.WriteString(progress, "go mod tidy has failed; the project builds here, but run that before you build its image\n")
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("cannot get %s: %wName a version, a clone or a git URL with --weir", s, err)
+	switch {
+	case err == nil:
+		return nil
+	case strings.Contains(err.Error(), "ambiguous import: found package "+module+" "):
+		return fmt.Errorf("%s is also a package of Go; choose another module path, as in --module example.com/%[1]s", module)
 	}
-	return nil
+	return fmt.Errorf("cannot get %s: %wName a version, a clone or a git URL with --weir", s, err)
+}
+
+// isBelowWorkspace reports whether the go command uses a go.work file in a directory.
+func isBelowWorkspace(ctx context.Context, dir string) bool {
+	cmd := exec.CommandContext(ctx, "go", "env", "GOWORK")
+	cmd.Dir = dir
+	path, _ := cmd.Output() // it only decides about a hint
+	return strings.Contains(string(path), "go.work")
 }
 
 // environment makes git fetch the module from s.git. Later builds find it in the module cache.
