@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"regexp"
 	"slices"
 
@@ -66,10 +67,10 @@ func (s *Sink) settle() {
 
 // assigned stops the task if it was expelled while it rejoined. Its supervisor restarts it.
 func (s *Sink) assigned(_ context.Context, cl *kgo.Client, partitions map[string][]int32) {
-	if len(partitions) == 0 { // adjustOffsets will not be called
-		s.settle()
-	} else {
+	if len(partitions) > 0 {
 		s.resuming.Store(true)
+	} else if !s.ownsAny() { // otherwise adjustOffsets settles, also if a rebalance has interrupted it
+		s.settle()
 	}
 	if s.guard.Observe(cl, nil) {
 		s.buffer.abandon()
@@ -105,6 +106,12 @@ func (s *Sink) owns(tp plugin.Place) bool {
 	s.ownedMu.Lock()
 	defer s.ownedMu.Unlock()
 	return s.owned[tp]
+}
+
+func (s *Sink) ownsAny() bool {
+	s.ownedMu.Lock()
+	defer s.ownedMu.Unlock()
+	return slices.Contains(slices.Collect(maps.Values(s.owned)), true)
 }
 
 // setOwned reports whether any of the partitions was owned before.

@@ -33,3 +33,23 @@ func TestSinkRejoinsIfAPartitionIsAssignedTwice(t *testing.T) {
 		t.Errorf("got %v, want a rejoin", context.Cause(ctx))
 	}
 }
+
+// A cooperative rebalance that leaves a task its partitions assigns it none, possibly before it has their offsets.
+func TestRebalanceDoesNotEndTheWaitForOffsets(t *testing.T) {
+	cl, err := kgo.NewClient()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	s := &Sink{}
+	s.guard, s.settled, s.owned = &kafka.MemberGuard{}, make(chan struct{}, 1), map[plugin.Place]bool{}
+	partitions := map[string][]int32{"t": {0}}
+	s.assigned(t.Context(), cl, partitions)
+	if s.assigned(t.Context(), cl, nil); len(s.settled) > 0 {
+		t.Fatal("the task has started without its offsets")
+	}
+	s.setOwned(partitions, false)
+	if s.assigned(t.Context(), cl, nil); len(s.settled) == 0 {
+		t.Error("a task without partitions waits")
+	}
+}
