@@ -42,13 +42,14 @@
 //
 //   - copytruncate loses what is written between the copy and the truncation, unless a poll falls in between.
 //   - The two parts of a line that a rotation splits between files are parsed separately.
-//   - A file that was empty at a stop, and was then written and truncated, leaves no trace of a gap.
+//   - A file that was empty at a stop, and was then written and truncated, leaves no trace of a gap. Nor does a link that was first created
+//     during a stop, and has moved on.
 //
 // # How a log is recognized
 //
 // A log is recognized by its first KiB and by the KiB before its position, so names, inodes and first lines may repeat. A file with a rotated
 // name that has only the start of another log of that name is taken for its copy, with a warning if both still exist after a minute.
-// Files with different dates in their names are different logs.
+// A file is never the copy of one with another date in its name.
 //
 // Health checks put equal lines into different logs, so lines are skipped only in a file that has taken another log's place:
 //

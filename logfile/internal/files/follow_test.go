@@ -497,3 +497,35 @@ func TestUnfinishedLineWaits(t *testing.T) {
 	r.catchUp()
 	r.expectWarnings("before its line 2 was complete")
 }
+
+func TestShortLogIsFoundUnderItsNextName(t *testing.T) {
+	for from, to := range map[string]string{
+		"app.1.log": "app.2.log.gz", "app-2026-03-01.log": "app-2026-03-01.1.log.gz", "app-20260301.log": "app-20260301.log.1.gz",
+	} {
+		path := write(t, from, "a\n")
+		r := newReader(t, filepath.Join(filepath.Dir(path), "*"))
+		r.format = wholeLines
+		r.catchUp()
+		r.stop()
+		appendTo(t, filepath.Join(filepath.Dir(path), to), gzipped(t, "a\nb\n"))
+		must(t, os.Remove(path))
+		if got := r.values(); got != "a b" {
+			t.Errorf("%s: got %q", to, got)
+		}
+	}
+}
+
+func TestEqualDaysOfOneLogAllCount(t *testing.T) {
+	path := write(t, "app.log", "ok\n")
+	r := newReader(t, path)
+	r.format = wholeLines
+	r.catchUp()
+	r.stop()
+	must(t, os.Rename(path, path+"-20260301"))
+	appendTo(t, path+"-20260302", "ok\n")
+	appendTo(t, path+"-20260303.gz", gzipped(t, "ok\n"))
+	appendTo(t, path, "new\n")
+	if got := r.values(); got != "new ok ok ok" {
+		t.Errorf("got %q", got)
+	}
+}

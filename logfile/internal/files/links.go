@@ -29,11 +29,11 @@ func listTarget(link string) ([]candidate, error) {
 	return found, err
 }
 
-// followLinks notes the targets of the links. After a pause, it looks for the files in between.
+// followLinks notes the targets of the links. If one has moved, it looks for the files in between.
 func (t *Follower) followLinks(found []candidate, now time.Time, paused bool) {
 	links := map[string]string{}
 	for link, target := range t.Links {
-		if _, err := os.Lstat(link); err == nil { // it may point to a file that does not exist yet
+		if exists(link) || exists(target) { // a link may be missing for a while, or point to a file that does not exist yet
 			links[link] = target
 		}
 	}
@@ -48,13 +48,21 @@ func (t *Follower) followLinks(found []candidate, now time.Time, paused bool) {
 		if t.lacksPosition(before) {
 			t.Between = append(t.Between, before)
 		}
-		if paused {
+		if slices.Equal(number.Split(before, -1), number.Split(target, -1)) {
 			t.findFormerTargets(before, target, now)
+		} else if paused {
+			t.report(&t.Gaps, now, "possible gap",
+				fmt.Sprintf("a link has moved from %s to %s while the input was not being read; any file in between is not counted", before, target))
 		}
 	}
 	if !maps.Equal(links, t.Links) {
 		t.Links, t.unsaved = links, true
 	}
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }
 
 // lacksPosition reports whether a file has text, but no position that would lead to it.
@@ -68,13 +76,12 @@ var (
 	wildcard = regexp.MustCompile(`[*?[\\]`)
 )
 
-// findFormerTargets queues or reports the files that were written while a link moved from one target to another.
+// findFormerTargets queues or reports the files that were written while a link moved between two targets that differ only in numbers.
 func (t *Follower) findFormerTargets(from, to string, now time.Time) {
 	words, first, final := number.Split(from, -1), number.FindAllString(from, -1), number.FindAllString(to, -1)
-	if !slices.Equal(words, number.Split(to, -1)) {
-		t.report(&t.Gaps, now, "possible gap",
-			fmt.Sprintf("a link has moved from %s to %s while the input was not being read; any file in between is not counted", from, to))
-		return
+	since := t.Seen
+	if info, err := os.Stat(from); err == nil && info.ModTime().Before(since) { // other inputs were read while the link led nowhere
+		since = info.ModTime()
 	}
 	fixed := 0 // the numbers before the first that differs, as in web1-2026-
 	for first[fixed] == final[fixed] {
@@ -91,10 +98,13 @@ func (t *Follower) findFormerTargets(from, to string, now time.Time) {
 	paths, _ := filepath.Glob(pattern.String()) // it is well-formed
 	for _, path := range paths {
 		name := unpackedName(path)
+		if !slices.Equal(words, number.Split(name, -1)) { // it may also have been rotated by size
+			name = index.ReplaceAllString(name, "")
+		}
 		info, err := os.Stat(path)
 		switch {
-		case err != nil || info.Size() == 0 || !info.ModTime().After(t.Seen):
-		case name == from || name == to || !slices.Equal(words, number.Split(name, -1)):
+		case err != nil || info.Size() == 0 || !info.ModTime().After(since):
+		case unpackedName(path) == from || name == to || !slices.Equal(words, number.Split(name, -1)):
 		case keepsSharedNumbers(number.FindAllString(name, -1), first, final):
 			t.countAsRotated(path, from, now)
 		default:

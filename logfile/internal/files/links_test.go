@@ -49,6 +49,7 @@ func TestLinkMovesOnDuringAPause(t *testing.T) {
 		"dates":       {"web1-2026-03-01.log", "web1-2026-03-02.log", "web1-2026-03-03.log", "web2-2026-03-02.log", between, ""},
 		"gzip":        {"a9", "a10.gz", "a11", "b10", between, ""},
 		"directories": {"2026/12/31/web1.log", "2027/01/01/web1.log", "2027/01/02/web1.log", "2027/01/01/error.log", between, ""},
+		"and size":    {"a-01.log", "a-02.log.1", "a-03.log", "error.log.1", between, ""},
 		"same hour":   {"0301-10.log", "0301-11.log", "0302-10.log", "error.log", "", "0301-11.log"},
 		"words":       {"monday", "tuesday", "wednesday", "error.log", "", "monday to"},
 	} {
@@ -72,7 +73,11 @@ func TestLinkMovesOnDuringAPause(t *testing.T) {
 			put(c.between, between)
 			put(c.other, requests(0, 50))
 			must(t, os.Remove(link))
-			must(t, os.Symlink(put(c.last, fresh), link))
+			must(t, os.Symlink(filepath.Join(dir, c.last), link))
+			if name == "dates" { // the link dangles at first
+				r.catchUp()
+			}
+			put(c.last, fresh)
 			r.poll(1, true)
 			r.stop()
 			r.expect(old + c.want + fresh)

@@ -45,21 +45,27 @@ func family(path string) string {
 // isRotated reports whether path has a name that rotation or compression gives.
 func isRotated(path string) bool { return family(path) != filepath.Base(path) }
 
-// shifting matches the end of a name that the next rotation changes again.
-var shifting = regexp.MustCompile(`\.\d{1,3}$`)
+var (
+	date        = regexp.MustCompile(`\d{4}-?\d\d-?\d\d(?:[._T:-]?\d+)*`)
+	index       = regexp.MustCompile(`\.\d{1,3}$`)
+	innerNumber = regexp.MustCompile(`\.\d{1,3}\.\pL+$`)
+)
 
-// isFinal reports whether rotation would only compress the file at path. Another name of its family, such as the next date, is another log.
-func isFinal(path string) bool {
-	name := unpackedName(path)
-	return isRotated(name) && !shifting.MatchString(name)
+// isSibling reports whether path is the name of another log than the one at from, although it is of the same family. Rotation does not
+// change a date, and copies a file such as worker.1.log only to compress it.
+func isSibling(path, from string) bool {
+	dateOf := func(path string) string { return index.ReplaceAllString(date.FindString(filepath.Base(path)), "") }
+	if a, b := dateOf(path), dateOf(from); a != "" && b != "" && a != b {
+		return true
+	}
+	from = unpackedName(from)
+	return path != from && innerNumber.MatchString(from) && innerNumber.MatchString(path) && unpackedName(path) == path
 }
 
 // rotatedFrom reports whether rotation could give the name path to the file at from, or to a copy of it.
 func rotatedFrom(path, from string) bool {
-	if isFinal(from) {
-		return path != from && filepath.Base(unpackedName(path)) == filepath.Base(unpackedName(from))
-	}
-	return path != from && isRotated(path) && family(path) == family(from)
+	related := family(path) == family(from) || family(path) == filepath.Base(from)
+	return path != from && isRotated(path) && related && !isSibling(path, from)
 }
 
 // backup matches what people add to the name of a log: access.log.save, access.log~.
@@ -70,16 +76,12 @@ func isDerived(path string) bool { return isRotated(path) || backup.MatchString(
 
 // copiedFrom reports whether path has a name that rotation or a person would give to a copy of the file at from.
 func copiedFrom(path, from string) bool {
-	stem := from
-	if !isFinal(from) {
-		stem = filepath.Join(filepath.Dir(from), family(from))
-	}
-	return rotatedFrom(path, from) || path != from && extends(path, stem)
+	return rotatedFrom(path, from) || path != from && extends(path, filepath.Join(filepath.Dir(from), family(from))) && !isSibling(path, from)
 }
 
 // namesCopy reports whether path has a name for a copy of the log.
 func (p *position) namesCopy(path string) bool {
-	return copiedFrom(path, p.Path) || p.Began != "" && path != p.Path && copiedFrom(path, p.Began)
+	return copiedFrom(path, p.Path) || p.Began != "" && path != p.Path && copiedFrom(path, p.Began) && !isSibling(path, p.Path)
 }
 
 // isBackupName reports whether a file with a name that is made from a log's is the work of a person or of sed, and not of rotation.
@@ -91,8 +93,8 @@ func extends(path, start string) bool {
 	return ok && strings.IndexAny(rest, ".-_~ ") == 0
 }
 
-// varying matches what differs between the rotated files of one log: numbers, and lumberjack's reason.
-var varying = regexp.MustCompile(`\d+|-size|-time`)
+// varying matches what differs between the rotated files of one log: numbers, svlogd's label, and lumberjack's reason.
+var varying = regexp.MustCompile(`@[0-9a-f]{24}|\d+|-size|-time`)
 
 // namedAlike reports whether the rotation that has renamed from to moved could also give the name path. Numbers that the two share,
 // as in web1.log and web1_0301.log, belong to the log's name.

@@ -107,9 +107,17 @@ func (t *Follower) isBetween(f *file) (of *log, possible bool) {
 		if alike && fits {
 			return l, true
 		}
-		possible = possible || alike && (ok || archive) || fits
+		possible = possible || alike && (ok || archive) || fits || ok && first.IsZero() && f.changedBetween(l)
 	}
 	return nil, possible || t.mayHaveBeenEmpty(f)
+}
+
+// changedBetween is the evidence for records without times: f has the extension of a renamed log, and was last written between that
+// and the file that now has its path.
+func (f *file) changedBetween(l *log) bool {
+	current, err := os.Stat(l.Path)
+	at := f.info.ModTime()
+	return err == nil && filepath.Ext(f.path) == filepath.Ext(l.file.path) && !at.Before(l.file.info.ModTime()) && !at.After(current.ModTime())
 }
 
 // precedes reports whether f has no record after the first one of the file at path. The log of another site goes on beyond it.

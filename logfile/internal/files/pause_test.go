@@ -93,3 +93,19 @@ func TestFileInBetweenIsRemovedBeforeItIsRead(t *testing.T) {
 	r.expect(requests(0, 25))
 	r.expectWarnings("access.log_2")
 }
+
+func TestFileInBetweenWithoutTimesIsReported(t *testing.T) {
+	for moved, between := range map[string]string{"@400000006b3a1f2c0a1b2c3d.s": "@400000006b3a2e9d1ffe03a4.s", "monday": "tuesday"} {
+		path := write(t, "current", "a\n")
+		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Second)))
+		r := newReader(t, path)
+		r.format = wholeLines
+		r.catchUp()
+		r.stop()
+		must(t, os.Rename(path, filepath.Join(filepath.Dir(path), moved)))
+		appendTo(t, filepath.Join(filepath.Dir(path), between), "b\n")
+		appendTo(t, path, "c\n")
+		r.catchUp()
+		r.expectWarnings(between)
+	}
+}
