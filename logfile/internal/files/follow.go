@@ -39,7 +39,8 @@ type Follower struct {
 	logs     []*log // also those that are gone, since their copies may still be there
 	lastID   int
 	changed  map[*log]bool
-	problems map[string]bool // of the last poll
+	problems map[string]bool   // of the last poll
+	resolved map[string]string // the links that led to a file in the last poll, with their targets
 }
 
 // newFollower continues at the positions that were saved last for each ID.

@@ -501,6 +501,7 @@ func TestUnfinishedLineWaits(t *testing.T) {
 func TestShortLogIsFoundUnderItsNextName(t *testing.T) {
 	for from, to := range map[string]string{
 		"app.1.log": "app.2.log.gz", "app-2026-03-01.log": "app-2026-03-01.1.log.gz", "app-20260301.log": "app-20260301.log.1.gz",
+		"app-2026-03-02.log": "app-2026-03-02-1.log.gz",
 	} {
 		path := write(t, from, "a\n")
 		r := newReader(t, filepath.Join(filepath.Dir(path), "*"))

@@ -29,34 +29,44 @@ func listTarget(link string) ([]candidate, error) {
 	return found, err
 }
 
-// followLinks notes the targets of the links. If one has moved, it looks for the files in between.
+// followLinks notes the targets of the links. If one has moved while it was not being watched, it looks for the files in between.
 func (t *Follower) followLinks(found []candidate, now time.Time, paused bool) {
-	links := map[string]string{}
-	for link, target := range t.Links {
-		if exists(link) || exists(target) { // a link may be missing for a while, or point to a file that does not exist yet
-			links[link] = target
+	links, watched := map[string]string{}, t.resolved
+	maps.Copy(links, t.Links)
+	// A link may be missing for a while, or point to a file that does not exist yet.
+	maps.DeleteFunc(links, func(link, target string) bool { return !exists(link) && !exists(target) })
+	t.resolved = map[string]string{}
+	var doubtful []string
+	for _, c := range found {
+		if c.link != "" {
+			t.resolved[c.link] = absolute(c.path)
 		}
 	}
-	for _, c := range found {
-		if c.link == "" {
-			continue
-		}
-		before, target := links[c.link], absolute(c.path)
-		if links[c.link] = target; before == "" || before == target {
+	for _, link := range slices.Sorted(maps.Keys(t.resolved)) {
+		before, target := links[link], t.resolved[link]
+		if before == "" || before == target {
 			continue
 		}
 		if t.lacksPosition(before) {
 			t.Between = append(t.Between, before)
 		}
-		if slices.Equal(number.Split(before, -1), number.Split(target, -1)) {
-			t.findFormerTargets(before, target, now)
-		} else if paused {
-			t.report(&t.Gaps, now, "possible gap",
-				fmt.Sprintf("a link has moved from %s to %s while the input was not being read; any file in between is not counted", before, target))
+		if paused || watched[link] == "" {
+			doubtful = append(doubtful, t.findFormerTargets(before, target, now)...)
 		}
 	}
-	if !maps.Equal(links, t.Links) {
+	t.reportUnclaimed(doubtful, now)
+	if maps.Copy(links, t.resolved); !maps.Equal(links, t.Links) {
 		t.Links, t.unsaved = links, true
+	}
+}
+
+// reportUnclaimed reports the files that a link may have pointed to, unless they are another link's.
+func (t *Follower) reportUnclaimed(paths []string, now time.Time) {
+	claimed := slices.Concat(t.Between, slices.Collect(maps.Values(t.Links)), slices.Collect(maps.Values(t.resolved)))
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil && !slices.Contains(claimed, path) && t.lacksPosition(path) {
+			t.reportUnread(path, info, now, "a link may have pointed to it")
+		}
 	}
 }
 
@@ -76,26 +86,19 @@ var (
 	wildcard = regexp.MustCompile(`[*?[\\]`)
 )
 
-// findFormerTargets queues or reports the files that were written while a link moved between two targets that differ only in numbers.
-func (t *Follower) findFormerTargets(from, to string, now time.Time) {
+// findFormerTargets queues the files that were written while a link moved from one target to another, and returns those in doubt.
+func (t *Follower) findFormerTargets(from, to string, now time.Time) (doubtful []string) {
 	words, first, final := number.Split(from, -1), number.FindAllString(from, -1), number.FindAllString(to, -1)
+	if !slices.Equal(words, number.Split(to, -1)) {
+		t.report(&t.Gaps, now, "possible gap",
+			fmt.Sprintf("a link has moved from %s to %s while the input was not being read; any file in between is not counted", from, to))
+		return nil
+	}
 	since := t.Seen
 	if info, err := os.Stat(from); err == nil && info.ModTime().Before(since) { // other inputs were read while the link led nowhere
 		since = info.ModTime()
 	}
-	fixed := 0 // the numbers before the first that differs, as in web1-2026-
-	for first[fixed] == final[fixed] {
-		fixed++
-	}
-	var pattern strings.Builder
-	for i, word := range words {
-		if pattern.WriteString(wildcard.ReplaceAllString(word, "?")); i < fixed {
-			pattern.WriteString(first[i])
-		} else {
-			pattern.WriteString("*")
-		}
-	}
-	paths, _ := filepath.Glob(pattern.String()) // it is well-formed
+	paths, _ := filepath.Glob(targetPattern(words, first, final)) // it is well-formed
 	for _, path := range paths {
 		name := unpackedName(path)
 		if !slices.Equal(words, number.Split(name, -1)) { // it may also have been rotated by size
@@ -108,9 +111,25 @@ func (t *Follower) findFormerTargets(from, to string, now time.Time) {
 		case keepsSharedNumbers(number.FindAllString(name, -1), first, final):
 			t.countAsRotated(path, from, now)
 		default:
-			t.reportUnread(path, info, now, "a link may have pointed to it")
+			doubtful = append(doubtful, path)
 		}
 	}
+	return doubtful
+}
+
+// targetPattern has a wildcard for each number from the first in which two targets differ, as in web1-2026-*-*.log*.
+func targetPattern(words, first, final []string) string {
+	var pattern strings.Builder
+	same := true
+	for i, word := range words {
+		pattern.WriteString(wildcard.ReplaceAllString(word, "?"))
+		if same = same && first[i] == final[i]; same {
+			pattern.WriteString(first[i])
+		} else {
+			pattern.WriteString("*")
+		}
+	}
+	return pattern.String()
 }
 
 // keepsSharedNumbers reports whether a name has the numbers that two others share. One of those may be a server's as well as an hour.

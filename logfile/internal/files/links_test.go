@@ -74,7 +74,7 @@ func TestLinkMovesOnDuringAPause(t *testing.T) {
 			put(c.other, requests(0, 50))
 			must(t, os.Remove(link))
 			must(t, os.Symlink(filepath.Join(dir, c.last), link))
-			if name == "dates" { // the link dangles at first
+			if name == "dates" || name == "words" { // the link dangles at first
 				r.catchUp()
 			}
 			put(c.last, fresh)
@@ -88,4 +88,26 @@ func TestLinkMovesOnDuringAPause(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLinksOfTwoSitesLeaveNoGap(t *testing.T) {
+	t.Parallel()
+	dir, want := t.TempDir(), ""
+	r := newReader(t, filepath.Join(dir, "*.log"))
+	for day := range 6 {
+		for site := range 2 {
+			path, text := filepath.Join(dir, fmt.Sprintf("030%d-web%d.txt", day, site)), requests(10*day+5*site, 10*day+5*site+5)
+			appendTo(t, path, text)
+			must(t, os.Chtimes(path, time.Time{}, time.Now().Add(time.Duration(2*day+site-20)*time.Hour)))
+			must(t, os.Symlink(path, filepath.Join(dir, "new")))
+			must(t, os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, fmt.Sprint(site, ".log"))))
+			if want += text; day < 3 {
+				r.catchUp()
+			} else {
+				r.stop()
+			}
+		}
+	}
+	r.expect(want)
+	r.expectWarnings()
 }

@@ -55,7 +55,7 @@ var (
 // change a date, and copies a file such as worker.1.log only to compress it.
 func isSibling(path, from string) bool {
 	dateOf := func(path string) string { return index.ReplaceAllString(date.FindString(filepath.Base(path)), "") }
-	if a, b := dateOf(path), dateOf(from); a != "" && b != "" && a != b {
+	if a, b := dateOf(path), dateOf(from); a != "" && b != "" && a != b && !extends(a, b) {
 		return true
 	}
 	from = unpackedName(from)
