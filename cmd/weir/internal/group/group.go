@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -98,6 +99,9 @@ func groupReset(c *cli.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("topic") { // the flag has split orders:0,2, and has no item for an empty value
+				topics = []string{strings.Join(topics, ",")}
+			}
 			return c.WithClient(cmd, func(client *kgo.Client) error {
 				adm := kadm.NewClient(client)
 				target, err := inspect.ResetTarget(cmd.Context(), adm, groups[0], topics, at)
@@ -123,7 +127,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "only these topics, or partitions as in orders:0,2 (default: every topic with committed offsets)")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics, or partitions as in orders:0,2 (default: every topic with committed offsets)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+inspect.TimeForms)
 	cmd.Flags().BoolVar(&execute, "execute", false, "apply the reset; otherwise it is a dry run")
 	cmd.Flags().BoolVar(&share, "share", false, "create a missing group as a share group; implied if it has share.* configs")
