@@ -107,7 +107,7 @@ func (t *Follower) isBetween(f *file) (of *log, possible bool) {
 		if alike && fits {
 			return l, true
 		}
-		possible = possible || alike && (ok || archive) || fits || ok && first.IsZero() && f.changedBetween(l)
+		possible = possible || alike && (ok || archive) || fits || f.changedBetween(l)
 	}
 	return nil, possible || t.mayHaveBeenEmpty(f)
 }
@@ -115,6 +115,9 @@ func (t *Follower) isBetween(f *file) (of *log, possible bool) {
 // changedBetween is the evidence for records without times: f has the extension of a renamed log, and was last written between that
 // and the file that now has its path.
 func (f *file) changedBetween(l *log) bool {
+	if first, ok := f.firstTime(); !ok || !first.IsZero() {
+		return false
+	}
 	current, err := os.Stat(l.Path)
 	at := f.info.ModTime()
 	return err == nil && filepath.Ext(f.path) == filepath.Ext(l.file.path) && !at.Before(l.file.info.ModTime()) && !at.After(current.ModTime())
