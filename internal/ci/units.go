@@ -146,6 +146,9 @@ func pageUnits(t *tree) []unit {
 	}
 	for i, u := range units {
 		units[i].gate = u.full
+		if strings.Contains(t.files[u.name].text, "<!-- needs: TEST_FULL -->") {
+			units[i].full = "TEST_FULL=1 " + u.full
+		}
 	}
 	return units
 }
