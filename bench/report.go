@@ -55,7 +55,7 @@ type Row struct {
 type benchmark func(ctx context.Context, s *runner) (*Result, error)
 
 // Run measures the selected rows. Each round runs Weir, the baseline and Apache Kafka in turn. A broker is started once
-// and warmed up before it is measured.
+// and warmed up before it is measured. A run takes an hour, so it goes on after a row has failed, and returns the other rows with the error.
 func (r *Report) Run(ctx context.Context) ([]*Row, error) {
 	dir, err := os.MkdirTemp(r.Dir, "bench-")
 	if err != nil {
@@ -66,25 +66,34 @@ func (r *Report) Run(ctx context.Context) ([]*Row, error) {
 		report: r, dir: dir, brokers: map[string]*Broker{}, footprints: map[string]*footprint{}, clientOptions: map[*Broker][]kgo.Opt{},
 	}
 	defer s.stop()
-	var done []*Row
-	for _, row := range rows() {
+	return r.measureEach(ctx, rows(), s.rounds)
+}
+
+func (r *Report) measureEach(ctx context.Context, all []*Row, measure func(context.Context, *Row) error) (done []*Row, failed error) {
+	for _, row := range all {
 		if !r.selects(row) {
 			continue
 		}
-		rounds := max(r.Rounds, 1)
-		if row.once {
-			rounds = 1
-		}
-		for range rounds {
-			if err := s.round(ctx, row); err != nil {
-				return nil, fmt.Errorf("%s: %w", row.Name, err)
+		if err := measure(ctx, row); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", row.Name, err))
+			if ctx.Err() != nil || errors.Is(err, errDiskFull) {
+				break
 			}
-		}
-		if row.Ours != nil {
+			_, _ = fmt.Fprintf(r.Log, "%-52s failed: %v\n", row.Name, err)
+		} else if row.Ours != nil {
 			done = append(done, row)
 		}
 	}
-	return done, nil
+	return done, failed
+}
+
+func (s *runner) rounds(ctx context.Context, row *Row) error {
+	for round := 0; round == 0 || round < s.report.Rounds && !row.once; round++ {
+		if err := s.round(ctx, row); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 var errNotMeasured = errors.New("the baseline row was not measured")

@@ -139,6 +139,21 @@ func TestAttemptWithLeastStealTimeIsUsed(t *testing.T) {
 	}
 }
 
+func TestFailedRowDoesNotLoseTheOthers(t *testing.T) {
+	for failure, want := range map[error]int{errors.New("broken"): 2, errDiskFull: 1} {
+		all := []*Row{{Name: "before"}, {Name: "failing"}, {Name: "after"}}
+		done, err := (&Report{Log: t.Output()}).measureEach(t.Context(), all, func(_ context.Context, row *Row) error {
+			if row.Ours = new(Result); row == all[1] {
+				return failure
+			}
+			return nil
+		})
+		if !errors.Is(err, failure) || !slices.Equal(done, []*Row{all[0], all[2]}[:want]) {
+			t.Errorf("%d rows after %v", len(done), err)
+		}
+	}
+}
+
 // Without defaults, acks=0 would wait forever for responses and a rate of 0 would divide by zero.
 func TestLoadDefaults(t *testing.T) {
 	l := Load{Burst: 9}.withDefaults()

@@ -61,8 +61,8 @@ func (a StreamsApp) build() (*streams.Topology, error) {
 		streams.MapValues(full, func(_, v string) string { return v + "!" }).To(a.output(), text, text)
 	case "count":
 		streams.GroupByKey(in).Count().ToStream().To(a.output(), text, serde.Int64())
-	case "last":
-		streams.GroupByKey(in).Reduce(func(_, v string) string { return v }, streams.Store(restoreStore)).ToStream().To(a.output(), text, text)
+	case "last": // it has no output, which a restored task would fill while the others still restore
+		streams.GroupByKey(in).Reduce(func(_, v string) string { return v }, streams.Store(restoreStore))
 	case "window":
 		streams.GroupBy(in, func(_, v string) string { return v[:6] }, text).
 			WindowedBy(streams.Tumbling(time.Minute).Grace(2*time.Hour)).Count().ToStream().

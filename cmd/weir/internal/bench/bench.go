@@ -3,6 +3,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -137,9 +138,9 @@ func benchReport(c *cli.CLI) *cobra.Command {
 		Use: "report", Short: "Measure Weir, the null broker and Apache Kafka side by side", Args: cli.Args(cobra.NoArgs),
 		Long: "Starts the three brokers, runs each workload on each in turn, and writes performance.md\n" +
 			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.\n" +
-			"An existing page keeps its section \"Other measurements\". With --only, it also\n" +
-			"keeps the rows that were not measured, and the chart is not changed. The page view\n" +
-			"rows build their programs, so they need Go and must be run in Weir's repository.",
+			"An existing page keeps its section \"Other measurements\". With --only, or after a\n" +
+			"failure, it also keeps the rows that were not measured, and the chart is not changed. The page\n" +
+			"view rows build their programs, so they need Go and must be run in Weir's repository.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program, err := os.Executable()
 			if err != nil {
@@ -151,10 +152,10 @@ func benchReport(c *cli.CLI) *cobra.Command {
 				return fmt.Errorf("--reasons: %w", err)
 			}
 			rows, err := r.Run(cmd.Context())
-			if err != nil {
+			if err != nil && len(rows) == 0 {
 				return err
 			}
-			return WriteReport(out, rows, string(explanations), len(r.Only) > 0)
+			return errors.Join(err, WriteReport(out, rows, string(explanations), len(r.Only) > 0 || err != nil))
 		},
 	}
 	f := cmd.Flags()
