@@ -9,7 +9,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"math"
-	"math/bits"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -132,7 +131,10 @@ func (s *Scanner) Natural() (n uint64, ok bool) {
 	}
 	i := 0
 	if len(rest) >= wordSize {
-		n, i = leadingDigits(binary.LittleEndian.Uint64(rest))
+		if n, i = leadingDigits(binary.LittleEndian.Uint64(rest)); i < wordSize {
+			s.Pos += i
+			return n, i > 0
+		}
 	}
 	for ; i < len(rest) && rest[i]-'0' <= 9; i++ {
 		digit := uint64(rest[i] - '0')
@@ -157,47 +159,79 @@ func (s *Scanner) digits() bool {
 
 // Text returns the content of a string. It may be a part of In, and is valid until the next call.
 func (s *Scanner) Text() ([]byte, bool) {
-	if !s.Token('"') {
-		return nil, false
-	}
-	run, ok := s.run()
-	if !ok || s.Literal(`"`) {
+	run, complete, ok := s.firstRun()
+	if complete || !ok {
 		return run, ok
 	}
-	s.unescaped = append(s.unescaped[:0], run...)
-	for ok && s.Literal(`\`) {
-		r, valid := s.escape()
-		if !valid {
-			return nil, false
-		}
-		run, ok = s.run()
-		s.unescaped = append(utf8.AppendRune(s.unescaped, r), run...)
+	s.unescaped, ok = s.appendEscaped(append(s.unescaped[:0], run...))
+	return s.unescaped, ok
+}
+
+// OwnText is like [Scanner.Text], but returns a copy, and needs no buffer of the scanner's.
+func (s *Scanner) OwnText() (string, bool) {
+	run, complete, ok := s.firstRun()
+	if complete || !ok {
+		return string(run), ok
 	}
-	return s.unescaped, ok && s.Literal(`"`)
+	text, ok := s.appendEscaped(append(make([]byte, 0, 512), run...))
+	return string(text), ok
+}
+
+// skipText checks the syntax of a string, and consumes it.
+func (s *Scanner) skipText() bool {
+	_, complete, ok := s.firstRun()
+	if complete {
+		return true
+	}
+	for ok && s.either('\\', '\\') {
+		if _, ok = s.escape(); ok {
+			_, ok = s.run()
+		}
+	}
+	return ok && s.either('"', '"')
+}
+
+// firstRun reads a string up to its first escape, or completely if it has none.
+func (s *Scanner) firstRun() (run []byte, complete, ok bool) {
+	if !s.Token('"') {
+		return nil, false, false
+	}
+	in, start := s.In, s.Pos
+	if end := asciiRun(in, start); end < len(in) && in[end] == '"' {
+		s.Pos = end + 1
+		return in[start:end], true, true
+	}
+	run, ok = s.run()
+	return run, ok && s.either('"', '"'), ok
+}
+
+// appendEscaped reads the rest of a string after its first run.
+func (s *Scanner) appendEscaped(dst []byte) ([]byte, bool) {
+	for s.either('\\', '\\') {
+		r, ok := s.escape()
+		if !ok {
+			return dst, false
+		}
+		run, ok := s.run()
+		if dst = append(utf8.AppendRune(dst, r), run...); !ok {
+			return dst, false
+		}
+	}
+	return dst, s.either('"', '"')
 }
 
 // run reads the characters of a string up to a quote, backslash or control character, and reports whether they are valid UTF-8.
 func (s *Scanner) run() ([]byte, bool) {
-	rest, i := s.In[s.Pos:], 0
-	var union uint64
-	for ; i+wordSize <= len(rest); i += wordSize {
-		word := binary.LittleEndian.Uint64(rest[i:])
-		if stops := equalBytes(word, '"') | equalBytes(word, '\\') | bytesBelow(word, ' '); stops != 0 {
-			union |= word & (stops - 1) &^ stops
-			i += bits.TrailingZeros64(stops) / wordSize
-			break
+	in, start, ascii := s.In, s.Pos, true
+	i := asciiRun(in, start)
+	for i < len(in) && in[i] >= utf8.RuneSelf {
+		for ascii = false; i < len(in) && in[i] >= utf8.RuneSelf; {
+			i++
 		}
-		union |= word
+		i = asciiRun(in, i)
 	}
-	for ; i < len(rest); i++ {
-		c := rest[i]
-		if c == '"' || c == '\\' || c < ' ' {
-			s.Pos += i
-			return rest[:i], union&highBits == 0 || utf8.Valid(rest[:i])
-		}
-		union |= uint64(c)
-	}
-	return nil, false
+	s.Pos = i
+	return in[start:i], i < len(in) && (ascii || utf8.Valid(in[start:i]))
 }
 
 // escape reads the rest of an escape after its backslash.
@@ -245,15 +279,11 @@ func (s *Scanner) Key() ([]byte, bool) {
 func (s *Scanner) Skip() bool {
 	switch s.Peek() {
 	case '"':
-		_, ok := s.Text()
-		return ok
+		return s.skipText()
 	case '[':
 		return s.List('[', ']', s.Skip)
 	case '{':
-		return s.List('{', '}', func() bool {
-			_, ok := s.Key()
-			return ok && s.Skip()
-		})
+		return s.List('{', '}', func() bool { return s.skipText() && s.Token(':') && s.Skip() })
 	default:
 		return s.Literal("true") || s.Literal("false") || s.Literal("null") || len(s.Number()) > 0
 	}
