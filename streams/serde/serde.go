@@ -149,11 +149,14 @@ type jsonSerde[T any] struct{ codec *fastjson.Codec[T] }
 
 // Copier returns the codec if it can copy values instead of encoding and decoding them, or else nil. Stores find it by a type assertion.
 func (s jsonSerde[T]) Copier() any {
-	if !s.codec.Copies() {
+	if !s.codec.Plan.Copies() {
 		return nil
 	}
 	return s.codec
 }
+
+// Plan returns the codec's fast path, which may be nil. Operators find it by a type assertion, and use it on their own variables.
+func (s jsonSerde[T]) Plan() *fastjson.Plan { return s.codec.Plan }
 
 func (s jsonSerde[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
 	out, err := s.codec.Append(dst, v)

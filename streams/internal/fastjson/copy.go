@@ -5,50 +5,54 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/weirstream/weir/internal/jsontext"
 )
 
-// Copies reports whether [Codec.Normalize] and [Codec.Clone] may be called: T has a fast path, and all its fields are encoded.
-func (c *Codec[T]) Copies() bool { return c.copies }
+// Copies reports whether [Plan.Normalize] and [Plan.Clone] may be called: the type has a fast path, and all its fields are encoded.
+// p may be nil.
+func (p *Plan) Copies() bool { return p != nil && p.copies }
 
-// Normalize returns what decoding the encoding of v would return, without doing either. The result has the same encoding as v, and shares
-// nothing with it that could change or be large. It takes about twice size bytes of memory at most, and its encoding six times as many.
-// ok is false for a value that has no encoding, or that it changes in an unusual way.
-func (c *Codec[T]) Normalize(v T) (_ T, size int, ok bool) {
-	if c.fixedSize > 0 {
-		return v, c.fixedSize, true
+// Normalize replaces a value by what decoding its encoding would return, without doing either. The result has the same encoding, and shares
+// nothing with the value that could change or be large. It takes about twice size bytes of memory at most, and its encoding six times as many.
+// ok is false for a value that has no encoding, or that it changes in an unusual way. Memory that the value refers to is never written.
+func (p *Plan) Normalize(pointer any) (size int, ok bool) {
+	if p.fixedSize > 0 {
+		return p.fixedSize, true
 	}
-	f, _ := c.frames.Get().(*frame[T])
-	f.value, f.copier = v, copier{size: c.plan.bytes / 2, owned: f.copier.owned}
-	ok = f.copier.value(c.plan, reflect.ValueOf(&f.value).Elem())
-	v, f.value, size = f.value, *new(T), f.copier.size
-	c.frames.Put(f)
-	return v, size, ok
+	return p.copy(pointer, false)
 }
 
-// Clone returns a copy of a result of [Codec.Normalize] that shares only strings with it.
-func (c *Codec[T]) Clone(v T) T {
-	if !c.plan.hasRefs {
-		return v
+// Clone replaces a result of [Plan.Normalize] by a copy that shares only strings with it.
+func (p *Plan) Clone(pointer any) {
+	if p.root.hasRefs {
+		p.copy(pointer, true)
 	}
-	f, _ := c.frames.Get().(*frame[T])
-	f.value, f.copier = v, copier{normal: true, owned: f.copier.owned}
-	f.copier.value(c.plan, reflect.ValueOf(&f.value).Elem())
-	v, f.value = f.value, *new(T)
-	c.frames.Put(f)
-	return v
 }
+
+func (p *Plan) copy(pointer any, normal bool) (size int, ok bool) {
+	c, _ := copiers.Get().(*copier)
+	c.size, c.normal = int(p.root.size/2), normal
+	ok = c.value(p.root, p.address(pointer))
+	size = c.size
+	copiers.Put(c)
+	return size, ok
+}
+
+var copiers = sync.Pool{New: func() any { return new(copier) }} //nolint:gochecknoglobals // a pool
 
 // copier changes a shallow copy in place into a deep one. Its functions return false to give up.
 type copier struct {
 	size, depth int
-	normal      bool // the value is normalized already, so only its references are followed
+	normal      bool  // the value is normalized already, so only its references are followed
+	source      slice // the one that is being copied; a local variable would move to the heap
 
 	// owned has recent copies of strings, by their addresses. An aggregate keeps most of its strings, which then need no second copy.
-	owned *[ownedStrings]string
+	owned [ownedStrings]string
 }
 
 const (
@@ -59,59 +63,54 @@ const (
 // scalarSize covers a number or a time, and the punctuation around any value.
 const scalarSize = 12
 
-func (c *copier) value(p *plan, v reflect.Value) bool {
+func (c *copier) value(p *plan, at unsafe.Pointer) bool {
 	if c.size += scalarSize; c.skips(p) {
 		return true
 	}
 	c.depth++
-	ok := c.depth < maxDepth && p.normalize(c, p, v)
+	ok := c.depth < maxDepth && p.normalize(c, p, at)
 	c.depth--
 	return ok
 }
 
 func (c *copier) skips(p *plan) bool { return p.normalize == nil || c.normal && !p.hasRefs }
 
-func normalizeFloat(_ *copier, _ *plan, v reflect.Value) bool {
-	return !math.IsNaN(v.Float()) && !math.IsInf(v.Float(), 0)
+func normalizeFloat(_ *copier, p *plan, at unsafe.Pointer) bool {
+	return !math.IsNaN(p.float(at)) && !math.IsInf(p.float(at), 0)
 }
 
 // normalizeString copies a string, since it may be a small part of a large one.
-func normalizeString(c *copier, _ *plan, v reflect.Value) bool {
-	s := v.String()
-	if c.size += len(s); c.normal || s != "" && c.owns(v) {
+func normalizeString(c *copier, _ *plan, at unsafe.Pointer) bool {
+	s := (*string)(at)
+	if c.size += len(*s); c.normal {
 		return true
 	}
-	if !utf8.ValidString(s) {
+	if own := *c.slot(*s); unsafe.StringData(own) == unsafe.StringData(*s) && len(own) == len(*s) {
+		return true
+	}
+	if !utf8.ValidString(*s) {
 		return false
 	}
-	if v.SetString(strings.Clone(s)); s != "" && len(s) <= maxOwnedBytes {
-		*c.slot(v) = v.String()
+	if *s = strings.Clone(*s); len(*s) <= maxOwnedBytes {
+		*c.slot(*s) = *s
 	}
 	return true
 }
 
-func (c *copier) owns(v reflect.Value) bool {
-	own := reflect.ValueOf(c.slot(v)).Elem()
-	return own.Pointer() == v.Pointer() && own.Len() == v.Len()
-}
-
-func (c *copier) slot(v reflect.Value) *string {
-	if c.owned == nil {
-		c.owned = new([ownedStrings]string)
-	}
+func (c *copier) slot(s string) *string {
 	const spread = 0x9e3779b97f4a7c15
-	return &c.owned[uint64(v.Pointer())*spread>>32%ownedStrings]
+	return &c.owned[uint64(uintptr(unsafe.Pointer(unsafe.StringData(s))))*spread>>32%ownedStrings]
 }
 
-func normalizeNumber(c *copier, p *plan, v reflect.Value) bool {
-	text := jsontext.Scanner{In: []byte(v.String())}
-	return len(text.In) > 0 && len(text.Number()) == len(text.In) && normalizeString(c, p, v)
+func normalizeNumber(c *copier, p *plan, at unsafe.Pointer) bool {
+	text := jsontext.Scanner{In: []byte(*(*string)(at))}
+	return len(text.In) > 0 && len(text.Number()) == len(text.In) && normalizeString(c, p, at)
 }
 
 // normalizeTime drops the monotonic reading and the name of the zone.
-func normalizeTime(_ *copier, _ *plan, v reflect.Value) bool {
+func normalizeTime(_ *copier, _ *plan, at unsafe.Pointer) bool {
 	var buf [len(time.RFC3339Nano)]byte
-	t := timeAt(v)
+	t := (*time.Time)(at)
 	if _, offset := t.Zone(); offset%60 != 0 { // the text has no seconds of an offset
 		return false
 	}
@@ -119,7 +118,7 @@ func normalizeTime(_ *copier, _ *plan, v reflect.Value) bool {
 	return err == nil && t.UnmarshalText(text) == nil
 }
 
-func normalizeStruct(c *copier, p *plan, v reflect.Value) bool {
+func normalizeStruct(c *copier, p *plan, at unsafe.Pointer) bool {
 	c.size += p.keyBytes
 	for i := range p.fields {
 		f := &p.fields[i]
@@ -127,9 +126,9 @@ func normalizeStruct(c *copier, p *plan, v reflect.Value) bool {
 			c.size += scalarSize
 			continue
 		}
-		member := f.in(v)
+		member := unsafe.Add(at, f.offset)
 		if f.omits(member) {
-			member.SetZero()
+			f.plan.value(member).SetZero()
 		} else if !c.value(f.plan, member) || f.omits(member) {
 			return false
 		}
@@ -137,61 +136,68 @@ func normalizeStruct(c *copier, p *plan, v reflect.Value) bool {
 	return true
 }
 
-func normalizePointer(c *copier, p *plan, v reflect.Value) bool {
-	if v.IsNil() {
+func normalizePointer(c *copier, p *plan, at unsafe.Pointer) bool {
+	target := (*unsafe.Pointer)(at)
+	if *target == nil {
 		return true
 	}
-	if p.elem.elem != nil && v.Elem().IsNil() { // null is read as a nil pointer
+	if p.elem.elem != nil && isNil(*target) { // null is read as a nil pointer
 		return false
 	}
-	c.size += p.elem.bytes / 2
-	own := reflect.New(v.Type().Elem())
-	own.Elem().Set(v.Elem())
-	v.Set(own)
-	return c.value(p.elem, own.Elem())
+	c.size += int(p.elem.size / 2)
+	own := reflect.New(p.elem.typ)
+	own.Elem().Set(p.elem.value(*target))
+	*target = own.UnsafePointer()
+	return c.value(p.elem, *target)
 }
 
-func normalizeSlice(c *copier, p *plan, v reflect.Value) bool {
-	n := v.Len()
-	if n == 0 {
-		if !v.IsNil() {
-			v.Set(p.empty)
+// normalizeSlice leaves room for one more element, which is what most aggregators append.
+func normalizeSlice(c *copier, p *plan, at unsafe.Pointer) bool {
+	s := (*slice)(at)
+	if s.len == 0 {
+		if s.data != nil {
+			*s = p.empty
 		}
 		return true
 	}
-	c.size += n * p.elem.bytes / 2
-	v.SetCap(n)
-	v.Grow(1) // it moves the elements
-	return c.items(p.elem, v)
+	c.size += s.len * int(p.elem.size) / 2
+	own := p.value(at)
+	c.source, *s = *s, slice{} // growing the slice itself would double its capacity
+	own.Grow(c.source.len + 1)
+	s.len = c.source.len
+	reflect.Copy(own, p.value(unsafe.Pointer(&c.source)))
+	c.source = slice{}
+	return c.items(p.elem, s.data, s.len)
 }
 
-func normalizeArray(c *copier, p *plan, v reflect.Value) bool { return c.items(p.item, v) }
+func normalizeArray(c *copier, p *plan, at unsafe.Pointer) bool { return c.items(p.item, at, p.length) }
 
-func (c *copier) items(item *plan, v reflect.Value) bool {
+func (c *copier) items(item *plan, first unsafe.Pointer, n int) bool {
 	if c.skips(item) {
-		c.size += v.Len() * max(item.bits/8, 1)
+		c.size += n * max(int(item.size), 1)
 		return true
 	}
-	for i := range v.Len() {
-		if !c.value(item, v.Index(i)) {
+	for i := range n {
+		if !c.value(item, item.index(first, i)) {
 			return false
 		}
 	}
 	return true
 }
 
-func normalizeMap(c *copier, p *plan, v reflect.Value) bool {
-	if v.IsNil() {
+func normalizeMap(c *copier, p *plan, at unsafe.Pointer) bool {
+	if isNil(at) {
 		return true
 	}
 	s, _ := p.scratch.Get().(*mapScratch)
 	defer p.release(s)
-	c.size += v.Len() * (scalarSize + p.elem.bytes)
+	v := p.value(at)
+	c.size += v.Len() * (scalarSize + int(p.elem.size))
 	own := reflect.MakeMapWithSize(v.Type(), v.Len())
 	for entries := v.MapRange(); entries.Next(); {
 		s.key.SetIterKey(entries)
 		s.elem.SetIterValue(entries)
-		if !normalizeString(c, nil, s.key) || !c.value(p.elem, s.elem) {
+		if !normalizeString(c, nil, addressOf(s.key)) || !c.value(p.elem, addressOf(s.elem)) {
 			return false
 		}
 		own.SetMapIndex(s.key, s.elem)
@@ -219,7 +225,7 @@ func hasRefs(t reflect.Type) bool {
 // onlyIntegers reports whether the plans are for booleans and integers, and structs and arrays of them.
 func (ps planner) onlyIntegers() bool {
 	for _, p := range ps {
-		omits := slices.ContainsFunc(p.fields, func(f field) bool { return f.isZero != nil }) // the size then differs
+		omits := slices.ContainsFunc(p.fields, func(f field) bool { return f.omitZero }) // the size then differs
 		if omits || p.normalize != nil && p.byName == nil && p.item == nil {
 			return false
 		}

@@ -12,7 +12,7 @@ import (
 func checkNormalize[T any](t *testing.T, v T) bool {
 	t.Helper()
 	c := For[T]()
-	if c.plan == nil {
+	if c.Plan == nil {
 		return false
 	}
 	got, size, ok := c.Normalize(v)
@@ -93,7 +93,7 @@ func TestNormalizeRefusesWhatEncodingChanges(t *testing.T) {
 	if checkNormalize(t, cycle) || checkNormalize(t, record{PP: new(*int)}) || checkNormalize(t, becomesZero) {
 		t.Error("a value was taken")
 	}
-	if For[record]().Copies() || For[[]record]().Copies() || For[any]().Copies() || !For[[]pageView]().Copies() {
+	if For[record]().Plan.Copies() || For[[]record]().Plan.Copies() || For[any]().Plan.Copies() || !For[[]pageView]().Plan.Copies() {
 		t.Error("only types whose fields are all encoded can be copied")
 	}
 }

@@ -6,121 +6,128 @@ import (
 	"math"
 	"reflect"
 	"strconv"
+	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/weirstream/weir/internal/jsontext"
 )
 
-// decoder reads JSON text into values. Its methods return false to give up.
+// decoder reads JSON text into values. Its methods return false to give up. They call each other directly, and not through the plan,
+// so that it stays on the stack.
 type decoder struct{ jsontext.Scanner }
 
-// value decodes into v, which is zero unless a key is repeated. It calls the plan at the first byte of a value other than null.
-func (d *decoder) value(p *plan, v reflect.Value) bool {
-	if d.Peek() != 'n' {
-		return p.decode(d, p, v)
+// value decodes into a value that is zero unless a key is repeated.
+func (d *decoder) value(p *plan, at unsafe.Pointer) (ok bool) {
+	switch first := d.Peek(); {
+	case first == 'n':
+		if p.elem != nil && !isNil(at) { // null clears a pointer, slice or map, and leaves other values unchanged
+			p.value(at).SetZero()
+		}
+		return d.Literal("null")
+	case p.kind == kindInt && first == '-':
+		d.Pos++
+		n, ok := d.Natural()
+		p.setUint(at, -n)
+		return ok && n <= 1<<(p.bits()-1)
+	case p.kind == kindInt:
+		n, ok := d.Natural()
+		p.setUint(at, n)
+		return ok && n>>((8*p.size-1)&63) == 0
+	case p.kind == kindString:
+		// Each string is allocated separately, so that a retained one does not keep the rest of its record in memory.
+		*(*string)(at), ok = d.OwnText()
+		return ok
+	case p.kind == kindStruct:
+		return d.members(p, at)
+	default:
+		return d.other(p, at)
 	}
-	if p.elem != nil { // null clears a pointer, slice or map, and leaves other values unchanged
-		v.SetZero()
+}
+
+// other decodes the less common kinds, from the first byte of a value other than null.
+func (d *decoder) other(p *plan, at unsafe.Pointer) bool {
+	switch p.kind {
+	case kindBool:
+		*(*bool)(at) = d.Literal("true")
+		return *(*bool)(at) || d.Literal("false")
+	case kindUint:
+		n, ok := d.Natural()
+		p.setUint(at, n)
+		return ok && n>>p.bits() == 0
+	case kindFloat:
+		f, err := strconv.ParseFloat(string(d.Number()), p.bits())
+		p.setFloat(at, f)
+		return err == nil
+	case kindNumber:
+		*(*string)(at) = string(d.Number())
+		return *(*string)(at) != ""
+	case kindTime:
+		start := d.Pos
+		_, ok := d.Text()
+		return ok && (*time.Time)(at).UnmarshalJSON(d.In[start:d.Pos]) == nil
+	case kindBytes:
+		return d.bytes((*[]byte)(at))
+	case kindPointer:
+		return d.pointer(p, (*unsafe.Pointer)(at))
+	case kindSlice:
+		return d.slice(p, at)
+	case kindArray:
+		return d.array(p, at)
+	default:
+		return d.entries(p, p.value(at))
 	}
-	return d.Literal("null")
 }
 
-func decodeBool(d *decoder, _ *plan, v reflect.Value) bool {
-	isTrue := d.Literal("true")
-	v.SetBool(isTrue)
-	return isTrue || d.Literal("false")
-}
-
-func decodeInt(d *decoder, p *plan, v reflect.Value) bool {
-	negative := d.Literal("-")
-	n, ok := d.Natural()
-	limit := uint64(1) << (p.bits - 1)
-	if negative {
-		v.SetInt(-int64(n))
-		return ok && n <= limit
-	}
-	v.SetInt(int64(n))
-	return ok && n < limit
-}
-
-func decodeUint(d *decoder, p *plan, v reflect.Value) bool {
-	n, ok := d.Natural()
-	v.SetUint(n)
-	return ok && n>>p.bits == 0
-}
-
-func decodeFloat(d *decoder, p *plan, v reflect.Value) bool {
-	f, err := strconv.ParseFloat(string(d.Number()), p.bits)
-	v.SetFloat(f)
-	return err == nil
-}
-
-// decodeString allocates each string separately, so that a retained one does not keep the rest of its record in memory.
-func decodeString(d *decoder, _ *plan, v reflect.Value) bool {
-	text, ok := d.Text()
-	v.SetString(string(text))
-	return ok
-}
-
-func decodeNumber(d *decoder, _ *plan, v reflect.Value) bool {
-	text := d.Number()
-	v.SetString(string(text))
-	return text != nil
-}
-
-func decodeTime(d *decoder, _ *plan, v reflect.Value) bool {
-	start := d.Pos
-	_, ok := d.Text()
-	return ok && timeAt(v).UnmarshalJSON(d.In[start:d.Pos]) == nil
-}
-
-func decodeBytes(d *decoder, _ *plan, v reflect.Value) bool {
+func (d *decoder) bytes(to *[]byte) bool {
 	text, ok := d.Text()
 	b := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
 	n, err := base64.StdEncoding.Decode(b, text)
-	v.SetBytes(b[:n])
+	*to = b[:n]
 	return ok && err == nil
 }
 
-func decodePointer(d *decoder, p *plan, v reflect.Value) bool {
-	if v.IsNil() {
-		v.Set(reflect.New(v.Type().Elem()))
+func (d *decoder) pointer(p *plan, to *unsafe.Pointer) bool {
+	if *to == nil {
+		*to = reflect.New(p.elem.typ).UnsafePointer()
 	}
-	return p.elem.decode(d, p.elem, v.Elem())
+	return d.value(p.elem, *to)
 }
 
-func decodeSlice(d *decoder, p *plan, v reflect.Value) bool {
-	if !v.IsNil() { // for a repeated key, encoding/json merges into the earlier elements
+func (d *decoder) slice(p *plan, at unsafe.Pointer) bool {
+	s := (*slice)(at)
+	if s.data != nil { // for a repeated key, encoding/json merges into the earlier elements
 		return false
 	}
-	v.Set(p.empty)
+	*s = p.empty
 	return d.List('[', ']', func() bool {
-		n := v.Len()
-		v.Grow(1)
-		v.SetLen(n + 1)
-		return d.value(p.elem, v.Index(n))
+		if s.len == s.cap {
+			p.value(at).Grow(1)
+		}
+		s.len++
+		return d.value(p.elem, p.elem.index(s.data, s.len-1))
 	})
 }
 
-func decodeArray(d *decoder, p *plan, v reflect.Value) bool {
+func (d *decoder) array(p *plan, at unsafe.Pointer) bool {
 	n := 0
 	return d.List('[', ']', func() bool {
 		n++
-		return n <= v.Len() && d.value(p.item, v.Index(n-1))
-	}) && n == v.Len()
+		return n <= p.length && d.value(p.item, p.item.index(at, n-1))
+	}) && n == p.length
 }
 
-func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
+func (d *decoder) entries(p *plan, v reflect.Value) bool {
 	if v.IsNil() {
 		v.Set(reflect.MakeMap(v.Type()))
 	}
 	s, _ := p.scratch.Get().(*mapScratch)
 	defer p.release(s)
 	return d.List('{', '}', func() bool {
-		key, ok := d.Key()
-		s.key.SetString(string(key))
+		key, ok := d.OwnText()
+		s.key.SetString(key)
 		s.elem.SetZero()
-		if !ok || !d.value(p.elem, s.elem) {
+		if !ok || !d.Token(':') || !d.value(p.elem, addressOf(s.elem)) {
 			return false
 		}
 		v.SetMapIndex(s.key, s.elem)
@@ -128,7 +135,7 @@ func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
 	})
 }
 
-func decodeStruct(d *decoder, p *plan, v reflect.Value) bool {
+func (d *decoder) members(p *plan, at unsafe.Pointer) bool {
 	if !d.Open('{') {
 		return false
 	}
@@ -143,7 +150,7 @@ func decodeStruct(d *decoder, p *plan, v reflect.Value) bool {
 				continue
 			}
 		}
-		if next = i + 1; !d.value(p.fields[i].plan, p.fields[i].in(v)) {
+		if next = i + 1; !d.value(p.fields[i].plan, unsafe.Add(at, p.fields[i].offset)) {
 			return false
 		}
 	}

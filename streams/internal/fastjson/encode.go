@@ -3,53 +3,54 @@ package fastjson
 import (
 	"encoding/base64"
 	"math"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/weirstream/weir/internal/jsontext"
 )
 
-func encodeBool(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	return strconv.AppendBool(dst, v.Bool()), true
+func encodeBool(_ *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	return strconv.AppendBool(dst, *(*bool)(at)), true
 }
 
-func encodeInt(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	return strconv.AppendInt(dst, v.Int(), 10), true
+func encodeInt(p *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	return jsontext.AppendInt(dst, p.int(at)), true
 }
 
-func encodeUint(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	return strconv.AppendUint(dst, v.Uint(), 10), true
+func encodeUint(p *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	return jsontext.AppendUint(dst, p.uint(at)), true
 }
 
 // encodeFloat uses an exponent outside of [1e-6, 1e21), with the bounds rounded to the precision of the value.
-func encodeFloat(p *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	f, low, high := v.Float(), 1e-6, 1e21
-	if p.bits == 32 {
+func encodeFloat(p *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	f, low, high := p.float(at), 1e-6, 1e21
+	if p.bits() == 32 {
 		low, high = float64(float32(low)), float64(float32(high))
 	}
 	switch abs := math.Abs(f); {
 	case abs == 0, low <= abs && abs < high:
-		return strconv.AppendFloat(dst, f, 'f', -1, p.bits), true
+		return strconv.AppendFloat(dst, f, 'f', -1, p.bits()), true
 	case math.IsNaN(f), math.IsInf(f, 0):
 		return nil, false
 	}
-	dst = strconv.AppendFloat(dst, f, 'e', -1, p.bits)
+	dst = strconv.AppendFloat(dst, f, 'e', -1, p.bits())
 	if last := len(dst) - 1; string(dst[last-2:last]) == "-0" { // 1e-07 is written as 1e-7
 		dst = append(dst[:last-1], dst[last])
 	}
 	return dst, true
 }
 
-func encodeString(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	return appendString(dst, v.String())
+func encodeString(_ *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	return appendString(dst, *(*string)(at))
 }
 
-func encodeNumber(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+func encodeNumber(_ *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
 	start := len(dst)
-	dst = append(dst, v.String()...)
+	dst = append(dst, *(*string)(at)...)
 	text := jsontext.Scanner{In: dst[start:]}
 	return dst, len(text.In) > 0 && len(text.Number()) == len(text.In)
 }
@@ -88,52 +89,52 @@ func appendEscape(dst []byte, r rune) []byte {
 	return append(dst, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 }
 
-func encodeTime(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	dst, err := timeAt(v).AppendText(append(dst, '"'))
+func encodeTime(_ *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	dst, err := (*time.Time)(at).AppendText(append(dst, '"'))
 	return append(dst, '"'), err == nil
 }
 
-func encodeBytes(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
-	if v.IsNil() {
+func encodeBytes(_ *plan, dst []byte, at unsafe.Pointer, _ int) ([]byte, bool) {
+	if isNil(at) {
 		return append(dst, "null"...), true
 	}
-	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.Bytes()), '"'), true
+	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), *(*[]byte)(at)), '"'), true
 }
 
-func encodePointer(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
-	if v.IsNil() {
+func encodePointer(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool) {
+	if isNil(at) {
 		return append(dst, "null"...), true
 	}
-	return p.elem.encode(p.elem, dst, v.Elem(), depth)
+	return p.elem.encode(p.elem, dst, *(*unsafe.Pointer)(at), depth)
 }
 
-func encodeSlice(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
-	if v.IsNil() {
+func encodeSlice(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool) {
+	if isNil(at) {
 		return append(dst, "null"...), true
 	}
-	return encodeItems(p.elem, dst, v, depth)
+	return encodeItems(p.elem, dst, (*slice)(at).data, (*slice)(at).len, depth)
 }
 
-func encodeArray(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
-	return encodeItems(p.item, dst, v, depth)
+func encodeArray(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool) {
+	return encodeItems(p.item, dst, at, p.length, depth)
 }
 
-func encodeItems(item *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+func encodeItems(item *plan, dst []byte, first unsafe.Pointer, n, depth int) ([]byte, bool) {
 	dst = append(dst, '[')
 	ok := depth < maxDepth
-	for i := 0; ok && i < v.Len(); i++ {
-		dst, ok = item.encode(item, dst, v.Index(i), depth+1)
+	for i := 0; ok && i < n; i++ {
+		dst, ok = item.encode(item, dst, item.index(first, i), depth+1)
 		dst = append(dst, ',')
 	}
 	return closeWith(dst, ']'), ok
 }
 
-func encodeStruct(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+func encodeStruct(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool) {
 	dst = append(dst, '{')
 	ok := depth < maxDepth
 	for i := 0; ok && i < len(p.fields); i++ {
 		f := &p.fields[i]
-		member := f.in(v)
+		member := unsafe.Add(at, f.offset)
 		if f.omits(member) {
 			continue
 		}
@@ -143,35 +144,19 @@ func encodeStruct(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool
 	return closeWith(dst, '}'), ok
 }
 
-// omits reports whether the encoding leaves out a field with this value.
-func (f *field) omits(v reflect.Value) bool {
-	return f.omitEmpty && isEmpty(v) || f.isZero != nil && f.isZero(v)
-}
-
-func isEmpty(v reflect.Value) bool {
-	switch v.Kind() {
-	case reflect.Struct:
-		return false
-	case reflect.Slice, reflect.Map, reflect.Array:
-		return v.Len() == 0
-	default:
-		return v.IsZero()
-	}
-}
-
-func encodeMap(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
-	if v.IsNil() {
+func encodeMap(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool) {
+	if isNil(at) {
 		return append(dst, "null"...), true
 	}
 	s, _ := p.scratch.Get().(*mapScratch)
 	defer p.release(s)
 	ok := depth < maxDepth
-	for entries := v.MapRange(); ok && entries.Next(); {
+	for entries := p.value(at).MapRange(); ok && entries.Next(); {
 		s.key.SetIterKey(entries)
 		s.elem.SetIterValue(entries)
 		key, start := s.key.String(), len(s.encoded)
 		if s.encoded, ok = appendString(s.encoded, key); ok {
-			s.encoded, ok = p.elem.encode(p.elem, append(s.encoded, ':'), s.elem, depth+1)
+			s.encoded, ok = p.elem.encode(p.elem, append(s.encoded, ':'), addressOf(s.elem), depth+1)
 		}
 		s.entries = append(s.entries, mapEntry{key, start, len(s.encoded)})
 	}

@@ -11,16 +11,20 @@
 // on a single value for invalid UTF-8, an unpaired surrogate, deep nesting, an array of another length, or a repeated key whose value
 // is a slice.
 //
+// A plan of offsets is built once for each type, and values are read and written through unsafe pointers. Only [Plan.address] makes one
+// from a value, after checking its type, and memory is allocated only by reflection.
+//
 // A JSON library is not used because encoded keys decide partitions and find stored state, so no byte may change, and the go.mod
 // of an application can select a version that Weir has never tested. The libraries also differ without reporting an error:
-// segmentio/encoding v0.5.4 ignores omitzero and accepts some integers that overflow. goccy/go-json v0.12.0 comes close, and is
-// somewhat faster than this package, but it relies on unsafe, and keeps a byte slice that a repeated key sets to null.
+// segmentio/encoding v0.5.4 ignores omitzero and accepts some integers that overflow, and goccy/go-json v0.12.0 keeps a byte slice
+// that a repeated key sets to null.
 package fastjson
 
 import (
 	"encoding/json"
 	"reflect"
 	"sync"
+	"unsafe"
 
 	"github.com/weirstream/weir/internal/jsontext"
 )
@@ -28,19 +32,50 @@ import (
 // maxDepth is the nesting at which the fast path gives up. encoding/json then applies its own limit, and detects cycles.
 const maxDepth = jsontext.MaxDepth
 
-// Codec encodes and decodes values of one type. It is safe for concurrent use.
-type Codec[T any] struct {
-	plan      *plan     // nil if T has no fast path
-	frames    sync.Pool // of *frame[T]
-	copies    bool      // see [Codec.Copies]
-	fixedSize int       // what [Codec.Normalize] returns if each value stays as it is; else 0
+// Plan is the fast path of one type T. Its methods take a *T, and return false to give up. It is safe for concurrent use.
+type Plan struct {
+	root      *plan
+	pointer   reflect.Type // *T
+	copies    bool         // see [Plan.Copies]
+	fixedSize int          // what [Plan.Normalize] returns if each value stays as it is; else 0
 }
 
-// frame holds the variables of one call that reflection would move to the heap. It is zero in the pool, but for a buffer.
-type frame[T any] struct {
-	value   T
-	decoder decoder
-	copier  copier
+// newPlan returns nil if t has no fast path.
+func newPlan(t reflect.Type) *Plan {
+	plans := planner{}
+	p := &Plan{root: plans.plan(t), pointer: reflect.PointerTo(t)}
+	if p.root == nil {
+		return nil
+	}
+	if p.copies = !plans.anyHasHidden(); p.copies && plans.onlyIntegers() {
+		p.fixedSize, _ = p.Normalize(reflect.New(t).Interface())
+	}
+	return p
+}
+
+func (p *Plan) address(pointer any) unsafe.Pointer {
+	if reflect.TypeOf(pointer) != p.pointer {
+		panic("bug: a JSON plan was given a value of another type")
+	}
+	return reflect.ValueOf(pointer).UnsafePointer()
+}
+
+// Append appends the result of json.Marshal to dst.
+func (p *Plan) Append(dst []byte, pointer any) ([]byte, bool) {
+	return p.root.encode(p.root, dst, p.address(pointer), 0)
+}
+
+// Decode is like json.Unmarshal into a zero value. The result shares no memory with b, and is undefined if Decode gives up.
+func (p *Plan) Decode(b []byte, pointer any) bool {
+	d := decoder{jsontext.Scanner{In: b}}
+	return d.value(p.root, p.address(pointer)) && d.AtEnd()
+}
+
+// Codec encodes and decodes values of one type. It is safe for concurrent use.
+type Codec[T any] struct {
+	Plan *Plan // nil if T has no fast path
+
+	variables sync.Pool // of *T that are zero; the address of an argument would move it to the heap
 }
 
 // codecsByType makes all serdes of a type equal, and cheap to create.
@@ -51,12 +86,7 @@ func For[T any]() *Codec[T] {
 	t := reflect.TypeFor[T]()
 	cached, ok := codecsByType.Load(t)
 	if !ok {
-		plans := planner{}
-		c := &Codec[T]{plan: plans.plan(t), frames: sync.Pool{New: func() any { return new(frame[T]) }}}
-		if c.copies = c.plan != nil && !plans.anyHasHidden(); c.copies && plans.onlyIntegers() {
-			_, c.fixedSize, _ = c.Normalize(*new(T))
-		}
-		cached, _ = codecsByType.LoadOrStore(t, c)
+		cached, _ = codecsByType.LoadOrStore(t, &Codec[T]{Plan: newPlan(t), variables: sync.Pool{New: func() any { return new(T) }}})
 	}
 	c, _ := cached.(*Codec[T])
 	return c
@@ -64,8 +94,12 @@ func For[T any]() *Codec[T] {
 
 // Append appends the result of json.Marshal(v) to dst. After an error, it returns dst.
 func (c *Codec[T]) Append(dst []byte, v T) ([]byte, error) {
-	if out, ok := c.appendFast(dst, v); ok {
-		return out, nil
+	if c.Plan != nil {
+		own := c.variable(v)
+		out, ok := c.Plan.Append(dst, own)
+		if c.release(own); ok {
+			return out, nil
+		}
 	}
 	b, err := json.Marshal(v)
 	return append(dst, b...), err
@@ -73,39 +107,41 @@ func (c *Codec[T]) Append(dst []byte, v T) ([]byte, error) {
 
 // Decode returns the result of json.Unmarshal into a zero T. It shares no memory with b.
 func (c *Codec[T]) Decode(b []byte) (T, error) {
-	if v, ok := c.decodeFast(b); ok {
-		return v, nil
+	if c.Plan != nil {
+		own, _ := c.variables.Get().(*T)
+		ok := c.Plan.Decode(b, own)
+		if v := c.release(own); ok {
+			return v, nil
+		}
 	}
 	var v T
 	err := json.Unmarshal(b, &v)
 	return v, err
 }
 
-func (c *Codec[T]) appendFast(dst []byte, v T) ([]byte, bool) {
-	p := c.plan
-	if p == nil {
-		return nil, false
-	}
-	f, _ := c.frames.Get().(*frame[T])
-	f.value = v
-	dst, ok := p.encode(p, dst, reflect.ValueOf(&f.value).Elem(), 0)
-	var zero T
-	f.value = zero
-	c.frames.Put(f)
-	return dst, ok
+// Normalize is [Plan.Normalize] for a value.
+func (c *Codec[T]) Normalize(v T) (_ T, size int, ok bool) {
+	own := c.variable(v)
+	size, ok = c.Plan.Normalize(own)
+	return c.release(own), size, ok
 }
 
-func (c *Codec[T]) decodeFast(b []byte) (v T, ok bool) {
-	p := c.plan
-	if p == nil {
-		return v, false
-	}
-	f, _ := c.frames.Get().(*frame[T])
-	d := &f.decoder
-	d.Reset(b)
-	ok = d.value(p, reflect.ValueOf(&f.value).Elem()) && d.AtEnd()
-	v, f.value = f.value, v
-	d.Reset(nil)
-	c.frames.Put(f)
-	return v, ok
+// Clone is [Plan.Clone] for a value.
+func (c *Codec[T]) Clone(v T) T {
+	own := c.variable(v)
+	c.Plan.Clone(own)
+	return c.release(own)
+}
+
+func (c *Codec[T]) variable(v T) *T {
+	own, _ := c.variables.Get().(*T)
+	*own = v
+	return own
+}
+
+// release returns a variable to the pool, and its value to the caller.
+func (c *Codec[T]) release(own *T) (v T) {
+	v, *own = *own, v
+	c.variables.Put(own)
+	return v
 }

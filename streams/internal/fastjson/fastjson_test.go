@@ -175,8 +175,9 @@ func FuzzEncode(f *testing.F) {
 func TestPlainValuesTakeTheFastPath(t *testing.T) {
 	c := For[record]()
 	for _, in := range plain {
-		v, decoded := c.decodeFast([]byte(in))
-		if _, encoded := c.appendFast(nil, v); !decoded || !encoded {
+		var v record
+		decoded := c.Plan.Decode([]byte(in), &v)
+		if _, encoded := c.Plan.Append(nil, &v); !decoded || !encoded {
 			t.Errorf("%s: decoded %t, encoded %t", in, decoded, encoded)
 		}
 	}
@@ -216,7 +217,7 @@ func (*ownZero) IsZero() bool { return true }
 
 func checkSlow[T any](t *testing.T, in string) {
 	t.Helper()
-	if For[T]().plan != nil {
+	if For[T]().Plan != nil {
 		t.Errorf("%v has a fast path", reflect.TypeFor[T]())
 	}
 	checkDecode[T](t, []byte(in))
@@ -250,6 +251,37 @@ func TestOtherTypesHaveNoFastPath(t *testing.T) {
 	checkSlow[struct {
 		A ownZero `json:",omitzero"`
 	}](t, `{"A":1}`)
+}
+
+func TestPlanRefusesAnotherType(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("a value of another type was written")
+		}
+	}()
+	For[pageView]().Plan.Decode([]byte(view), new(base))
+}
+
+// TestLayouts has the types whose sizes and offsets are unusual. The race detector checks each pointer.
+func TestLayouts(t *testing.T) {
+	type (
+		small struct {
+			A int8
+			B uint16
+			C bool
+			D float32
+		}
+		last struct {
+			small
+			S    []small
+			None struct{}
+		}
+	)
+	checkDecode[[]last](t, []byte(`[{"A":-128,"B":65535,"C":true,"D":0.1,"S":[{"A":-1},{"B":1},{"C":true}],"None":{}},{},{"S":[]}]`))
+	checkDecode[[]struct{}](t, []byte(`[{},null,{}]`))
+	checkDecode[[][0]string](t, []byte(`[[],[]]`))
+	checkDecode[map[string][3]int16](t, []byte(`{"a":[-32768,-1,32767]}`))
+	checkDecode[*[]*[]string](t, []byte(`[["a"],null,[]]`))
 }
 
 func TestConcurrentCallsShareNothing(t *testing.T) {

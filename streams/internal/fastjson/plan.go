@@ -9,24 +9,45 @@ import (
 	"sync"
 	"time"
 	"unicode"
+	"unsafe"
 )
 
-// plan is the fast path of one type. Its functions take an addressable value, and return false to give up.
+// kind is how a type is written.
+type kind uint8
+
+const (
+	kindBool kind = iota
+	kindInt
+	kindUint
+	kindFloat
+	kindString
+	kindNumber // json.Number
+	kindTime
+	kindBytes
+	kindPointer
+	kindSlice
+	kindArray
+	kindMap
+	kindStruct
+)
+
+// plan is the fast path of one type. Its functions take the address of a value, and return false to give up.
 type plan struct {
-	encode func(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool)
-	decode func(d *decoder, p *plan, v reflect.Value) bool
+	kind   kind
+	typ    reflect.Type
+	size   uintptr
+	encode func(p *plan, dst []byte, at unsafe.Pointer, depth int) ([]byte, bool)
 	// normalize is nil if each value survives as it is. See copy.go.
-	normalize func(c *copier, p *plan, v reflect.Value) bool
+	normalize func(c *copier, p *plan, at unsafe.Pointer) bool
 
 	hasHidden bool // it is a struct with a field that is not encoded
 	hasRefs   bool // a copy shares memory that can be modified
-	bytes     int  // the size of the type
 	keyBytes  int  // of a struct: the length of its keys
 
-	bits    int            // of a number
 	elem    *plan          // of a pointer, slice or map
 	item    *plan          // of an array
-	empty   reflect.Value  // of a slice: not nil, and without capacity
+	length  int            // of an array
+	empty   slice          // of a slice: not nil, and without capacity
 	scratch sync.Pool      // of a map: *mapScratch
 	fields  []field        // of a struct
 	byName  map[string]int // indexes of fields
@@ -34,20 +55,12 @@ type plan struct {
 }
 
 type field struct {
-	name      []byte
-	key       string // the name in quotes, and a colon
-	index     []int
 	plan      *plan
+	offset    uintptr
+	key       string // the name in quotes, and a colon
+	name      []byte
 	omitEmpty bool
-	isZero    func(reflect.Value) bool // nil without omitzero
-}
-
-// in returns the field's value in the struct v. It is faster than FieldByIndex, and is inlined.
-func (f *field) in(v reflect.Value) reflect.Value {
-	for _, i := range f.index {
-		v = v.Field(i)
-	}
-	return v
+	omitZero  bool
 }
 
 // mapScratch holds addressable copies of one map entry, and the encoded entries until they are sorted.
@@ -70,13 +83,13 @@ func (ps planner) plan(t reflect.Type) *plan {
 	if p, ok := ps[t]; ok {
 		return p
 	}
-	p := &plan{hasRefs: hasRefs(t), bytes: int(t.Size())}
+	p := &plan{typ: t, size: t.Size(), hasRefs: hasRefs(t)}
 	ps[t] = p
 	switch {
 	case t == reflect.TypeFor[time.Time]():
-		p.encode, p.decode, p.normalize = encodeTime, decodeTime, normalizeTime
+		p.kind, p.encode, p.normalize = kindTime, encodeTime, normalizeTime
 	case t == reflect.TypeFor[json.Number]():
-		p.encode, p.decode, p.normalize = encodeNumber, decodeNumber, normalizeNumber
+		p.kind, p.encode, p.normalize = kindNumber, encodeNumber, normalizeNumber
 	case hasOwnEncoding(t) || !p.setScalar(t) && !ps.setComposite(p, t):
 		return nil
 	}
@@ -94,15 +107,15 @@ func hasOwnEncoding(t reflect.Type) bool {
 func (p *plan) setScalar(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Bool:
-		p.encode, p.decode = encodeBool, decodeBool
+		p.kind, p.encode = kindBool, encodeBool
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		p.encode, p.decode, p.bits = encodeInt, decodeInt, t.Bits()
+		p.kind, p.encode = kindInt, encodeInt
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		p.encode, p.decode, p.bits = encodeUint, decodeUint, t.Bits()
+		p.kind, p.encode = kindUint, encodeUint
 	case reflect.Float32, reflect.Float64:
-		p.encode, p.decode, p.normalize, p.bits = encodeFloat, decodeFloat, normalizeFloat, t.Bits()
+		p.kind, p.encode, p.normalize = kindFloat, encodeFloat, normalizeFloat
 	case reflect.String:
-		p.encode, p.decode, p.normalize = encodeString, decodeString, normalizeString
+		p.kind, p.encode, p.normalize = kindString, encodeString, normalizeString
 	default:
 		return false
 	}
@@ -112,26 +125,28 @@ func (p *plan) setScalar(t reflect.Type) bool {
 func (ps planner) setComposite(p *plan, t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct:
-		p.encode, p.decode, p.normalize, p.byName = encodeStruct, decodeStruct, normalizeStruct, map[string]int{}
-		return ps.addFields(p, t, nil)
+		p.kind, p.encode, p.normalize, p.byName = kindStruct, encodeStruct, normalizeStruct, map[string]int{}
+		return ps.addFields(p, t, 0)
 	case reflect.Array:
-		p.encode, p.decode, p.normalize, p.item = encodeArray, decodeArray, normalizeArray, ps.plan(t.Elem())
+		p.kind, p.encode, p.normalize = kindArray, encodeArray, normalizeArray
+		p.item, p.length = ps.plan(t.Elem()), t.Len()
 		return p.item != nil
 	case reflect.Pointer:
 		if t.Name() != "" { // it hides the methods of its element from the decoder of encoding/json
 			return false
 		}
-		p.encode, p.decode, p.normalize = encodePointer, decodePointer, normalizePointer
+		p.kind, p.encode, p.normalize = kindPointer, encodePointer, normalizePointer
 	case reflect.Slice:
-		p.encode, p.decode, p.normalize, p.empty = encodeSlice, decodeSlice, normalizeSlice, reflect.MakeSlice(t, 0, 0)
+		p.kind, p.encode, p.normalize = kindSlice, encodeSlice, normalizeSlice
+		p.empty.data = reflect.MakeSlice(t, 0, 0).UnsafePointer()
 		if t.Elem().Kind() == reflect.Uint8 {
-			p.encode, p.decode = encodeBytes, decodeBytes
+			p.kind, p.encode = kindBytes, encodeBytes
 		}
 	case reflect.Map:
 		if t.Key().Kind() != reflect.String || hasOwnEncoding(t.Key()) {
 			return false
 		}
-		p.encode, p.decode, p.normalize = encodeMap, decodeMap, normalizeMap
+		p.kind, p.encode, p.normalize = kindMap, encodeMap, normalizeMap
 		p.scratch.New = func() any { return &mapScratch{key: reflect.New(t.Key()).Elem(), elem: reflect.New(t.Elem()).Elem()} }
 	default:
 		return false
@@ -140,16 +155,16 @@ func (ps planner) setComposite(p *plan, t reflect.Type) bool {
 	return p.elem != nil
 }
 
-// addFields adds the fields of t, which is the struct of p or is embedded in it at the given index.
-func (ps planner) addFields(p *plan, t reflect.Type, index []int) bool {
+// addFields adds the fields of t, which is the struct of p or is embedded in it at the given offset.
+func (ps planner) addFields(p *plan, t reflect.Type, offset uintptr) bool {
 	for sf := range t.Fields() {
-		sf.Index = slices.Concat(index, sf.Index)
+		sf.Offset += offset
 		tag := sf.Tag.Get("json")
 		switch {
 		case tag == "-", !sf.IsExported() && !sf.Anonymous:
 			p.hasHidden = true
 		case sf.Anonymous:
-			if tag != "" || sf.Type.Kind() != reflect.Struct || !ps.addFields(p, sf.Type, sf.Index) {
+			if tag != "" || sf.Type.Kind() != reflect.Struct || !ps.addFields(p, sf.Type, sf.Offset) {
 				return false
 			}
 		case !ps.addField(p, sf, tag):
@@ -164,7 +179,7 @@ func (ps planner) addField(p *plan, sf reflect.StructField, tag string) bool {
 	if name == "" {
 		name = sf.Name
 	}
-	f := field{name: []byte(name), key: `"` + name + `":`, index: sf.Index, plan: ps.plan(sf.Type)}
+	f := field{name: []byte(name), key: `"` + name + `":`, offset: sf.Offset, plan: ps.plan(sf.Type)}
 	if _, taken := p.byName[name]; taken || f.plan == nil || strings.ContainsFunc(name, isUnusualInName) {
 		return false
 	}
@@ -174,7 +189,7 @@ func (ps planner) addField(p *plan, sf reflect.StructField, tag string) bool {
 		case "omitempty":
 			f.omitEmpty = true
 		case "omitzero":
-			if f.isZero = zeroTest(sf.Type); f.isZero == nil {
+			if f.omitZero = true; hasOwnZeroTest(sf.Type) {
 				return false
 			}
 		default:
@@ -191,22 +206,10 @@ func isUnusualInName(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-.$@#:/ ", r)
 }
 
-// zeroTest returns the test of omitzero, or nil if it would call a method of the user.
-func zeroTest(t reflect.Type) func(reflect.Value) bool {
+// hasOwnZeroTest reports whether omitzero would call a method of the user.
+func hasOwnZeroTest(t reflect.Type) bool {
 	zeroer := reflect.TypeFor[interface{ IsZero() bool }]()
-	switch {
-	case t == reflect.TypeFor[time.Time]():
-		return func(v reflect.Value) bool { return timeAt(v).IsZero() }
-	case t.Implements(zeroer), reflect.PointerTo(t).Implements(zeroer):
-		return nil
-	default:
-		return reflect.Value.IsZero
-	}
-}
-
-func timeAt(v reflect.Value) *time.Time {
-	t, _ := reflect.TypeAssert[*time.Time](v.Addr())
-	return t
+	return t != reflect.TypeFor[time.Time]() && (t.Implements(zeroer) || reflect.PointerTo(t).Implements(zeroer))
 }
 
 // release returns s to the pool without references to the user's values.

@@ -11,8 +11,8 @@ const maxVariables = 1 << 16
 // Arena has the variables for the values that one goroutine is working on. They are released in the order of a stack. The zero Arena is
 // ready for use.
 type Arena struct {
-	pools []*pool // by the index of their type
-	taken []*pool // an entry for each variable in use, oldest first
+	pools []pool // by the index of their type
+	taken []int  // that index for each variable in use, oldest first
 }
 
 // pool has the variables of one type. The first ones are in use.
@@ -25,9 +25,9 @@ type pool struct {
 // New returns a variable, which the caller must [Set]. It is valid until it is released.
 func (a *Arena) New(t *Type) Value {
 	if t.index < len(a.pools) {
-		if p := a.pools[t.index]; p != nil && p.inUse < p.peak {
+		if p := &a.pools[t.index]; p.inUse < p.peak {
 			p.inUse++
-			a.taken = append(a.taken, p)
+			a.taken = append(a.taken, t.index)
 			return Value{p.variables[p.inUse-1]}
 		}
 	}
@@ -37,12 +37,9 @@ func (a *Arena) New(t *Type) Value {
 // grow is New for a type whose peak has to rise.
 func (a *Arena) grow(t *Type) Value {
 	if t.index >= len(a.pools) {
-		a.pools = append(a.pools, make([]*pool, t.index+1-len(a.pools))...)
+		a.pools = append(a.pools, make([]pool, t.index+1-len(a.pools))...)
 	}
-	if a.pools[t.index] == nil {
-		a.pools[t.index] = new(pool)
-	}
-	p := a.pools[t.index]
+	p := &a.pools[t.index]
 	if p.peak == maxVariables {
 		return t.New()
 	}
@@ -65,8 +62,8 @@ func (a *Arena) Len() int { return len(a.taken) }
 
 // Release ends the use of all variables but the first n. A loop that makes values calls it after each round, with the Len from before.
 func (a *Arena) Release(n int) {
-	for _, p := range a.taken[n:] {
-		p.inUse--
+	for _, index := range a.taken[n:] {
+		a.pools[index].inUse--
 	}
 	a.taken = a.taken[:n]
 }
@@ -74,10 +71,8 @@ func (a *Arena) Release(n int) {
 // Clear sets the released variables to zero, so that they keep no memory alive. It drops those that a burst has left behind.
 func (a *Arena) Clear() {
 	const minKept = 256
-	for _, p := range a.pools {
-		if p == nil {
-			continue
-		}
+	for i := range a.pools {
+		p := &a.pools[i]
 		for _, v := range p.variables[p.inUse:p.peak] {
 			reflect.ValueOf(v.pointer).Elem().SetZero()
 		}

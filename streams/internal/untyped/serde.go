@@ -52,6 +52,7 @@ func SerdeOf[T any](s serde.Serde[T]) *Serde {
 	if c.copier != nil {
 		own.Copier = c
 	}
+	own.usePlan()
 	own.adapt = func(typed any) *Serde {
 		other, _ := typed.(serde.Serde[T])
 		return SerdeOf(other)

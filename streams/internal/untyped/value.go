@@ -26,7 +26,8 @@ type Type struct {
 
 	index    int // of its variables in an arena
 	allocate func() *variable
-	copy     func(dst, src Value)
+	assign   func(dst, src Value) // as Go does
+	copy     func(dst, src Value) // the same, except for a [Composite]
 }
 
 // Composite is implemented by the pointer to a type of the library's whose fields include values.
@@ -55,7 +56,7 @@ func TypeOf[T any]() *Type {
 func register(of reflect.Type, allocate func() *variable, assign func(dst, src Value)) *Type {
 	known, ok := descriptionsByType.Load(of)
 	if !ok {
-		t := &Type{Reflect: of, allocate: allocate, copy: assign}
+		t := &Type{Reflect: of, allocate: allocate, assign: assign, copy: assign}
 		if reflect.PointerTo(of).Implements(reflect.TypeFor[Composite]()) {
 			t.copy = func(dst, src Value) { dst.v.pointer.(Composite).Assign(src) } //nolint:errcheck // see above
 		}
