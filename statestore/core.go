@@ -24,12 +24,13 @@ type store struct {
 	pending  overlay
 	loaded   Batch // rows restored while nothing was pending; they move to pend on the first read or write
 	puts     Batch // versioned stores: the versions put since the last flush, for the changelog
-	listener func(key []byte, old, now version) error
+	listener func(key []byte, c rowChange) error
 	skipOld  bool // see SkipOldValues
 	closed   bool
 	ttl      *timeIndex // nil if the store has no TTL
 
 	byKey rowIndex // for scans of one key
+	last  lastKey
 
 	observer observer // nil if the changelog does not implement observer
 
@@ -173,27 +174,45 @@ func (s *store) Flush() error {
 		return s.fail(fmt.Errorf("changelog: %w", err))
 	}
 	for s.pending.first != nil {
-		if _, err := s.current(s.pending.first); err != nil {
+		if err := s.flushNext(); err != nil {
 			return err
-		}
-		e, old, now := s.pending.flushNext()
-		// The listener is not notified of a row that was created and deleted between two flushes, except in a replay. The row
-		// may have advanced stream time, though, so stores that track stream time still log it.
-		shortLived := s.spec.Cached && !old.live && !now.live
-		if !shortLived || s.spec.Kind != KindKeyValue {
-			if err := s.logChange(e.key, now); err != nil {
-				return s.fail(fmt.Errorf("changelog: %w", err))
-			}
-		}
-		if s.listener == nil || shortLived && !s.replaying() {
-			continue
-		}
-		if err := s.notify(e.key, old, now, e.origin); err != nil {
-			return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
 		}
 	}
 	s.flushed = s.now
 	return s.ttl.flush()
+}
+
+// flushNext logs the least recently written change, and notifies the listener.
+func (s *store) flushNext() error {
+	if _, err := s.current(s.pending.first); err != nil {
+		return err
+	}
+	decoded := s.pending.first.decoded
+	if decoded != nil {
+		defer decoded.value.recycle()
+	}
+	e, old, now := s.pending.flushNext()
+	// The listener is not notified of a row that was created and deleted between two flushes, except in a replay. The row
+	// may have advanced stream time, though, so stores that track stream time still log it.
+	shortLived := s.spec.Cached && !old.live && !now.live
+	if !shortLived || s.spec.Kind != KindKeyValue {
+		if err := s.logChange(e.key, now); err != nil {
+			return s.fail(fmt.Errorf("changelog: %w", err))
+		}
+	}
+	if s.listener == nil || shortLived && !s.replaying() {
+		return nil
+	}
+	if err := s.notify(e.key, rowChange{old, now, decoded}, e.origin); err != nil {
+		return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
+	}
+	return nil
+}
+
+// rowChange is what a flush listener gets.
+type rowChange struct {
+	old, now version
+	decoded  *decodedRow // the value of now; may be nil
 }
 
 func (s *store) logChange(row []byte, v version) error {
@@ -249,6 +268,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 	}
 	s.rowBuf = append(s.rowBuf, value...)
 	s.memoSet = false
+	s.last.raise(row)
 	switch {
 	case s.pending.byKey.len > 0:
 		s.pending.restore(row, s.rowBuf, value != nil, timestamp)
@@ -296,6 +316,7 @@ func (s *store) Pending(b *Batch) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
 		case v.live:
+			s.last.raise(key)
 			b.Put(key, v.row)
 		default:
 			b.Delete(key)
@@ -389,6 +410,9 @@ func (s *store) getFlushed(key []byte) (version, error) {
 // read is like get but ignores pending changes. It caches the last row read, because a put after a get needs it as the
 // old value.
 func (s *store) read(key []byte) (v version, err error) {
+	if !s.mayBeInDB(key) {
+		return v, nil
+	}
 	if !s.memoSet || string(s.memoKey) != string(key) {
 		s.memoSet = false
 		if s.memoRow, s.memoOK, err = s.db.Get(s.memoRow[:0], key); err != nil {
@@ -451,12 +475,14 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 		return err
 	}
 	m := merge{store: s, cursor: cursor{o: &s.pending, order: order, from: from, to: to}, f: f}
-	for p, err := range s.db.Range(from, to, order) {
-		if err != nil {
-			return s.fail(err)
-		}
-		if more, err := m.row(p); !more || err != nil {
-			return err
+	if s.mayBeInDB(from) {
+		for p, err := range s.db.Range(from, to, order) {
+			if err != nil {
+				return s.fail(err)
+			}
+			if more, err := m.row(p); !more || err != nil {
+				return err
+			}
 		}
 	}
 	_, err := m.pendingUntil(nil)
@@ -468,7 +494,7 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 func (s *store) SkipOldValues(skip bool) { s.skipOld = skip }
 
 // onFlush sets the flush listener.
-func (s *store) onFlush(f func(row rawRow, old, now version) error) error {
+func (s *store) onFlush(f func(row rawRow, c rowChange) error) error {
 	switch {
 	case !s.spec.Cached:
 		return s.fail(fmt.Errorf("a flush listener needs a cached store: %w", ErrKind))
@@ -476,14 +502,14 @@ func (s *store) onFlush(f func(row rawRow, old, now version) error) error {
 		return s.fail(errors.New("the store already has a flush listener"))
 	}
 	var buf []byte
-	s.listener = func(row []byte, old, now version) error {
+	s.listener = func(row []byte, c rowChange) error {
 		key, at, err := s.layout.parse(buf[:0], row)
 		buf = key
 		if err != nil {
 			return s.fail(err)
 		}
 		start, end := s.times(at)
-		return f(rawRow{key: key, start: start, end: end}, old, now)
+		return f(rawRow{key: key, start: start, end: end}, c)
 	}
 	return nil
 }

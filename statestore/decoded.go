@@ -81,6 +81,15 @@ func (e *entry) dropDecoded() {
 	}
 }
 
+// copyable returns the value of a row, which may be nil, if this handle could have written it. A flush listener has a handle of its own,
+// with the serde of the writers.
+func (h *handle[K, V]) copyable(row *decodedRow) (d *decodedValue[V]) {
+	if row != nil && h.copier != nil {
+		d, _ = row.value.(*decodedValue[V])
+	}
+	return d
+}
+
 // decodedOf returns the decoded value of an entry if this handle wrote it, or else nil.
 func (h *handle[K, V]) decodedOf(e *entry) *decodedValue[V] {
 	if e != nil && e.decoded != nil {

@@ -108,3 +108,34 @@ func TestHotValueIsEncodedTwiceForEachFlush(t *testing.T) {
 		t.Errorf("%d encodings, and %d bytes were pending", *codec.encodings, pending)
 	}
 }
+
+// countedBytes is a [copiedBytes] that counts its decodings.
+type countedBytes struct {
+	copiedBytes
+	decodings *int
+}
+
+func (c countedBytes) Decode(b []byte) ([]byte, error) {
+	*c.decodings++
+	return c.copiedBytes.Decode(b)
+}
+
+func TestListenerGetsAHotValueWithoutDecoding(t *testing.T) {
+	s, codec := openModelStore(t, Spec{Name: "s", Cached: true}, nil), countedBytes{copiedBytes{new(int)}, new(int)}
+	writer, _ := AsKeyValue(s, plainText{}, codec)
+	listener, _ := AsKeyValue(s, plainText{}, codec)
+	var got []string
+	noError(t, listener.OnFlush(func(c Change[string, []byte]) error {
+		got = append(got, string(c.New))
+		if c.Key == "a" { // the rows that it writes must not take the memory of one that waits
+			return errors.Join(writer.Put("c", []byte("first")), writer.Put("c", []byte("third")))
+		}
+		return nil
+	}))
+	for _, row := range [][2]string{{"a", "cold"}, {"a", "one"}, {"b", "cold"}, {"b", "two"}} {
+		noError(t, writer.Put(row[0], []byte(row[1])))
+	}
+	if noError(t, s.Flush()); !slices.Equal(got, []string{"one", "two", "third"}) || *codec.decodings != 0 {
+		t.Errorf("got %q, with %d decodings", got, *codec.decodings)
+	}
+}

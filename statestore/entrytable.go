@@ -7,6 +7,7 @@ type entryTable struct {
 	seed  maphash.Seed
 	slots []entrySlot // length is a power of two; at least a quarter is free
 	len   int
+	found *entry // by the last call to find; a write usually follows the read of its row
 }
 
 type entrySlot struct {
@@ -21,9 +22,13 @@ func (t *entryTable) find(key []byte) *entry {
 	if t.len == 0 {
 		return nil
 	}
+	if t.found != nil && string(t.found.key) == string(key) {
+		return t.found
+	}
 	hash, mask := maphash.Bytes(t.seed, key), uint64(len(t.slots)-1)
 	for i := hash & mask; ; i = (i + 1) & mask {
 		if s := t.slots[i]; s.entry == nil || s.hash == hash && string(s.entry.key) == string(key) {
+			t.found = s.entry
 			return s.entry
 		}
 	}
@@ -50,7 +55,7 @@ func (t *entryTable) remove(e *entry) {
 			t.slots[free], free = t.slots[i], i
 		}
 	}
-	t.slots[free] = entrySlot{}
+	t.slots[free], t.found = entrySlot{}, nil
 	t.len--
 }
 
@@ -92,5 +97,5 @@ func (t *entryTable) reset() {
 		t.slots = nil
 	}
 	clear(t.slots)
-	t.len = 0
+	t.len, t.found = 0, nil
 }

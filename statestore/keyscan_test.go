@@ -37,6 +37,7 @@ func openModelStore(t *testing.T, spec Spec, log Changelog) *store {
 	noError(t, err)
 	s, err := Open(db, spec, log)
 	noError(t, err)
+	s.(*store).TrackLastKey()
 	return s.(*store)
 }
 

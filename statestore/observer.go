@@ -50,12 +50,12 @@ func (s *store) announceVersion(key, cell []byte, kind OpKind, at int64) error {
 func (s *store) replaying() bool { return s.observer != nil && s.observer.Replaying() }
 
 // notify calls the flush listener.
-func (s *store) notify(row []byte, old, now version, origin uint64) error {
+func (s *store) notify(row []byte, c rowChange, origin uint64) error {
 	if s.observer != nil {
 		s.observer.Flushing(origin)
 		defer s.observer.Flushing(0)
 	}
-	return s.listener(row, old, now)
+	return s.listener(row, c)
 }
 
 // logRecord returns the changelog key and value of a change. The key is appended to dst.

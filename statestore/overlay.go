@@ -186,14 +186,13 @@ func (o *overlay) restore(key, row []byte, live bool, at int64) {
 }
 
 // flushNext marks the least recently written dirty entry as flushed. It returns the entry with its old and new
-// versions. The caller has encoded it.
+// versions. The caller has encoded it, and recycles its decoded value.
 func (o *overlay) flushNext() (e *entry, old, now version) {
 	e = o.first
 	size := e.size()
 	o.unlink(e)
 	old, now = e.old, e.cur
-	e.dirty, e.old, e.isNew = false, version{}, false
-	e.dropDecoded()
+	e.dirty, e.old, e.isNew, e.decoded = false, version{}, false, nil
 	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}

@@ -150,7 +150,8 @@ type typedListener[K, V any] struct {
 	call func(Change[K, V]) error
 }
 
-func (l *typedListener[K, V]) flush(f rawRow, old, now version) (err error) {
+func (l *typedListener[K, V]) flush(f rawRow, change rowChange) (err error) {
+	old, now := change.old, change.now
 	c := Change[K, V]{Start: f.start, End: f.end, HasOld: old.live, HasNew: now.live, Timestamp: now.time}
 	if c.Key, err = l.h.decodeKey(f.key); err != nil {
 		return err
@@ -160,7 +161,9 @@ func (l *typedListener[K, V]) flush(f rawRow, old, now version) (err error) {
 			return err
 		}
 	}
-	if now.live {
+	if d := l.h.copyable(change.decoded); d != nil {
+		c.New = l.h.copier.Clone(d.value)
+	} else if now.live {
 		if c.New, err = l.h.decode(l.h.store.valueOf(now.row)); err != nil {
 			return err
 		}

@@ -57,6 +57,12 @@ func (c *LenientCodec) Decode(b []byte) (Value, error) {
 	return Value{}, nil
 }
 
+// copyingCodec is a [LenientCodec] through which a flush listener gets the values that a store has kept decoded.
+type copyingCodec struct{ *LenientCodec }
+
+// Copier is that of the codec.
+func (c copyingCodec) Copier() any { return c.codec.Copier() }
+
 func (c *LenientCodec) fail(b []byte, err error, stack []byte) {
 	err = fmt.Errorf("store %s: decode a row: %w", c.store, err)
 	c.last = Undecoded{&processor.Error{Operator: c.operator, Stage: processor.Process, Err: err, Stack: stack}, append([]byte{}, b...)}

@@ -24,6 +24,7 @@ type Rows interface {
 	Position(logKey []byte) ([]byte, error)
 	Relog(from []byte, limit int) (next []byte, err error)
 	SkipOldValues(skip bool)
+	TrackLastKey()
 
 	SetWindowEnd(end func(start int64) int64)
 	LimitExpiry(limit func(newest int64) int64)
@@ -84,7 +85,7 @@ func (s *Store) Open(db statestore.DB, ids map[string]string, log statestore.Cha
 		return fmt.Errorf("open store %s: %w", s.Desc.Name, err)
 	}
 	s.Rows = opened.(Rows) //nolint:errcheck // statestore has one implementation, and every test of a task fails if it lacks a method
-	if s.Desc.Grid != nil {
+	if s.Rows.TrackLastKey(); s.Desc.Grid != nil {
 		s.Rows.SetWindowEnd(s.Desc.Grid.End)
 	}
 	return nil

@@ -1,0 +1,41 @@
+package statestore
+
+// lastKey is an upper bound of a store's keys in its DB. New rows often have ascending keys, such as ids, or are in a new segment. The
+// bound shows that the DB lacks them, which would otherwise take a lookup or an iterator for each.
+type lastKey struct {
+	prefix []byte // of the store's rows; nil if there is no bound
+	key    []byte
+	loaded bool // it covers the rows that the DB had when the store was opened
+}
+
+// TrackLastKey lets reads skip the DB for keys after its last one. Only this store may then add its rows to the DB. The streams runtime
+// finds it by a type assertion.
+func (s *store) TrackLastKey() { s.last.prefix = s.layout.storePrefix(nil) }
+
+// raise takes account of a row that is on its way to the DB.
+func (l *lastKey) raise(key []byte) {
+	if string(key) > string(l.key) {
+		l.key = append(l.key[:0], key...)
+	}
+}
+
+// mayBeInDB reports whether the DB may have a row of the store with this key or a higher one.
+func (s *store) mayBeInDB(key []byte) bool {
+	l := &s.last
+	if l.prefix == nil || string(key) <= string(l.key) {
+		return true
+	}
+	if l.loaded {
+		return false
+	}
+	for p, err := range s.db.Range(l.prefix, prefixEnd(l.prefix), Descending) {
+		if err != nil {
+			l.prefix = nil // the caller's own read reports it, unless it concerns other rows
+			return true
+		}
+		l.raise(p.Key)
+		break
+	}
+	l.loaded = true
+	return string(key) <= string(l.key)
+}

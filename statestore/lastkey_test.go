@@ -1,0 +1,125 @@
+package statestore
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// countingDB counts the reads that reach a DB.
+type countingDB struct {
+	DB
+	reads int
+	err   error // of Range
+}
+
+func (db *countingDB) Get(dst, key []byte) ([]byte, bool, error) {
+	db.reads++
+	return db.DB.Get(dst, key)
+}
+
+func (db *countingDB) Range(from, to []byte, order Order) iter.Seq2[Pair, error] {
+	if db.reads++; db.err != nil {
+		return func(yield func(Pair, error) bool) { yield(Pair{}, db.err) }
+	}
+	return db.DB.Range(from, to, order)
+}
+
+func openTracking(t *testing.T, db DB, name string) (*store, KeyValue[string, string]) {
+	t.Helper()
+	s, err := Open(db, Spec{Name: name, Cached: true}, nil)
+	noError(t, err)
+	s.(*store).TrackLastKey()
+	rows, err := AsKeyValue(s, plainText{}, plainText{})
+	noError(t, err)
+	return s.(*store), rows
+}
+
+func newCountingDB(t *testing.T) *countingDB {
+	t.Helper()
+	db, err := Memory().Open("")
+	noError(t, err)
+	return &countingDB{DB: db}
+}
+
+// TestLastKeyHidesNoRow uses keys that mostly ascend, and brings rows into the DB in each way that there is.
+func TestLastKeyHidesNoRow(t *testing.T) {
+	for seed := range uint64(50) {
+		random, db := rand.New(rand.NewPCG(seed, 0)), newCountingDB(t)
+		s, rows := openTracking(t, db, "s")
+		next, neighbor := openTracking(t, db, "next")
+		noError(t, neighbor.Put("0", "of another store"))
+		applyStore(t, next)
+		want, applied := map[string]string{}, map[string]string{}
+		for step := range 400 {
+			key, value := fmt.Sprintf("%03d", step/4+random.IntN(6)), fmt.Sprint(step)
+			switch n := random.IntN(20); {
+			case n < 4:
+				want[key] = value
+				noError(t, rows.Put(key, value))
+			case n < 5:
+				delete(want, key)
+				noError(t, rows.Delete(key))
+			case n < 7:
+				applyStore(t, s)
+				want[key] = value
+				noError(t, s.Restore([]byte(key), []byte(value), 0))
+				fallthrough
+			case n < 9:
+				applyStore(t, s)
+				applied = maps.Clone(want)
+			case n < 10:
+				s.Discard()
+				want = maps.Clone(applied)
+			case n < 11:
+				s, rows = openTracking(t, db, "s")
+				want = maps.Clone(applied)
+			case n < 17:
+				if got, _, err := rows.Get(key); err != nil || got != want[key] {
+					t.Fatalf("seed %d, step %d: %s is %q, %v; want %q", seed, step, key, got, err, want[key])
+				}
+			default:
+				var got []string
+				for r, err := range rows.Range(key, "999", Ascending) {
+					noError(t, err)
+					got = append(got, r.Key)
+				}
+				if keys := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(k string) bool { return k < key }); !slices.Equal(got, keys) {
+					t.Fatalf("seed %d, step %d: the keys from %s are %v, want %v", seed, step, key, got, keys)
+				}
+			}
+		}
+	}
+}
+
+func TestAscendingKeysNeedOneReadOfTheDB(t *testing.T) {
+	db := newCountingDB(t)
+	s, rows := openTracking(t, db, "s")
+	db.reads = 0
+	for key := 100; key < 200; key++ {
+		_, _, err := rows.PutIfAbsent(fmt.Sprint(key), "v")
+		noError(t, err)
+		applyStore(t, s)
+	}
+	if db.reads != 1 {
+		t.Errorf("%d reads", db.reads)
+	}
+}
+
+func TestFailureToFindTheLastKeyHidesNoRow(t *testing.T) {
+	db := newCountingDB(t)
+	s, rows := openTracking(t, db, "s")
+	noError(t, rows.Put("k", "v"))
+	applyStore(t, s)
+	_, rows = openTracking(t, db, "s")
+	db.err = errors.New("damaged block")
+	for range 2 {
+		if got, _, err := rows.Get("k"); got != "v" || err != nil {
+			t.Errorf("got %q, %v", got, err)
+		}
+	}
+}
