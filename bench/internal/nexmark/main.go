@@ -19,7 +19,7 @@ type options struct {
 	brokers, flinkLibs, program, profiles, chart string
 	events                                       int64
 	rate                                         float64
-	workers                                      int
+	workers, rounds                              int
 	judge, latency                               bool
 	out                                          io.Writer
 }
@@ -34,6 +34,7 @@ func main() {
 	flag.Int64Var(&o.events, "events", 2_000_000, "the number of events")
 	flag.Float64Var(&o.rate, "rate", 2_000_000./600, "events per second of event time")
 	flag.IntVar(&o.workers, "workers", 1, "Weir's number of workers")
+	flag.IntVar(&o.rounds, "rounds", 1, "how often each query runs on each engine, in turn; the table has the medians")
 	flag.BoolVar(&o.judge, "judge", true, "compare the results with DuckDB's")
 	flag.BoolVar(&o.latency, "latency", false, "measure the latency of q1 and q17 on live events at -rate, instead of a backlog")
 	flag.Parse()

@@ -110,19 +110,20 @@ func (b *benchmark) prepare(ctx context.Context) (err error) {
 
 // compare runs the queries. It goes on after a wrong result.
 func (b *benchmark) compare(ctx context.Context, queries []string) (wrong error) {
-	t, ofFlink := newTable(b.out, b.events), map[string]time.Duration{}
-	for _, query := range queries {
-		r, err := b.onWeir(ctx, query)
-		base := baseQuery(query)
-		if _, done := ofFlink[base]; b.flink != nil && !done && base != "q6" && (err == nil || errors.Is(err, errWrong)) {
-			wrong = errors.Join(wrong, err)
-			ofFlink[base], err = b.onFlink(ctx, base, base != "q12") // it does not emit the last window of q12
+	t := newTable(b.out, b.events)
+	for len(queries) > 0 {
+		n := 1
+		for n < len(queries) && baseQuery(queries[n]) == baseQuery(queries[0]) {
+			n++
 		}
-		if wrong = errors.Join(wrong, err); err != nil && !errors.Is(err, errWrong) {
-			return wrong
+		rows, err := b.compareForms(ctx, queries[:n], &wrong)
+		if err != nil {
+			return errors.Join(wrong, err)
 		}
-		r.flink = ofFlink[base]
-		t.add(r)
+		for _, r := range rows {
+			t.add(r)
+		}
+		queries = queries[n:]
 	}
 	if t.summarize(); b.chart != "" && wrong == nil {
 		return os.WriteFile(b.chart, t.chart(), 0o600)
@@ -130,8 +131,42 @@ func (b *benchmark) compare(ctx context.Context, queries []string) (wrong error)
 	return wrong
 }
 
+// compareForms runs the forms of one query, in turn with Flink, and returns their medians. The first round is judged, and its wrong
+// results are added to wrong.
+func (b *benchmark) compareForms(ctx context.Context, forms []string, wrong *error) (medians []row, _ error) {
+	isFatal := func(err error) bool {
+		if errors.Is(err, errWrong) {
+			*wrong = errors.Join(*wrong, err)
+			return false
+		}
+		return err != nil
+	}
+	base, rounds := baseQuery(forms[0]), make([][]row, len(forms))
+	for round := range max(1, b.rounds) {
+		var flink time.Duration
+		var err error
+		if b.flink != nil && base != "q6" {
+			if flink, err = b.onFlink(ctx, base, round == 0 && base != "q12"); isFatal(err) { // it does not emit the last window of q12
+				return nil, err
+			}
+		}
+		for i, form := range forms {
+			r, err := b.onWeir(ctx, form, round == 0)
+			if isFatal(err) {
+				return nil, err
+			}
+			r.flink = flink
+			rounds[i] = append(rounds[i], r)
+		}
+	}
+	for _, rows := range rounds {
+		medians = append(medians, medianOf(rows))
+	}
+	return medians, nil
+}
+
 // onWeir runs a query in a process of its own.
-func (b *benchmark) onWeir(ctx context.Context, query string) (r row, err error) {
+func (b *benchmark) onWeir(ctx context.Context, query string, check bool) (r row, err error) {
 	output, arguments := b.prefix+query, []string{"-once", query}
 	clean := func() error {
 		_, _ = b.admin.DeleteGroups(ctx, output+"-app") // it may not exist
@@ -147,7 +182,7 @@ func (b *benchmark) onWeir(ctx context.Context, query string) (r row, err error)
 	if r, err = measure(query, b.command(ctx, arguments...)); err != nil {
 		return r, fmt.Errorf("run %s: %w", query, err)
 	}
-	if b.judged != nil {
+	if check && b.judged != nil {
 		if err = b.judged.check(ctx, query, output); err != nil {
 			err = fmt.Errorf("%s on Weir: %w", query, err)
 		}

@@ -19,11 +19,34 @@ type row struct {
 
 func (r row) ratio() float64 { return r.flink.Seconds() / r.cpu.Seconds() }
 
+// isPlain reports whether the query is written as a new user would. For q1 and q3 there is no other way.
+func (r row) isPlain() bool { return r.query != baseQuery(r.query) || r.query == "q1" || r.query == "q3" }
+
+// medianOf returns the median of each figure in the rounds of a query.
+func medianOf(rounds []row) row {
+	median := func(of func(row) int64) int64 {
+		values := make([]int64, len(rounds))
+		for i, r := range rounds {
+			values[i] = of(r)
+		}
+		slices.Sort(values)
+		return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+	}
+	return row{
+		query:   rounds[0].query,
+		cpu:     time.Duration(median(func(r row) int64 { return int64(r.cpu) })),
+		elapsed: time.Duration(median(func(r row) int64 { return int64(r.elapsed) })),
+		flink:   time.Duration(median(func(r row) int64 { return int64(r.flink) })),
+		memory:  median(func(r row) int64 { return r.memory }),
+	}
+}
+
 // table prints rows as Markdown, as they come.
 type table struct {
 	out      io.Writer
 	events   float64
-	compared []row // the queries that ran on both, without the plain forms
+	compared []row // the queries that ran on both, without their second forms
+	plain    []row // the plain forms that ran on both
 }
 
 func newTable(out io.Writer, events int64) *table {
@@ -38,6 +61,9 @@ func (t *table) add(r row) {
 		if r.query == baseQuery(r.query) {
 			t.compared = append(t.compared, r)
 		}
+		if r.isPlain() {
+			t.plain = append(t.plain, r)
+		}
 	}
 	_, _ = fmt.Fprintf(t.out, "| %s | %s | %s | %s | %s | %d MiB |\n", r.query, t.rate(r.cpu), flink, ratio, t.rate(r.elapsed), r.memory>>20)
 }
@@ -50,18 +76,21 @@ func (t *table) rate(d time.Duration) string {
 	return fmt.Sprintf("%.0f,000", rate/1e3)
 }
 
-// mean returns the geometric mean of the ratios.
-func (t *table) mean() float64 {
+// meanRatio returns the geometric mean of the ratios.
+func meanRatio(rows []row) float64 {
 	sum := 0.
-	for _, r := range t.compared {
+	for _, r := range rows {
 		sum += math.Log(r.ratio())
 	}
-	return math.Exp(sum / float64(len(t.compared)))
+	return math.Exp(sum / float64(len(rows)))
 }
 
 func (t *table) summarize() {
 	if len(t.compared) > 0 {
-		_, _ = fmt.Fprintf(t.out, "| geometric mean | | | %.1f× | | |\n", t.mean())
+		_, _ = fmt.Fprintf(t.out, "| geometric mean | | | %.1f× | | |\n", meanRatio(t.compared))
+	}
+	if len(t.plain) > 0 {
+		_, _ = fmt.Fprintf(t.out, "| geometric mean of the plain forms | | | %.1f× | | |\n", meanRatio(t.plain))
 	}
 }
 
@@ -78,7 +107,7 @@ func (t *table) chart() []byte {
 <title>Nexmark: Weir's events per CPU second as a multiple of Flink's</title>
 <rect width="100%%" height="100%%" fill="#fff"/>
 <text x="12" y="22" font-size="15" font-weight="bold">Nexmark: events per CPU second, as a multiple of Flink's (geometric mean %.1f×)</text>
-`, width, bottom+12, t.mean())
+`, width, bottom+12, meanRatio(t.compared))
 	for i, r := range t.compared {
 		y, length := top+step*i, scale*r.ratio()
 		fmt.Fprintf(&b, `<text x="%.0f" y="%d" text-anchor="end">%s</text><rect x="%.0f" y="%d" width="%.1f" height="14" fill="#2a7fb8"/>`+
