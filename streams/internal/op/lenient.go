@@ -57,11 +57,22 @@ func (c *LenientCodec) Decode(b []byte) (Value, error) {
 	return Value{}, nil
 }
 
-// copyingCodec is a [LenientCodec] through which a flush listener gets the values that a store has kept decoded.
-type copyingCodec struct{ *LenientCodec }
+// Copier lets a flush listener copy the values that a store has kept decoded. See the interface copier in package statestore.
+func (c *LenientCodec) Copier() any {
+	if c.codec.serde.Copier == nil {
+		return nil
+	}
+	return c
+}
 
-// Copier is that of the codec.
-func (c copyingCodec) Copier() any { return c.codec.Copier() }
+// Normalize implements the copier. It leaves every write to Append, which knows the bytes of a row that has failed.
+func (*LenientCodec) Normalize(v Value) (_ Value, size int, ok bool) { return v, 0, false }
+
+// Clone implements the copier. It takes the place of a Decode that succeeds.
+func (c *LenientCodec) Clone(v Value) Value {
+	c.last.bytes = nil
+	return c.codec.serde.Copier.Clone(c.codec.values, v)
+}
 
 func (c *LenientCodec) fail(b []byte, err error, stack []byte) {
 	err = fmt.Errorf("store %s: decode a row: %w", c.store, err)

@@ -45,7 +45,7 @@ func ForwardOnFlush[S CachedStore](e *Env, s State, as StoreKind[S], headers *He
 	values := new(Arena) // the store decodes a change before the listener could note what to release
 	keyCodec, valueCodec := e.LenientCodec(s.Key, s), e.LenientCodec(s.Value, s)
 	keyCodec.codec.values, valueCodec.codec.values = values, values
-	store, raw, err := OpenStoreWith(e, s, as, keyCodec, copyingCodec{valueCodec})
+	store, raw, err := OpenStoreWith(e, s, as, keyCodec, valueCodec)
 	if err != nil {
 		return err
 	}
