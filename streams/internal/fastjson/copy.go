@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 	"unsafe"
@@ -35,15 +34,13 @@ func (p *Plan) Clone(pointer any) {
 }
 
 func (p *Plan) copy(pointer any, normal bool) (size int, ok bool) {
-	c, _ := copiers.Get().(*copier)
+	c, _ := p.copiers.Get().(*copier)
 	c.size, c.normal = int(p.root.size/2), normal
 	ok = c.value(p.root, p.address(pointer))
 	size = c.size
-	copiers.Put(c)
+	p.copiers.Put(c)
 	return size, ok
 }
-
-var copiers = sync.Pool{New: func() any { return new(copier) }} //nolint:gochecknoglobals // a pool
 
 // copier changes a shallow copy in place into a deep one. Its functions return false to give up.
 type copier struct {

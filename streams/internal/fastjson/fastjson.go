@@ -38,12 +38,13 @@ type Plan struct {
 	pointer   reflect.Type // *T
 	copies    bool         // see [Plan.Copies]
 	fixedSize int          // what [Plan.Normalize] returns if each value stays as it is; else 0
+	copiers   sync.Pool    // of *copier
 }
 
 // newPlan returns nil if t has no fast path.
 func newPlan(t reflect.Type) *Plan {
 	plans := planner{}
-	p := &Plan{root: plans.plan(t), pointer: reflect.PointerTo(t)}
+	p := &Plan{root: plans.plan(t), pointer: reflect.PointerTo(t), copiers: sync.Pool{New: func() any { return new(copier) }}}
 	if p.root == nil {
 		return nil
 	}
