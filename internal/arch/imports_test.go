@@ -82,7 +82,7 @@ func purePackages() (paths []string) {
 		"connect/":                           "internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `admin/extension admin/placement backup/chain jsontext kafka/rendezvous kafka/topicname logcopy/batch mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
-			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
+			schema/connectjson schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/toast security/acl security/acl/role streamsmeta/topology`,
 		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {
 		paths = append(paths, in(prefix, names)...)

@@ -1,9 +1,12 @@
 package retype
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/big"
+	"math/bits"
 	"strconv"
+	"strings"
 
 	"github.com/weirstream/weir/schema/data"
 )
@@ -153,16 +156,55 @@ func PaddedTwosComplement(n *big.Int, size int) []byte {
 	return raw
 }
 
+// SmallUnscaled reads a number of one to eight bytes in big-endian two's complement.
+func SmallUnscaled(raw []byte) (n int64, ok bool) {
+	if len(raw) == 0 || len(raw) > 8 {
+		return 0, false
+	}
+	n = int64(int8(raw[0]))
+	for _, b := range raw[1:] {
+		n = n<<8 | int64(b)
+	}
+	return n, true
+}
+
+// AppendSmallUnscaled appends the result of [TwosComplement] for n.
+func AppendSmallUnscaled(dst []byte, n int64) []byte {
+	var raw [8]byte
+	binary.BigEndian.PutUint64(raw[:], uint64(n))
+	return append(dst, raw[7-bits.Len64(uint64(n^n>>63))/8:]...)
+}
+
+// ParseUnscaled returns the digits of a plain number that fits an int64 and has exactly scale digits after its point. That is how
+// a database writes most values of a column with a scale.
+func ParseUnscaled(text string, scale int) (n int64, ok bool) {
+	digits, negative := strings.CutPrefix(text, "-")
+	point := len(digits) - 1 - scale
+	if scale == 0 {
+		point = len(digits)
+	}
+	if len(digits) > 18 || point < 1 || scale < 0 || scale > 0 && digits[point] != '.' {
+		return 0, false
+	}
+	for i := range len(digits) {
+		if digit := digits[i] - '0'; digit <= 9 {
+			n = n*10 + int64(digit)
+		} else if i != point {
+			return 0, false
+		}
+	}
+	if negative {
+		n = -n
+	}
+	return n, true
+}
+
 // DecimalOf returns the decimal whose unscaled value is raw, in big-endian two's complement. No bytes are zero.
 func DecimalOf(raw []byte, scale int) data.Decimal {
 	if len(raw) == 0 {
 		return data.Decimal{Unscaled: new(big.Int), Scale: scale}
 	}
-	if len(raw) <= 8 {
-		n := int64(int8(raw[0]))
-		for _, b := range raw[1:] {
-			n = n<<8 | int64(b)
-		}
+	if n, ok := SmallUnscaled(raw); ok {
 		return data.NewDecimal(n, scale)
 	}
 	n := new(big.Int).SetBytes(raw)
