@@ -302,7 +302,7 @@ func FuzzHeaderRoundTrip(f *testing.F) {
 	f.Add("")
 	f.Add("1969-12-31")
 	f.Add("1E20A")
-	c := headerConverter{}
+	c := &headerConverter{}
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := c.Decode("", []byte(text))
 		if err != nil {

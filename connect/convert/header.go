@@ -15,22 +15,22 @@ import (
 func headerFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.storage.SimpleHeaderConverter",
-		New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return headerConverter{}, nil },
+		New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return &headerConverter{}, nil },
 	}
 }
 
-type headerConverter struct{}
+type headerConverter struct{ output }
 
 // Encode implements plugin.Converter.
-func (headerConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
+func (c *headerConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	if v.Data == nil {
 		return nil, nil
 	}
-	return appendText([]byte{}, v.Schema, v.Data, false), nil // an empty string must not become null
+	return c.result(appendText(c.scratch[:0], v.Schema, v.Data, false)), nil // an empty string must not become null
 }
 
 // Decode implements plugin.Converter.
-func (headerConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (*headerConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	if bytes == nil {
 		return plugin.Value{}, nil
 	}

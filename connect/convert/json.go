@@ -3,11 +3,11 @@ package convert
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // jsonFormat is Kafka's JsonConverter. With schemas enabled a record is {"schema":...,"payload":...}; otherwise it
@@ -40,7 +40,7 @@ func jsonFormat() plugin.Format {
 				codec: connectjson.Codec{
 					Numeric: foldEqual(c.String("decimal.format"), "NUMERIC"), Defaults: c.Flag("replace.null.with.default"),
 				},
-				encodeCache: map[*plugin.Schema][]byte{}, decodeCache: map[string]*plugin.Schema{},
+				encodeCache: map[*plugin.Schema]*jsonEncoder{}, decodeCache: map[string]*plugin.Schema{},
 			}, nil
 		},
 	}
@@ -50,10 +50,11 @@ type jsonConverter struct {
 	schemas     bool // records include their schema
 	codec       connectjson.Codec
 	cacheSize   int // capacity of each schema cache
-	encodeCache map[*plugin.Schema][]byte
+	encodeCache map[*plugin.Schema]*jsonEncoder
 	decodeCache map[string]*plugin.Schema
 	previous    connectjson.Template // of the last decoded record
-	scratch     []byte
+	values      slab.Values
+	output
 }
 
 // Encode implements plugin.Converter.
@@ -61,37 +62,51 @@ func (c *jsonConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	if v.Schema == nil && v.Data == nil {
 		return nil, nil
 	}
-	out, err := c.scratch[:0], error(nil)
-	if c.schemas {
-		if out, err = c.appendEnvelope(out, v.Schema); err != nil {
-			return nil, err
-		}
+	e, err := c.encoderOf(v.Schema)
+	if err != nil {
+		return nil, err
 	}
-	if out, err = c.codec.Append(out, v.Schema, v.Data); err != nil {
+	out := append(c.scratch[:0], e.prefix...)
+	if e.writer != nil {
+		out, err = e.writer.Append(out, v.Data)
+	} else {
+		out, err = c.codec.Append(out, v.Schema, v.Data)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if c.schemas {
 		out = append(out, '}')
 	}
-	c.scratch = out
-	return slices.Clone(out), nil
+	return c.result(out), nil
 }
 
-// appendEnvelope appends the part of the envelope that precedes the payload.
-func (c *jsonConverter) appendEnvelope(out []byte, s *plugin.Schema) ([]byte, error) {
-	out = append(out, connectjson.BeforeSchema...)
-	text, known := c.encodeCache[s]
-	if !known {
-		var err error
-		if text, err = c.codec.AppendSchema(nil, s); err != nil {
+// jsonEncoder holds what the records of one schema have in common.
+type jsonEncoder struct {
+	prefix []byte              // the part of the envelope that precedes the payload; nil without schemas
+	writer *connectjson.Writer // nil until the second record, because some sources make a new schema for each
+}
+
+func (c *jsonConverter) encoderOf(s *plugin.Schema) (*jsonEncoder, error) {
+	if e := c.encodeCache[s]; e != nil {
+		if e.writer == nil && s != nil {
+			e.writer = c.codec.NewWriter(s)
+		}
+		return e, nil
+	}
+	e := &jsonEncoder{}
+	if c.schemas {
+		text, err := c.codec.AppendSchema([]byte(connectjson.BeforeSchema), s)
+		if err != nil {
 			return nil, err
 		}
-		if len(c.encodeCache) >= c.cacheSize {
-			clear(c.encodeCache)
-		}
-		c.encodeCache[s] = text
+		e.prefix = append(text, connectjson.BeforePayload...)
 	}
-	return append(append(out, text...), connectjson.BeforePayload...), nil
+	if len(c.encodeCache) >= c.cacheSize {
+		clear(c.encodeCache)
+	}
+	c.encodeCache[s] = e
+	return e, nil
 }
 
 // errEnvelope starts with Kafka Connect's wording, which users search for.
@@ -110,6 +125,7 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		return plugin.Value{Data: data}, err
 	}
 	if data, ok := c.previous.Read(text); ok {
+		c.previous.Prepare(&c.values) // only now that the schema has repeated
 		return plugin.Value{Schema: c.previous.Schema, Data: data}, nil
 	}
 	schema, payload, err := connectjson.Split(text)

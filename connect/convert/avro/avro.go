@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/internal/schema/schemaclient"
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro/avrodata"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // Format returns the converter io.confluent.connect.avro.AvroConverter.
@@ -49,6 +50,7 @@ func newMapping(c plugin.Config, _ plugin.Use) (registered.Mapping, error) {
 		NoMetadata: !c.Flag("connect.meta.data"), Enhanced: c.Flag("enhanced.avro.schema.support"),
 		ScrubNames: c.Flag("scrub.invalid.names"), OptionalMapKeys: c.Flag("allow.optional.map.keys"),
 		KeepNulls: c.Flag("ignore.default.for.nullables"), DiscardTypeDoc: c.Flag("discard.type.doc.default"),
+		Values: &slab.Values{},
 	}}, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/weirstream/weir/internal/jsontext"
+	"github.com/weirstream/weir/internal/schema/slab"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -18,6 +19,9 @@ type Template struct {
 	Schema *data.Schema
 	codec  Codec
 	prefix []byte // all that precedes the payload
+
+	reader *reader // nil until Prepare
+	values *slab.Values
 }
 
 // TemplateOf returns the template of an envelope, given its payload as [Split] returns it and its schema.
@@ -32,7 +36,14 @@ func (c Codec) TemplateOf(text, payload []byte, s *data.Schema) Template {
 	if !bytes.HasSuffix(bytes.TrimRight(prefix, whiteSpace+":"), []byte(`"payload"`)) || repeatsName(s) {
 		return Template{}
 	}
-	return Template{s, c, bytes.Clone(prefix)}
+	return Template{Schema: s, codec: c, prefix: bytes.Clone(prefix)}
+}
+
+// Prepare makes later reads faster, and has v make their values. The template is then no longer safe for concurrent use.
+func (t *Template) Prepare(v *slab.Values) {
+	if t.reader == nil {
+		t.reader, t.values = new(newReader(t.Schema, 0)), v
+	}
 }
 
 // repeatsName reports whether a struct has two fields of one name, which [scanner.fields] could give different values.
@@ -56,7 +67,12 @@ func (t *Template) Read(text []byte) (v any, ok bool) {
 		return nil, false
 	}
 	sc := scanner{jsontext.Scanner{In: text, Pos: len(t.prefix)}, t.codec}
-	v, ok = sc.typed(t.Schema, 0)
+	if t.reader == nil {
+		v, ok = sc.typed(t.Schema, 0)
+	} else {
+		t.values.BeginRow(len(text) - len(t.prefix))
+		v, ok = t.reader.read(&sc, t.values, 0)
+	}
 	return v, ok && sc.Token('}') && sc.AtEnd()
 }
 

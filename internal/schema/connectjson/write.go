@@ -3,16 +3,16 @@ package connectjson
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"math"
-	"math/bits"
 	"slices"
 	"strconv"
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/weirstream/weir/internal/jsontext"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -171,10 +171,7 @@ func (c Codec) appendDecimal(out []byte, s *data.Schema, d data.Decimal) ([]byte
 	}
 	if d.Unscaled != nil && d.Unscaled.IsInt64() && scale == strconv.Itoa(d.Scale) { // the usual case, without allocations
 		var raw [8]byte
-		n := d.Unscaled.Int64()
-		binary.BigEndian.PutUint64(raw[:], uint64(n))
-		size := bits.Len64(uint64(n^n>>63))/8 + 1
-		return appendBytes(out, raw[8-size:]), nil
+		return appendBytes(out, retype.AppendSmallUnscaled(raw[:0], d.Unscaled.Int64())), nil
 	}
 	raw, err := DecimalBytes(s, d)
 	if err != nil {
@@ -192,7 +189,7 @@ func plainPrefix(text string) int {
 	const plain = "" + // indexed by byte
 		"................................xx.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx" +
 		"................................................................................................................................"
-	for i := range len(text) {
+	for i := jsontext.PlainPrefix(text); i < len(text); i++ {
 		if plain[text[i]] == '.' {
 			return i
 		}

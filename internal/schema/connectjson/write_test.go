@@ -1,18 +1,23 @@
 package connectjson
 
 import (
+	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/schema/data"
 )
 
 func TestPlainPrefixEndsWhereAnEscapeMayBeNeeded(t *testing.T) {
 	for b := range 256 {
-		text := string([]byte{'a', byte(b), 'z'})
-		if got, want := string(AppendString(nil, text)), `"`+string(appendEscaped(nil, text))+`"`; got != want {
-			t.Errorf("%q is written as %s, want %s", text, got, want)
+		for before := range 20 {
+			text := strings.Repeat("a", before) + string([]byte{byte(b), 'z'})
+			if got, want := string(AppendString(nil, text)), `"`+string(appendEscaped(nil, text))+`"`; got != want {
+				t.Errorf("%q is written as %s, want %s", text, got, want)
+			}
 		}
 	}
 }
@@ -50,5 +55,36 @@ func TestAFieldMayHaveAnEmptyName(t *testing.T) {
 	got, err := Codec{}.appendSchema(nil, &data.Schema{Kind: data.Object, Fields: []data.Field{{Schema: &data.Schema{Kind: data.Bool}}}}, nil)
 	if want := `{"type":"struct","fields":[{"type":"boolean","optional":false,"field":""}],"optional":false}`; err != nil || string(got) != want {
 		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestWriterEqualsAppend(t *testing.T) {
+	optional := &data.Schema{Kind: data.String, Optional: true, Default: "d"}
+	source := &data.Schema{Kind: data.Object, Name: "io.debezium.connector.x.Source", Fields: []data.Field{
+		{Name: "a\"é", Schema: optional}, {Name: "b", Schema: &data.Schema{Kind: data.Int64}},
+	}}
+	s := &data.Schema{Kind: data.Object, Fields: []data.Field{{Name: "source", Schema: source}, {Name: "untyped"}}}
+	raw := []byte{1}
+	values := []any{
+		nil, "x\n", "y", int64(1), int32(1), true, 0.0, math.Copysign(0, -1), raw, time.Unix(1, 0), data.NewDecimal(1, 2),
+		data.Struct{},
+		data.Struct{"x"},
+		[]any{nil},
+		uint8(1),
+	}
+	for _, c := range []Codec{{}, {Defaults: true, Numeric: true}} {
+		w := c.NewWriter(s)
+		for _, a := range values {
+			for _, b := range values {
+				for _, v := range []any{a, data.Struct{a, b}, data.Struct{data.Struct{a, b}, nil}, data.Struct{data.Struct{a, b}, a}} {
+					raw[0]++
+					got, err := w.Append([]byte("["), v)
+					want, wantErr := c.Append([]byte("["), s, v)
+					if fmt.Sprint(err) != fmt.Sprint(wantErr) || string(got) != string(want) {
+						t.Fatalf("%v is written as %s, %v; want %s, %v", v, got, err, want, wantErr)
+					}
+				}
+			}
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/internal/schema/schemaclient"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // Mapping translates between Connect's schemas and those of one format. Each converter has its own, so a mapping and the
@@ -78,6 +79,7 @@ type converter struct {
 	byText    map[string][]*writer // Connect schemas may differ in what the format does not record
 	writers   int
 	scratch   []byte
+	buffer    *slab.Buffer[byte]
 }
 
 type writer struct {
@@ -88,6 +90,9 @@ type writer struct {
 
 // SchemaHeader returns the name of the record header that may hold the schema id.
 func (c *converter) SchemaHeader() string { return c.options.Header() }
+
+// UseBuffer sets the buffer from which encoded values are allocated, or nil for none. A source task calls it.
+func (c *converter) UseBuffer(b *slab.Buffer[byte]) { c.buffer = b }
 
 // Encode implements plugin.Converter. It has no record, so it always writes the id as a prefix.
 func (c *converter) Encode(topic string, v plugin.Value) ([]byte, error) {
@@ -125,7 +130,7 @@ func (c *converter) encode(ctx context.Context, topic string, v plugin.Value, id
 		n := indexesLen(out)
 		header, out = append(header, out[:n]...), out[n:]
 	}
-	return append([]byte{}, out...), header, nil // an empty payload is not null
+	return c.buffer.Clone(out), header, nil // an empty payload is not null
 }
 
 // refusal marks an error that all records of a schema get. The registry's advice is for a schema that is written by hand,

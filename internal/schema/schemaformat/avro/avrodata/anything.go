@@ -108,7 +108,7 @@ func readAny(d *avro.Decoder) (v any) {
 		case avro.Map:
 			v = mapOf(readEntries(d, readAny, readAny))
 		default:
-			_, read := primitive(k)
+			_, read := primitive(k, nil)
 			v = read(d)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // Options holds the converter's settings. The zero value has Confluent's defaults.
@@ -22,6 +23,9 @@ type Options struct {
 	// KeepLogicalTypes records a logical type that Connect lacks, such as timestamp-micros, in the parameter
 	// io.confluent.connect.avro.logicalType.
 	KeepLogicalTypes bool
+	// Values, unless nil, makes the values that are read. All readers and writers with these options must then be used by one goroutine
+	// at a time, and may keep state between calls.
+	Values *slab.Values
 }
 
 // Names of schemas and of their parameters.

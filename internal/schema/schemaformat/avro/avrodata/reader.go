@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/slab"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -20,10 +21,14 @@ const (
 	defaultWeight = 100 // of a default that has parts
 )
 
-// Reader reads the payloads of one Avro schema as Connect values. It is safe for concurrent use.
+// Reader reads the payloads of one Avro schema as Connect values. It is safe for concurrent use, unless [Options.Values]
+// is set.
 type Reader struct {
 	shape
 	raw bool
+
+	values  *slab.Values
+	decoder avro.Decoder // reused if values is set
 }
 
 type readFunc func(*avro.Decoder) any
@@ -41,11 +46,13 @@ func NewReader(s *avro.Schema, o Options) (*Reader, error) {
 		return &Reader{shape: shape{read: readAny}}, nil
 	}
 	c := compiler{Options: o, done: map[*avro.Node]*shape{}}
+	o.Values.EndGroup() // defaults are values too, and live as long as their schema
 	root, err := c.shape(s.Root())
+	o.Values.EndGroup()
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{shape: root, raw: s.Root().Kind == avro.Bytes}, nil
+	return &Reader{shape: root, raw: s.Root().Kind == avro.Bytes, values: o.Values}, nil
 }
 
 // Schema returns the schema of the values, or nil if they have none.
@@ -56,9 +63,14 @@ func (r *Reader) Read(payload []byte) (data.Value, error) {
 	if r.raw { // Confluent's serializers write bytes without a length
 		payload = avro.AppendBytes(nil, payload)
 	}
-	d := avro.NewDecoder(payload)
-	v := r.read(&d)
-	if err := d.End(); err != nil {
+	d := &r.decoder
+	if r.values == nil {
+		d = new(avro.Decoder)
+	}
+	r.values.BeginRow(len(payload))
+	*d = avro.NewDecoder(payload)
+	v, err := r.read(d), d.End()
+	if *d = (avro.Decoder{}); err != nil { // the decoder must not keep the payload alive
 		return data.Value{}, err
 	}
 	return data.Value{Schema: r.schema, Data: v}, nil
@@ -114,13 +126,13 @@ func (c *compiler) compile(n *avro.Node) (s shape, err error) {
 		s.read = func(d *avro.Decoder) any { return clone(d.Fixed(int64(n.Size))) }
 	default:
 		s.schema = &data.Schema{Optional: n.Kind == avro.Null}
-		s.schema.Kind, s.read = primitive(n.Kind)
+		s.schema.Kind, s.read = primitive(n.Kind, c.Values)
 	}
 	if err != nil {
 		return s, err
 	}
 	c.annotate(s.schema, n)
-	if s.read, err = refine(s.schema, s.read); err != nil {
+	if s.read, err = c.refine(s.schema, n, s.read); err != nil {
 		return s, err
 	}
 	if value, ok := n.Props.Get("connect.default"); ok {
@@ -131,22 +143,22 @@ func (c *compiler) compile(n *avro.Node) (s shape, err error) {
 
 func clone(b []byte) []byte { return append([]byte{}, b...) }
 
-func primitive(k avro.Kind) (data.Kind, readFunc) {
+func primitive(k avro.Kind, v *slab.Values) (data.Kind, readFunc) {
 	switch k {
 	case avro.Boolean:
 		return data.Bool, func(d *avro.Decoder) any { return d.Bool() }
 	case avro.Int:
-		return data.Int32, func(d *avro.Decoder) any { return d.Int() }
+		return data.Int32, func(d *avro.Decoder) any { return v.Int32(d.Int()) }
 	case avro.Long:
-		return data.Int64, func(d *avro.Decoder) any { return d.Long() }
+		return data.Int64, func(d *avro.Decoder) any { return v.Int64(d.Long()) }
 	case avro.Float:
 		return data.Float32, func(d *avro.Decoder) any { return d.Float() }
 	case avro.Double:
-		return data.Float64, func(d *avro.Decoder) any { return d.Double() }
+		return data.Float64, func(d *avro.Decoder) any { return v.Float64(d.Double()) }
 	case avro.Bytes:
 		return data.Bytes, func(d *avro.Decoder) any { return clone(d.Bytes()) }
 	case avro.String:
-		return data.String, func(d *avro.Decoder) any { return string(d.Bytes()) }
+		return data.String, func(d *avro.Decoder) any { return v.Text(d.Bytes()) }
 	default: // Connect has no type for null
 		return data.String, func(*avro.Decoder) any { return nil }
 	}
@@ -218,18 +230,27 @@ func (c *compiler) logical(s *data.Schema, n *avro.Node) {
 }
 
 // refine returns the reader of a schema whose values have another Go type than its Avro type's.
-func refine(s *data.Schema, read readFunc) (readFunc, error) {
+func (c *compiler) refine(s *data.Schema, n *avro.Node, read readFunc) (readFunc, error) {
+	v := c.Values
 	switch logical := logicalType(s); {
 	case logical == "decimal":
 		scale, err := scaleOf(s)
 		return func(d *avro.Decoder) any {
-			b, _ := read(d).([]byte)
+			var b []byte
+			if n.Kind == avro.Bytes {
+				b = d.Bytes()
+			} else {
+				b, _ = read(d).([]byte)
+			}
+			if unscaled, ok := retype.SmallUnscaled(b); ok {
+				return v.Decimal(unscaled, scale)
+			}
 			return retype.DecimalOf(b, scale)
 		}, err
 	case logical == "date":
-		return func(d *avro.Decoder) any { return time.Unix(int64(d.Int())*secondsPerDay, 0).UTC() }, nil
+		return func(d *avro.Decoder) any { return v.Time(time.Unix(int64(d.Int())*secondsPerDay, 0).UTC()) }, nil
 	case logical != "":
-		return func(d *avro.Decoder) any { return time.UnixMilli(d.Long()).UTC() }, nil
+		return func(d *avro.Decoder) any { return v.Time(time.UnixMilli(d.Long()).UTC()) }, nil
 	case s.Kind == data.Int8:
 		return readSmall[int8], nil
 	case s.Kind == data.Int16:
@@ -298,18 +319,19 @@ func (c *compiler) record(n *avro.Node) (shape, error) {
 		}
 		reads[i], s.Fields = field.read, append(s.Fields, data.Field{Name: f.Name, Schema: c.field(field, f)})
 	}
+	v := c.Values
 	return shape{schema: s, read: func(d *avro.Decoder) any {
 		if !d.Enter(len(reads)) {
 			return nil
 		}
-		values := make(data.Struct, len(reads))
+		values := v.Fields(len(reads))
 		for i, read := range reads {
 			if values[i] = read(d); d.Failed(n.Fields[i].Name) {
 				return nil
 			}
 		}
 		d.Leave()
-		return values
+		return v.Struct(values)
 	}}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirstream/weir/internal/schema/lastsource"
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
@@ -20,7 +21,8 @@ var (
 	errNull    = errors.New("the value is null, but its schema is not optional and has no default")
 )
 
-// Writer writes the values of one Connect schema as payloads of one Avro schema. It is safe for concurrent use.
+// Writer writes the values of one Connect schema as payloads of one Avro schema. It is safe for concurrent use, unless
+// [Options.Values] is set.
 type Writer struct {
 	schema *avro.Schema
 	write  writeFunc
@@ -145,7 +147,7 @@ func meaningOf(n *avro.Node) *data.Schema {
 	case avro.Fixed:
 		s.Kind = data.Bytes
 	default:
-		s.Kind, _ = primitive(n.Kind)
+		s.Kind, _ = primitive(n.Kind, nil)
 	}
 	(&compiler{}).annotate(s, n)
 	logical := n.Prop("logicalType")
@@ -287,6 +289,7 @@ type column struct {
 	index    int
 	write    writeFunc
 	constant []byte
+	direct   direct
 }
 
 func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
@@ -294,6 +297,10 @@ func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
 		return func(dst []byte, v any, depth int) ([]byte, error) { return (*planned)(dst, v, depth) }, nil
 	}
 	var columns []column
+	var last *lastsource.Cache
+	if p.Values != nil {
+		last = lastsource.For(s)
+	}
 	var write writeFunc = func(dst []byte, v any, depth int) ([]byte, error) {
 		values, err := structOf(s, v)
 		if err != nil {
@@ -302,15 +309,14 @@ func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
 		if depth >= schemaformat.MaxDepth {
 			return nil, errTooDeep
 		}
-		for i := range columns {
-			c := &columns[i]
-			if c.write == nil {
-				dst = append(dst, c.constant...)
-			} else if dst, err = c.write(dst, values[c.index], depth+1); err != nil {
-				return nil, avro.InField(c.name, err)
-			}
+		if encoded := last.Get(values); encoded != nil {
+			return append(dst, encoded...), nil
 		}
-		return dst, nil
+		out, err := appendColumns(dst, columns, values, depth+1)
+		if err == nil {
+			last.Put(values, out[len(dst):])
+		}
+		return out, err
 	}
 	p.records[pair{s, n}] = &write
 	positions := make(map[string]int, len(s.Fields))
@@ -330,6 +336,20 @@ func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
 	return write, p.checkWritten(s, columns)
 }
 
+func appendColumns(dst []byte, columns []column, values data.Struct, depth int) (_ []byte, err error) {
+	for i := range columns {
+		c := &columns[i]
+		if c.write == nil {
+			dst = append(dst, c.constant...)
+		} else if out := c.direct.append(dst, values[c.index]); out != nil {
+			dst = out
+		} else if dst, err = c.write(dst, values[c.index], depth); err != nil {
+			return nil, avro.InField(c.name, err)
+		}
+	}
+	return dst, nil
+}
+
 // checkWritten applies the option Strict to the columns that write a record.
 func (p *planner) checkWritten(s *data.Schema, columns []column) error {
 	if !p.Strict {
@@ -347,7 +367,7 @@ func (p *planner) column(s *data.Schema, positions map[string]int, f avro.Field)
 	for _, name := range append([]string{f.Name}, f.Aliases...) {
 		if i, ok := positions[name]; ok {
 			write, err := p.value(s.Fields[i].Schema, f.Type)
-			return column{name: s.Fields[i].Name, index: i, write: write}, err
+			return column{name: s.Fields[i].Name, index: i, write: write, direct: directOf(s.Fields[i].Schema, f.Type)}, err
 		}
 	}
 	if !f.HasDefault {
