@@ -23,7 +23,8 @@ type Pipeline struct {
 	Conditions   plugin.Conditions // may be nil
 
 	dropped, failed streak
-	delivered       bool // History has been told
+	delivered       bool        // History has been told
+	memory          batchMemory // of the records that are being encoded
 }
 
 // transform applies all transforms to a record. It returns nil if one of them dropped it.
@@ -93,7 +94,7 @@ func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record)
 	}
 	*to = kgo.Record{Topic: r.Topic, Partition: r.Partition, Timestamp: r.Time}
 	if len(r.Headers) > 0 {
-		to.Headers = make([]kgo.RecordHeader, 0, len(r.Headers))
+		to.Headers = p.memory.headers.Take(len(r.Headers))[:0]
 	}
 	var err error
 	if to.Key, err = p.encodePart(ctx, p.Converters.Key, r.Key, to); err != nil {

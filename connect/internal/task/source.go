@@ -55,6 +55,8 @@ type Source struct {
 	reading   context.Context //nolint:containedctx // see above
 	interrupt context.CancelFunc
 
+	lastMemory batchMemory // of the batch before the one that was encoded last
+
 	ahead    *readAhead // nil unless the next batch is being read, or waits to be sent
 	encoding sync.Mutex // guards the Policy, the topics and sinceRejection, which reading ahead shares with reject
 }
@@ -163,6 +165,7 @@ func (s *Source) close() (err error) {
 		s.interrupt()
 	}
 	s.source, s.producer, s.reading, s.ahead = nil, nil, nil, nil
+	s.nextMemory(false) // the producer may have had records that were not acknowledged
 	return err
 }
 

@@ -24,6 +24,7 @@ func (s *Source) encodeBatch(ctx context.Context, batch plugin.Batch, err error)
 	if err == nil && ctx.Err() == nil {
 		s.encoding.Lock()
 		defer s.encoding.Unlock()
+		s.nextMemory(batch.Behind)
 		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
 	}
 	return r
@@ -32,7 +33,7 @@ func (s *Source) encodeBatch(ctx context.Context, batch plugin.Batch, err error)
 // encodeAll converts a batch into Kafka records, and the records that fail into dead letters.
 func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.Record, error) {
 	s.Counts.Read.Add(int64(len(batch)))
-	all, records := make([]kgo.Record, len(batch)), make([]*kgo.Record, 0, len(batch))
+	all, records := s.memory.records.Take(len(batch)), make([]*kgo.Record, 0, len(batch))
 	startedAt := time.Now()
 	last, limit := "", 0 // the previous record's topic, and the producer's record size limit for it
 	for i, r := range batch {
@@ -193,21 +194,21 @@ func rejections(rejected kafka.RejectedError, offset, count int) (map[int]error,
 
 // similarTo returns a predicate that matches records which the broker would reject for the same reason as this one.
 func (s *Source) similarTo(rejected *kgo.Record, reason error) func(*kgo.Record) bool {
+	// The predicate outlives the record, whose memory is reused.
+	topic, millis, key, value := rejected.Topic, rejected.Timestamp.UnixMilli(), bytes.Clone(rejected.Key), bytes.Clone(rejected.Value)
 	var same func(*kgo.Record) bool
 	switch {
 	case errors.Is(reason, kerr.MessageTooLarge), errors.Is(reason, kerr.RecordListTooLarge):
 		size := s.producer.CompressedSize(rejected) // the broker's limits apply to compressed bytes
 		same = func(r *kgo.Record) bool { return kafka.Size(r) >= size && s.producer.CompressedSize(r) >= size }
 	case errors.Is(reason, kerr.InvalidTimestamp):
-		same = func(r *kgo.Record) bool { return r.Timestamp.UnixMilli() == rejected.Timestamp.UnixMilli() }
+		same = func(r *kgo.Record) bool { return r.Timestamp.UnixMilli() == millis }
 	case errors.Is(reason, kerr.InvalidRecord) && rejected.Key == nil: // a compacted topic
 		same = func(r *kgo.Record) bool { return r.Key == nil }
 	default:
-		same = func(r *kgo.Record) bool {
-			return bytes.Equal(r.Key, rejected.Key) && bytes.Equal(r.Value, rejected.Value)
-		}
+		same = func(r *kgo.Record) bool { return bytes.Equal(r.Key, key) && bytes.Equal(r.Value, value) }
 	}
-	return func(r *kgo.Record) bool { return r.Topic == rejected.Topic && same(r) }
+	return func(r *kgo.Record) bool { return r.Topic == topic && same(r) }
 }
 
 // sourceOrigin returns the origin of a source record, of which only the destination topic is known.

@@ -3,6 +3,7 @@ package task
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -37,5 +39,38 @@ func TestSourceRecordWithATimestampOutOfRangeFails(t *testing.T) {
 	}
 	if failed := s.check(t.Context(), &kgo.Record{Topic: "t"}, 1000, time.Now()); failed != nil {
 		t.Errorf("a record without a timestamp: %+v", failed)
+	}
+}
+
+func TestBatchStaysIntactWhileTheNextIsEncoded(t *testing.T) {
+	producer, err := kafka.OpenTxnProducer(t.Context(), kafka.Cluster{Brokers: newDLQCluster(t).ListenAddrs()}, "source", time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	s := &Source{Pipeline: jsonPipeline(t), Policy: Policy{Counts: &Counts{}}, producer: producer, knownTopics: map[string]bool{"out": true}}
+	show := func(r *kgo.Record) string { return fmt.Sprintf("%s %s %s", r.Key, r.Value, r.Headers) }
+	encode := func(n int, behind bool) *kgo.Record {
+		v := plugin.Value{Data: strconv.Itoa(n)}
+		r := &plugin.Record{Topic: "out", Key: v, Value: v, Headers: []plugin.Header{{Name: "h", Value: v}}}
+		return s.encodeBatch(t.Context(), plugin.Batch{Records: []*plugin.Record{r}, Behind: behind}, nil).Records[0]
+	}
+	last := encode(0, true)
+	for n := 1; n < 10; n++ {
+		want := show(last)
+		next := encode(n, n != 6)
+		if got := show(last); got != want {
+			t.Errorf("batch %d has changed from %s to %s", n-1, want, got)
+		}
+		last = next
+	}
+	isSimilar := s.similarTo(last, kerr.InvalidRecord)
+	for n := range 4 {
+		if r := encode(n, true); isSimilar(r) {
+			t.Errorf("%s counts as the rejected record", show(r))
+		}
+	}
+	if !isSimilar(encode(9, true)) {
+		t.Error("the rejected record is not recognized")
 	}
 }
