@@ -156,7 +156,7 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	}
 	p := &chunk{shape: x.shape, watches: x.watches, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
 	for range x.pageSize {
-		row, err := x.next()
+		row, err := x.next(nil)
 		if err != nil {
 			return nil, err
 		}

@@ -121,8 +121,8 @@ func (x *scan) queryPage() {
 	x.results, x.pageRows = x.query(x.db, statement, args), 0
 }
 
-// next returns the next row, or nil after the last one.
-func (x *scan) next() ([]change.Cell, error) {
+// next returns the next row, or nil after the last one. It may overwrite spare, which must not be the row before.
+func (x *scan) next(spare []change.Cell) ([]change.Cell, error) {
 	for {
 		if x.results == nil {
 			x.queryPage()
@@ -139,7 +139,7 @@ func (x *scan) next() ([]change.Cell, error) {
 	}
 	x.pageRows++
 	values := x.results.Values()
-	row := make([]change.Cell, len(values))
+	row := slices.Grow(spare[:0], max(len(values), 1))[:len(values)] // not nil, even without columns
 	size := 0
 	for _, v := range values {
 		size += len(v)
@@ -147,7 +147,9 @@ func (x *scan) next() ([]change.Cell, error) {
 	var text strings.Builder // one allocation for all cells
 	text.Grow(size)
 	for i, v := range values {
-		if row[i].Kind = change.Null; v != nil {
+		if v == nil {
+			row[i] = change.Cell{Kind: change.Null}
+		} else {
 			text.Write(v)
 			row[i] = change.Cell{Kind: change.Text, Text: text.String()[text.Len()-len(v):]}
 		}

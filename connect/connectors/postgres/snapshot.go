@@ -34,6 +34,7 @@ type snapshot struct {
 	tables    []catalog.PublishedTable
 	xid       int64
 	scan      *scan
+	index     int           // of the table that is being scanned
 	lookahead []change.Cell // one row of lookahead, needed to flag the last row
 	sent      []change.Cell // the last row sent
 	first     bool          // no row was sent yet
@@ -204,7 +205,7 @@ func (s *source) readSnapshot(ctx context.Context) (plugin.Batch, error) {
 		}
 	}
 	defer stall.Watch(ctx, "a query of the snapshot")()
-	s.out, s.size = nil, 0
+	s.out, s.size = make([]*plugin.Record, 0, len(s.out)), 0
 	for len(s.out) < s.MaxBatchSize && s.size < maxBatchBytes {
 		if complete, err := s.nextRow(ctx); err != nil {
 			return plugin.Batch{}, err
@@ -237,7 +238,10 @@ func (s *source) suspendStream() error {
 // nextRow emits the lookahead row and reads the next one. complete reports whether all tables have been read.
 func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 	n := s.snapshot
-	i, _ := n.find(s.at.tables.table)
+	if n.scan == nil {
+		n.index, _ = n.find(s.at.tables.table)
+	}
+	i := n.index
 	if i == len(n.tables) {
 		return true, nil
 	}
@@ -251,13 +255,13 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 			n.scan.after = n.resumed.key
 		}
 		n.started, n.count = time.Now(), 0
-		if n.lookahead, err = n.scan.next(); err != nil {
+		if n.lookahead, err = n.scan.next(nil); err != nil {
 			return false, s.readError(&n.tables[i], err)
 		}
 		s.scanned(&n.tables[i], n.lookahead == nil)
 	}
 	if row := n.lookahead; row != nil {
-		if n.lookahead, err = n.scan.next(); err != nil {
+		if n.lookahead, err = n.scan.next(n.sent); err != nil {
 			return false, s.readError(&n.tables[i], err)
 		}
 		at := &change.Moment{Time: n.started, Now: time.Now(), Snapshot: n.marker(n.lookahead == nil, i), Xid: n.xid, LSN: n.point}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // The operations.
@@ -18,6 +19,9 @@ const (
 	Delete   = 'd'
 	Truncate = 't'
 )
+
+// contextHeaders is the number of headers that extended.headers.enabled adds.
+const contextHeaders = 3
 
 // Events holds the settings that all records of a connector share.
 type Events struct {
@@ -30,6 +34,7 @@ type Events struct {
 	NameMode   string          // schema.name.adjustment.mode: none, avro or avro_unicode
 	FieldMode  string          // field.name.adjustment.mode
 	Clock      *Clock          // of all tables
+	Values     *slab.Values    // makes the values of envelopes; may be nil
 }
 
 // Clock gives events their times. Sinks order the events of different partitions by those, so each must be later than the last.
@@ -146,7 +151,7 @@ func (l *Layout) appendEvent(out []*plugin.Record, c *Change, now time.Time, met
 	if l.events.Skips(c.Op) {
 		return out
 	}
-	r := &plugin.Record{Topic: l.Topic, Partition: plugin.AnyPartition, Headers: append(headers, l.events.Headers...)}
+	r := l.newRecord(headers)
 	key := c.After.Key
 	if c.Op == Delete {
 		key = c.Before.Key
@@ -155,14 +160,29 @@ func (l *Layout) appendEvent(out []*plugin.Record, c *Change, now time.Time, met
 		r.Key = plugin.Value{Schema: l.Key, Data: key}
 	}
 	source, transaction := metadata()
-	r.Value = plugin.Value{Schema: l.Envelope, Data: plugin.Struct{
-		c.Before.Row, c.After.Row, source, transaction, opName(c.Op), now.UnixMilli(), now.UnixMicro(), now.UnixNano(),
-	}}
+	v := l.events.Values
+	e := v.Fields(8)
+	e[0], e[1], e[2], e[3], e[4] = c.Before.Row, c.After.Row, v.Struct(source), transaction, opName(c.Op)
+	e[5], e[6], e[7] = v.Int64(now.UnixMilli()), v.Int64(now.UnixMicro()), v.Int64(now.UnixNano())
+	r.Value = plugin.Value{Schema: l.Envelope, Data: v.Struct(e)}
 	out = append(out, r)
 	if c.Op == Delete && l.events.Tombstones {
 		out = append(out, &plugin.Record{Topic: l.Topic, Partition: plugin.AnyPartition, Key: r.Key, Headers: r.Headers})
 	}
 	return out
+}
+
+// newRecord returns a record with the given headers, followed by those that all records have.
+func (l *Layout) newRecord(headers []plugin.Header) *plugin.Record {
+	if len(headers) > 0 || len(l.events.Headers) != contextHeaders {
+		return &plugin.Record{Topic: l.Topic, Partition: plugin.AnyPartition, Headers: append(headers, l.events.Headers...)}
+	}
+	r := &struct { // one allocation
+		plugin.Record
+		headers [contextHeaders]plugin.Header
+	}{}
+	r.Topic, r.Partition, r.Headers = l.Topic, plugin.AnyPartition, append(r.headers[:0], l.events.Headers...)
+	return &r.Record
 }
 
 // Failed returns the record for a row that cannot be converted. The caller has applied filters and masks to shown.

@@ -3,6 +3,7 @@ package change
 import (
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // Maker is a record builder. It holds the settings that all records of a connector share.
@@ -25,6 +26,7 @@ type Maker struct {
 	lastKey             sourceKey
 	lastSource          plugin.Struct
 	clock               debezium.Clock
+	values              *slab.Values
 }
 
 // Edit is a mask or truncation of a column's values.
@@ -35,7 +37,7 @@ type Edit struct {
 
 // NewMaker returns an initialized copy of m.
 func NewMaker(m Maker) *Maker {
-	m.source, m.transaction = sourceSchema(), debezium.TransactionSchema()
+	m.source, m.transaction, m.values = sourceSchema(), debezium.TransactionSchema(), &slab.Values{}
 	return &m
 }
 
@@ -45,7 +47,7 @@ func (m *Maker) Name(parts ...string) string { return m.events().Topic(parts...)
 // events returns the settings that do not depend on the database. Maker repeats them because its fields are released API.
 func (m *Maker) events() *debezium.Events {
 	return &debezium.Events{
-		Clock:  &m.clock,
+		Clock: &m.clock, Values: m.values,
 		Server: m.Server, Delimiter: m.Delimiter, Headers: m.Headers, Tombstones: m.Tombstones, Skip: m.Skip,
 		NameMode: m.NameMode, FieldMode: m.FieldMode,
 	}

@@ -3,7 +3,6 @@ package change
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +71,9 @@ func (m *Maker) sourceOf(schema, table string, at *Moment) plugin.Struct {
 	if key != m.lastKey {
 		m.lastKey, m.lastSource = key, m.newSource(schema, table, at)
 	}
-	return slices.Clone(m.lastSource)
+	source := m.values.Fields(len(m.lastSource))
+	copy(source, m.lastSource)
+	return source
 }
 
 func (m *Maker) newSource(schema, table string, at *Moment) plugin.Struct {
@@ -95,6 +96,7 @@ func (m *Maker) newSource(schema, table string, at *Moment) plugin.Struct {
 
 // Append appends the records for one change to out. old is nil if the server did not send the old row.
 func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []Cell) []*plugin.Record {
+	s.maker.values.BeginRow(sizeOf(old) + sizeOf(cells))
 	c := debezium.Change{Op: op, Now: at.Now, KeyChanged: op == Update && old != nil && s.keyChanged(old, cells)}
 	var err error
 	if c.Before, err = s.image(old, nil); err == nil {
@@ -109,6 +111,13 @@ func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []C
 	return s.layoutOf(cells).Append(out, &c, func() (plugin.Struct, any) {
 		return s.maker.sourceOf(s.Table.Schema, s.Table.Name, at), at.transaction()
 	})
+}
+
+func sizeOf(cells []Cell) (size int) {
+	for i := range cells {
+		size += len(cells[i].Text)
+	}
+	return size
 }
 
 // checkKeySent fails a delete whose key the server did not send, if a zero or a default would stand in for it. That
@@ -130,8 +139,8 @@ func (s *Shape) image(cells, old []Cell) (image debezium.Image, err error) {
 	if cells == nil {
 		return image, nil
 	}
-	if image.Row, err = row(s.fields, cells, old); err == nil && s.Keyed() {
-		image.Key, err = row(s.keys, cells, old)
+	if image.Row, err = row(s.maker.values, s.fields, cells, old); err == nil && s.Keyed() {
+		image.Key, err = row(s.maker.values, s.keys, cells, old)
 	}
 	return image, err
 }

@@ -1,7 +1,9 @@
 package change
 
 import (
+	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -35,4 +37,31 @@ func TestRowsOfASnapshotDoNotShareTheirSource(t *testing.T) {
 		}
 		clear(got) // as a transform might
 	}
+}
+
+func FuzzShortcutsEqualReaders(f *testing.F) {
+	for text := range strings.SplitSeq("|0|-0|7|-2147483648|2147483648|9223372036854775807|-12.50|0.00|1.5|1e3|NaN|Infinity|+1|é|{1}|"+
+		"2024-02-29 23:59:59+00|2024-01-01 00:00:00.5+00|2024-01-01 00:00:00+02|0044-03-15 12:00:00+00 BC", "|") {
+		f.Add(text)
+	}
+	types := []*Type{{Name: "int4", Labels: []string{"7"}}, {Name: "text", Element: &Type{Name: "int4"}}}
+	for name := range strings.FieldsSeq("int4 int8 float8 numeric timestamptz text uuid") {
+		types = append(types, &Type{Name: name}, &Type{Name: "domain", Base: &Type{Name: name}, Modifier: 3})
+	}
+	m := maker()
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, kind := range types {
+			for _, modifier := range []int32{-1, 0, 9<<16 | 4, 9<<16 | 6, 9<<16 | 0x7ff + 4} {
+				x, _ := m.codec(kind, modifier)
+				short := m.shortcut(kind, modifier, &x.schema)
+				if short == nil {
+					continue
+				}
+				got := short(m.values, text)
+				if want, err := x.read(text); got != nil && (err != nil || fmt.Sprintf("%T %[1]v", got) != fmt.Sprintf("%T %[1]v", want)) {
+					t.Errorf("%q of %+v, %d is %v; want %v, %v", text, kind, modifier, got, want, err)
+				}
+			}
+		}
+	})
 }

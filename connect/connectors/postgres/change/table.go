@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // Table is a table, limited to its published columns. A row's cells are in column order.
@@ -25,6 +26,7 @@ type field struct {
 	at          int // index of its cell
 	name        string
 	read        reader        // nil for a masked column that is always null
+	shortcut    shortcut      // tried before read; may be nil
 	null        any           // the value for a null
 	placeholder any           // the placeholder for an unchanged TOAST value, or nil
 	edit        func(any) any // the edit that read applies, or nil
@@ -80,7 +82,7 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 	}
 	x = edited(x, edit)
 	kind, _ := resolve(c.Type, -1)
-	f := field{at: at, name: c.Name, read: x.read, placeholder: x.placeholder, labels: kind.Labels}
+	f := field{at: at, name: c.Name, read: x.read, shortcut: m.shortcut(c.Type, c.Modifier, &x.schema), placeholder: x.placeholder, labels: kind.Labels}
 	s := x.schema
 	if s.Optional = s.Optional || !c.Required; !edit.Masks() {
 		s.Default = m.defaultValue(c, &x)
@@ -94,7 +96,7 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 		}
 	}
 	if edit != nil {
-		f.edit, f.labels = edit.Apply, nil
+		f.edit, f.labels, f.shortcut = edit.Apply, nil, nil
 		if edit.Masks() && s.Kind == plugin.String && f.null == nil {
 			f.null = edit.Apply(nil)
 		}
@@ -133,8 +135,8 @@ func (s *Shape) Lacks(old, row []Cell, all bool) (missing []int) {
 }
 
 // row converts cells to the fields of a schema. Omitted values are taken from the old row if it has them.
-func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
-	values := make(plugin.Struct, len(fields))
+func row(v *slab.Values, fields []field, cells, old []Cell) (any, error) {
+	values := v.Fields(len(fields))
 	for i := range fields {
 		f := &fields[i]
 		if f.read == nil {
@@ -153,11 +155,16 @@ func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
 				err = errOmitted
 			}
 		default:
-			values[i], err = f.read(c.Text)
+			if f.shortcut != nil {
+				values[i] = f.shortcut(v, c.Text)
+			}
+			if values[i] == nil {
+				values[i], err = f.read(c.Text)
+			}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("column %s: %w", f.name, err)
 		}
 	}
-	return values, nil
+	return v.Struct(values), nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 const (
@@ -41,10 +42,7 @@ func sinceEpoch(at time.Time, perMicro int64) (int64, error) {
 
 // time returns the codec for a date or time type.
 func (f *Format) time(name string, modifier int32) (codec, bool) {
-	digits := int32(6)
-	if modifier >= 0 {
-		digits = modifier
-	}
+	digits := fractionDigits(modifier)
 	switch name {
 	case "date":
 		return f.date(), true
@@ -64,6 +62,14 @@ func (f *Format) time(name string, modifier int32) (codec, bool) {
 		return f.interval(), true
 	}
 	return codec{}, false
+}
+
+// fractionDigits returns the number of digits after the seconds in a type with a modifier.
+func fractionDigits(modifier int32) int32 {
+	if modifier < 0 {
+		return 6
+	}
+	return modifier
 }
 
 func (f *Format) date() codec {
@@ -251,24 +257,24 @@ func cutZone(text string) (rest string, offset int64, err error) {
 
 // zoned converts a timestamptz to UTC.
 func zoned(text string, digits int) (any, error) {
-	if iso, ok := zonedFromUTC(text, digits); ok {
+	if iso := zonedFromUTC(nil, text, digits); iso != nil {
 		return iso, nil
 	}
 	return zonedFromAny(text, digits)
 }
 
-// zonedFromUTC rearranges the usual form of a timestamptz, which needs no arithmetic.
-func zonedFromUTC(text string, digits int) (string, bool) {
+// zonedFromUTC rearranges the usual form of a timestamptz, which needs no arithmetic. It returns nil for other forms.
+func zonedFromUTC(v *slab.Values, text string, digits int) any {
 	const form, seconds = "0000-00-00 00:00:00.000000", len("0000-00-00 00:00:00")
 	text, ok := strings.CutSuffix(text, "+00")
 	if !ok || len(text) < seconds || len(text) > len(form) {
-		return "", false
+		return nil
 	}
 	var iso [len(form) + 1]byte
 	copy(iso[:], form)
 	for i := range len(text) {
 		if text[i] != form[i] && (form[i] != '0' || text[i]-'0' > 9) {
-			return "", false
+			return nil
 		}
 		iso[i] = text[i]
 	}
@@ -277,7 +283,7 @@ func zonedFromUTC(text string, digits int) (string, bool) {
 		end += 1 + min(digits, 6)
 	}
 	iso[len("0000-00-00")], iso[end] = 'T', 'Z'
-	return string(iso[:end+1]), true
+	return v.Text(iso[:end+1])
 }
 
 func zonedFromAny(text string, digits int) (any, error) {
