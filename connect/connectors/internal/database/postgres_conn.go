@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weirstream/weir/connect/connectors/internal/pglocks"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // postgresConnector makes connections that leave no prepared statement on the server.
@@ -129,6 +130,9 @@ func (c *postgresConn) selfContained(query string, args []driver.NamedValue) (st
 // QueryContext implements driver.QueryerContext.
 func (c *postgresConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	query, args = c.selfContained(query, args)
+	if v, ok := ctx.Value(valuesKey{}).(*slab.Values); ok {
+		return queryPostgres(ctx, c.Conn(), query, args, v)
+	}
 	return c.pgxConn.QueryContext(ctx, query, args)
 }
 

@@ -21,6 +21,9 @@ type Field struct {
 	Schema    *plugin.Schema
 	timestamp bool           // it has a date and a time
 	local     *time.Location // of times that have no zone of their own; nil for others
+
+	usual usualKind
+	scale int // of a decimal
 }
 
 // Decoder converts columns to fields.
@@ -69,6 +72,13 @@ func kinds() map[string]plugin.Kind {
 
 // Field chooses the schema of a column. A type without a Connect schema becomes text.
 func (r Decoder) Field(c database.Column) Field {
+	f := r.field(c)
+	f.usual = r.usualKindOf(&f)
+	f.scale, _ = strconv.Atoi(f.Schema.Params[plugin.ScaleParam])
+	return f
+}
+
+func (r Decoder) field(c database.Column) Field {
 	s := &plugin.Schema{Kind: plugin.String, Optional: c.Nullable}
 	f := Field{Column: c, Schema: s}
 	logical := func(kind plugin.Kind, name string) { s.Kind, s.Name, s.Version = kind, name, 1 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // bulkTransaction is how long a bulk pass without a key stays in one transaction. The pass is repeated anyway, so for a
@@ -49,6 +50,7 @@ type pass struct {
 	prepared *sql.Stmt // nil unless the database is MySQL
 	rows     *sql.Rows
 	started  time.Time
+	values   slab.Values
 
 	types     []*sql.ColumnType // nil to use rows.ColumnTypes
 	fields    []decode.Field
@@ -177,7 +179,7 @@ func (s *scan) run(ctx context.Context, planned *plan) (err error) {
 		return err
 	}
 	if !s.db.Kind.IsMySQL() {
-		p.rows, err = on.QueryContext(passCtx, statement, p.args...)
+		p.rows, err = on.QueryContext(database.WithValues(passCtx, &p.values), statement, p.args...)
 	} else if p.prepared, err = on.PrepareContext(passCtx, statement); err == nil { // without a prepared statement, floats are rounded
 		p.rows, err = p.prepared.QueryContext(passCtx, p.args...)
 	}
@@ -245,6 +247,7 @@ func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
 	complete, before := 0, s.pos // the records before the last group, and the position after them
 	// A limit may truncate the last group. Without a key the group must then be discarded, so it stays in one batch.
 	holdsGroup := p.limited && p.key == nil
+	var records slab.Of[plugin.Record]
 	for {
 		found, err := p.advance()
 		if err != nil {
@@ -269,7 +272,7 @@ func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
 				return b, nil
 			}
 		}
-		b.Records = append(b.Records, s.record(p, p.current.values))
+		b.Records = append(b.Records, s.record(p, p.current.values, records.New()))
 		if err := s.accept(p); err != nil {
 			return b, err
 		}

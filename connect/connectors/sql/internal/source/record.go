@@ -111,11 +111,17 @@ func (s *scan) locate(p *pass) error {
 	return nil
 }
 
-// record converts a row to a record. A row that does not fit its schema becomes a failed record with its values as text.
-func (s *scan) record(p *pass, values []any) *plugin.Record {
-	r := &plugin.Record{Topic: s.topic, Partition: plugin.AnyPartition}
-	schema, data := s.schema, make(plugin.Struct, len(p.fields))
+// record converts a row to the record r, and returns it. A row that does not fit its schema becomes a failed record with its values as text.
+func (s *scan) record(p *pass, values []any, r *plugin.Record) *plugin.Record {
+	r.Topic, r.Partition = s.topic, plugin.AnyPartition
+	if s.db.Kind != database.PostgreSQL { // its driver has begun the row
+		p.values.BeginRow(sizeOf(values))
+	}
+	schema, data := s.schema, p.values.Fields(len(p.fields))
 	for i := range p.fields {
+		if data[i] = p.fields[i].ReadUsual(&p.values, values[i]); data[i] != nil {
+			continue
+		}
 		if data[i], r.Failed = s.decoder.Read(&p.fields[i], values[i]); r.Failed != nil {
 			r.Value = plugin.Value{Data: asText(p.fields, values)}
 			return r
@@ -129,8 +135,21 @@ func (s *scan) record(p *pass, values []any) *plugin.Record {
 			w.Check(decode.Conversion{Raw: values[w.At], Value: data[w.At]})
 		}
 	}
-	r.Key, r.Value = p.recordKey.of(data), plugin.Value{Schema: schema, Data: data}
+	r.Key, r.Value = p.recordKey.of(data), plugin.Value{Schema: schema, Data: p.values.Struct(data)}
 	return r
+}
+
+// sizeOf returns the length of the texts and bytes among a driver's values.
+func sizeOf(values []any) (size int) {
+	for _, v := range values {
+		switch x := v.(type) {
+		case string:
+			size += len(x)
+		case []byte:
+			size += len(x)
+		}
+	}
+	return size
 }
 
 func withOptional(s *plugin.Schema, field int) *plugin.Schema {
