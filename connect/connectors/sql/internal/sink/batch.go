@@ -22,6 +22,7 @@ type batch struct {
 	tables  []*table // the descriptions that the values were checked against
 	omitted map[tableColumn]*omissions
 
+	run       run          // that the last record belongs to
 	index     int          // of the record that is being planned
 	captured  bool         // it has a change from change capture
 	waits     bool         // an earlier attempt has found that its only row must wait; see waiting.go
@@ -70,6 +71,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		return err
 	}
 	overtaken, waits := map[int]bool{}, false
+	defer s.releaseValues()
 	for range maxAttempts {
 		b := batch{waits: waits, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
 		err := s.plan(ctx, &b, records)
@@ -107,6 +109,9 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 	return errAltered
 }
 
+// releaseValues lets the next batch reuse the memory for parameters.
+func (s *sink) releaseValues() { clear(s.firstValues.Reset()) }
+
 // alterFor alters a table if that removes the cause of an error, and otherwise returns the error.
 func (s *sink) alterFor(ctx context.Context, err error) error {
 	if required, ok := errors.AsType[requiredColumnError](err); ok {
@@ -122,13 +127,10 @@ func (s *sink) alterFor(ctx context.Context, err error) error {
 func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) error {
 	var bad []error
 	truncates := false
-	for i, r := range records {
+	for i := range records {
 		b.index = i
-		name, row, err := s.read(ctx, b, r)
-		if row != nil {
-			truncates = truncates || row.kind == truncate
-			err = s.add(ctx, b, name, row, len(records)-i)
-		}
+		name, row, err := s.planRecord(ctx, b, records[i:])
+		truncates = truncates || row != nil && row.kind == truncate
 		switch {
 		case err == nil:
 		case i > 0 && errors.As(err, new(migrationError)):
@@ -145,6 +147,23 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 		return plugin.BadRecord(-1, errors.New("a record beside a truncation has failed"))
 	}
 	return errors.Join(bad...)
+}
+
+// planRecord adds the first of the records to a batch. Its results are like those of [sink.read].
+func (s *sink) planRecord(ctx context.Context, b *batch, records []*plugin.Record) (database.Table, *record, error) {
+	from := records[0]
+	if s.continueRun(&b.run, from) {
+		return b.run.table, &s.current, s.addRow(ctx, b.run.change, &s.current)
+	}
+	b.run = run{}
+	name, row, err := s.read(ctx, b, from)
+	if row == nil {
+		return name, nil, err
+	}
+	if err = s.add(ctx, b, name, row, len(records)); err == nil && len(records) > 1 && isAlike(from, records[1]) {
+		b.run = s.startRun(b, from, name, row)
+	}
+	return name, row, err
 }
 
 // isCapturedChange takes the results of [sink.read] for a record that has failed.
@@ -227,7 +246,7 @@ func (s *sink) appendRow(ctx context.Context, b *batch, t *table, r *record, rem
 	} else {
 		c := &change{statement: st}
 		if n == 0 { // most batches are one change
-			c.values = make([]any, 0, remaining*len(st.params))
+			c.values = s.firstValues.Take(remaining * len(st.params))[:0]
 		}
 		if err = s.addRow(ctx, c, r); err == nil {
 			b.changes = append(b.changes, c)

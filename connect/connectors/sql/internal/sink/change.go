@@ -56,8 +56,13 @@ func (c *change) valuesOf(row, n int) []any {
 // addRow converts and appends the values of a record. If a value does not fit, the change is left unmodified.
 func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 	values := c.values
+	s.params.BeginRow(0) // no parameter that it makes is long
 	for i := range c.params {
 		p := &c.params[i]
+		if v := p.column.ConvertUsual(&s.params, r.schemas[p.field], r.values[p.field]); v != nil && p.caveat == nil {
+			values = append(values, v)
+			continue
+		}
 		v, rounded, err := p.column.Convert(r.schemas[p.field], r.valueFor(p))
 		if err != nil {
 			return s.rejectValue(ctx, c.table, r, p, err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -133,56 +134,9 @@ type copyReader struct {
 // Read implements io.Reader.
 func (r *copyReader) Read(p []byte) (int, error) {
 	for ; r.next < r.rows && r.pending.Len() < len(p); r.next++ {
-		line := r.pending.AvailableBuffer()
-		for _, v := range r.valuesOf(r.next, 1) {
-			if v == nil {
-				line = append(line, `\N`...)
-			} else {
-				line = appendEscaped(line, v, true)
-			}
-			line = append(line, '\t')
-		}
-		line[len(line)-1] = '\n'
-		r.pending.Write(line)
+		r.pending.Write(coerce.AppendCopyRow(r.pending.AvailableBuffer(), r.valuesOf(r.next, 1)))
 	}
 	return r.pending.Read(p)
-}
-
-// escape returns what follows a backslash in place of b, in COPY or else in a quoted item of an array, or 0 if b stays.
-func escape(b byte, inCopy bool) byte {
-	switch {
-	case b == '\\' || b == '"' && !inCopy:
-		return b
-	case b > '\r' || !inCopy:
-		return 0
-	case b == '\t':
-		return 't'
-	case b == '\n':
-		return 'n'
-	case b == '\r':
-		return 'r'
-	}
-	return 0
-}
-
-// appendEscaped appends the text of a parameter, escaped as [escape] says.
-func appendEscaped(out []byte, param any, inCopy bool) []byte {
-	start, n := len(out), 0
-	out = coerce.AppendText(out, param)
-	for _, b := range out[start:] {
-		if escape(b, inCopy) != 0 {
-			n++
-		}
-	}
-	from := len(out) - 1
-	for out = append(out, make([]byte, n)...); n > 0; from-- {
-		out[from+n] = out[from]
-		if letter := escape(out[from], inCopy); letter != 0 {
-			out[from+n-1], out[from+n] = '\\', letter
-			n--
-		}
-	}
-	return out
 }
 
 // upsertArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
@@ -198,7 +152,9 @@ func upsertArrays(ctx context.Context, conn *pgconn.PgConn, c *change) error {
 	responses, unsent := 1, 0
 	var err error
 	for e.next < c.rows && err == nil {
-		unsent += e.encode()
+		size := e.encode()
+		unsent += size
+		conn.Frontend().Send(reserve(size))
 		pipeline.SendQueryPrepared("", e.arrays, nil, nil)
 		if responses++; unsent >= chunkBytes {
 			unsent, err = 0, pipeline.Flush()
@@ -213,6 +169,19 @@ func upsertArrays(ctx context.Context, conn *pgconn.PgConn, c *change) error {
 	return errors.Join(err, pipeline.Close())
 }
 
+// reserve is a message without bytes that makes room for arrays of its size. pgx starts each flush with a small buffer, and would
+// otherwise copy that again for most columns.
+type reserve int
+
+// Encode implements pgproto3.Message.
+func (n reserve) Encode(dst []byte) ([]byte, error) { return slices.Grow(dst, int(n)+int(n)/16), nil }
+
+// Decode implements pgproto3.Message.
+func (reserve) Decode([]byte) error { return errors.ErrUnsupported }
+
+// Frontend implements pgproto3.FrontendMessage.
+func (reserve) Frontend() {}
+
 // arrayEncoder turns the rows of a change into array literals.
 type arrayEncoder struct {
 	*change
@@ -226,7 +195,7 @@ type arrayEncoder struct {
 }
 
 func newArrayEncoder(c *change) *arrayEncoder {
-	e := &arrayEncoder{change: c, arrays: make([][]byte, len(c.params)), seed: maphash.MakeSeed(), lastRow: make(map[uint64]int, c.rows)}
+	e := &arrayEncoder{change: c, arrays: make([][]byte, len(c.params)), seed: maphash.MakeSeed(), lastRow: map[uint64]int{}}
 	for i, p := range c.params {
 		if slices.Contains(c.key, c.names[p.field]) {
 			e.keyParams = append(e.keyParams, i)
@@ -240,15 +209,14 @@ func (e *arrayEncoder) encode() (size int) {
 	for i := range e.arrays {
 		e.arrays[i] = append(e.arrays[i][:0], '{')
 	}
+	if len(e.lastRow) >= minBulkRows { // a small map stays in the processor's cache
+		clear(e.lastRow)
+	}
 	for first := e.next; e.next < e.rows && size < chunkBytes && !e.repeats(first); e.next++ {
 		size = 0
 		for i, v := range e.valuesOf(e.next, 1) {
-			if v == nil {
-				e.arrays[i] = append(e.arrays[i], "NULL,"...)
-			} else {
-				e.arrays[i] = append(appendEscaped(append(e.arrays[i], '"'), v, false), '"', ',')
-			}
-			size += len(e.arrays[i])
+			array := append(coerce.AppendItem(e.arrays[i], v), ',')
+			e.arrays[i], size = array, size+len(array)
 		}
 	}
 	for _, array := range e.arrays {
@@ -262,7 +230,11 @@ func (e *arrayEncoder) repeats(first int) bool {
 	values := e.valuesOf(e.next, 1)
 	e.keyText = e.keyText[:0]
 	for _, i := range e.keyParams {
-		e.keyText = append(coerce.AppendText(e.keyText, values[i]), 0)
+		if n, ok := values[i].(int64); ok {
+			e.keyText = binary.LittleEndian.AppendUint64(e.keyText, uint64(n))
+		} else {
+			e.keyText = append(coerce.AppendText(e.keyText, values[i]), 0)
+		}
 	}
 	hash := maphash.Bytes(e.seed, e.keyText)
 	if row, seen := e.lastRow[hash]; seen && row >= first {

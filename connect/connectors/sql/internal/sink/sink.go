@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // The kinds of writes.
@@ -48,14 +49,16 @@ type sink struct {
 	asReplica   bool
 	tolerates   bool // the worker skips records that fail
 
-	history  history
-	routes   map[string]database.Table // keyed by the topic that was read and [tablename.Naming.AppendKey]
-	route    []byte                    // buffer for the routes key
-	current  record                    // buffer for the row being planned
-	tables   map[database.Table]*table
-	claims   sinkstate.Claims // of tables, by the names that they were derived from
-	firsts   map[tableTopic]*firstTypes
-	keyTypes map[tableTopic]*roworder.KeyTypes
+	history     history
+	routes      map[string]database.Table // keyed by the topic that was read and [tablename.Naming.AppendKey]
+	route       []byte                    // buffer for the routes key
+	current     record                    // buffer for the row being planned
+	params      slab.Values
+	firstValues slab.Buffer[any] // the parameters of the first change of a batch
+	tables      map[database.Table]*table
+	claims      sinkstate.Claims // of tables, by the names that they were derived from
+	firsts      map[tableTopic]*firstTypes
+	keyTypes    map[tableTopic]*roworder.KeyTypes
 
 	assigned       roworder.Assignment
 	orders         map[database.Table]*tableOrder
