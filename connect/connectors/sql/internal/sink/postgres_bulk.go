@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"encoding/binary"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/pgcopy"
 )
 
 const (
@@ -107,8 +107,9 @@ func (p postgres) runBulk(ctx context.Context, tx *transaction, c *change) error
 		for i, param := range c.params {
 			names[i] = param.column.Name
 		}
-		_, err := conn.CopyFrom(ctx, &copyReader{change: c},
-			"COPY "+database.Quoted(p, c.table.Table)+" ("+database.QuotedList(p, names)+") FROM STDIN")
+		rows := pgcopy.NewReader(c.valuesOf(0, c.rows), len(c.params))
+		defer rows.End()
+		_, err := conn.CopyFrom(ctx, rows, "COPY "+database.Quoted(p, c.table.Table)+" ("+database.QuotedList(p, names)+") FROM STDIN")
 		return err
 	})
 	found := false
@@ -122,21 +123,6 @@ func (p postgres) runBulk(ctx context.Context, tx *transaction, c *change) error
 		c.table.bulk = bulkState{pause: bulkPause} // also spares the halves of a batch with a bad record the attempt
 	}
 	return err
-}
-
-// copyReader returns the rows of a change in the text format of COPY.
-type copyReader struct {
-	*change
-	next    int
-	pending bytes.Buffer
-}
-
-// Read implements io.Reader.
-func (r *copyReader) Read(p []byte) (int, error) {
-	for ; r.next < r.rows && r.pending.Len() < len(p); r.next++ {
-		r.pending.Write(coerce.AppendCopyRow(r.pending.AvailableBuffer(), r.valuesOf(r.next, 1)))
-	}
-	return r.pending.Read(p)
 }
 
 // upsertArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
