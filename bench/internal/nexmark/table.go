@@ -20,7 +20,9 @@ type row struct {
 func (r row) ratio() float64 { return r.flink.Seconds() / r.cpu.Seconds() }
 
 // isPlain reports whether the query is written as a new user would. For q1 and q3 there is no other way.
-func (r row) isPlain() bool { return r.query != baseQuery(r.query) || r.query == "q1" || r.query == "q3" }
+func (r row) isPlain() bool {
+	return r.query != baseQuery(r.query) || r.query == "q1" || r.query == "q3"
+}
 
 // medianOf returns the median of each figure in the rounds of a query.
 func medianOf(rounds []row) row {
