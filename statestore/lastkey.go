@@ -3,7 +3,7 @@ package statestore
 // lastKey is an upper bound of a store's keys in its DB. New rows often have ascending keys, such as ids, or are in a new segment. The
 // bound shows that the DB lacks them, which would otherwise take a lookup or an iterator for each.
 type lastKey struct {
-	prefix []byte // of the store's rows; nil if there is no bound
+	prefix []byte // the store's key prefix; nil disables tracking
 	key    []byte
 	loaded bool // it covers the rows that the DB had when the store was opened
 }

@@ -19,7 +19,7 @@ type row struct {
 
 func (r row) ratio() float64 { return r.flink.Seconds() / r.cpu.Seconds() }
 
-// isPlain reports whether the query is written as a new user would. For q1 and q3 there is no other way.
+// isPlain reports whether the query uses only basic operators and decodes whole events. q1 and q3 have no optimized variant.
 func (r row) isPlain() bool {
 	return r.query != baseQuery(r.query) || r.query == "q1" || r.query == "q3"
 }

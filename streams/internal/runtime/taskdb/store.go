@@ -85,7 +85,8 @@ func (s *Store) Open(db statestore.DB, ids map[string]string, log statestore.Cha
 		return fmt.Errorf("open store %s: %w", s.Desc.Name, err)
 	}
 	s.Rows = opened.(Rows) //nolint:errcheck // statestore has one implementation, and every test of a task fails if it lacks a method
-	if s.Rows.TrackLastKey(); s.Desc.Grid != nil {
+	s.Rows.TrackLastKey()
+	if s.Desc.Grid != nil {
 		s.Rows.SetWindowEnd(s.Desc.Grid.End)
 	}
 	return nil
