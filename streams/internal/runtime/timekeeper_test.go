@@ -82,6 +82,14 @@ func TestRoundsContinueUntilTheOldInstanceHasLeft(t *testing.T) {
 	round("without it", noNeed)
 }
 
+// A bounded run waits for its group like any other, and a topology without watermarks never has a round.
+func TestWorkerWithoutTimedTasksPollsAtItsUsualPace(t *testing.T) {
+	w := &Worker{o: WorkerOptions{Time: (&oneInput{end: 5}).timekeeper(t, true)}}
+	if got := w.timeWait(pollWait); got != pollWait {
+		t.Errorf("a poll may block for %v, want %v", got, pollWait)
+	}
+}
+
 func TestInstancesOfABoundedRunAgreeOnTheStop(t *testing.T) {
 	in, partner := TopicPartition{Topic: "in"}, []Member{{Run: 7}}
 	for name, tc := range map[string]struct {

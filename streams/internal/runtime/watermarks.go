@@ -99,8 +99,8 @@ func (s *slot) currentNeed() need {
 
 // timeWait returns how long the next poll may block before the watermarks need the worker, or limit if that is less.
 func (w *Worker) timeWait(limit time.Duration) time.Duration {
-	if k := w.o.Time; k != nil && (w.time.need == urgentNeed || k.bound != nil) {
-		limit = min(limit, time.Duration(k.pace.Load())/2+time.Millisecond)
+	if w.time.need == urgentNeed || w.bounded() && slices.ContainsFunc(w.order, (*slot).timed) {
+		limit = min(limit, time.Duration(w.o.Time.pace.Load())/2+time.Millisecond)
 	}
 	if wait, ok := w.untilInterimCommit(); ok {
 		limit = min(limit, wait)
