@@ -26,13 +26,15 @@ func TestPerformanceTableIsCurrent(t *testing.T) {
 
 // TestHeadlineFiguresAgreeWithTheResults checks each figure that is repeated in prose.
 func TestHeadlineFiguresAgreeWithTheResults(t *testing.T) {
-	const nexmark = `geometric mean.*\| ([\d.]+)×`
+	const nexmark, plain = `geometric mean.*?\| ([\d.]+)×`, `geometric mean.*\| ([\d.]+)×`
 	for _, c := range []struct{ page, claim, result string }{
 		{"README.md", `([\d.]+) times\s+as\s+many\s+records`, `three replicas, franz-go, batches \| records/s .*?\| ([\d.]+)×`},
 		{"README.md", `([\d.]+) times\s+as\s+fast\s+as\s+in\s+Kafka\s+Streams`, `keyed count, exactly_once_v2 \| records/s .*?\| ([\d.]+)×`},
 		{"README.md", `uses\s+(\d+) MiB`, `idle broker \| memory \| (\d+) MiB`},
 		{"README.md", `([\d.]+) times\s+as\s+many\s+events`, nexmark},
 		{performance, `([\d.]+) times\s+as\s+many\s+events`, nexmark},
+		{"README.md", `([\d.]+) times\s+Flink's\s+rate`, plain},
+		{performance, `([\d.]+) times\s+Flink's\s+rate`, plain},
 	} {
 		if got, want := submatches(t, c.page, c.claim)[0], submatches(t, results, c.result)[0]; got != want {
 			t.Errorf("%s has %s for %s, and %s has %s", c.page, got, c.claim, results, want)
