@@ -12,6 +12,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // openOn returns a task that has only one partition.
@@ -157,6 +159,80 @@ func TestTasksWriteAMovedDocumentAtOnce(t *testing.T) {
 			t.Errorf("got %v", d.documents("t"))
 		}
 	}, changeStream)
+}
+
+// lockState is the lock of the logs, on a server without transactions.
+type lockState struct {
+	Holder bson.Raw
+	Until  time.Time
+}
+
+func (d *database) lock() (l lockState) {
+	d.tb.Helper()
+	must(d.tb, d.Collection("weir_offsets").FindOne(d.tb.Context(), bson.M{"_id.locker": "c"}).Decode(&l))
+	return l
+}
+
+// whileWriteHangs calls do while the task of an old partition holds the lock and waits for the server. do gets the task of an added
+// partition. Its tests are not parallel, because they share the failpoint.
+func whileWriteHangs(t *testing.T, do func(*database, *task)) *database {
+	t.Helper()
+	d := use(t, standalone, changeStream)
+	old := d.open()
+	old.write(sent(-time.Hour, insert("1")))
+	d.age()
+	added := d.openOn(1)
+	hang := func(mode string) {
+		must(t, d.Client().Database("admin").RunCommand(t.Context(), parse(t, fmt.Sprintf(
+			`{configureFailPoint: "hangDuringBatchUpdate", mode: %q, data: {nss: "%s.t"}}`, mode, d.Name()))).Err())
+	}
+	hang("alwaysOn")
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer hang("off")
+	writer.Go(func() {
+		if _, err := old.deliver(sent(-time.Minute, set("n: 1"))); err != nil {
+			t.Error(err)
+		}
+	})
+	rig.Wait(t, "the log of the document", func() bool { return d.countLogs() > 0 })
+	do(d, added)
+	return d
+}
+
+func TestSlowWriteKeepsTheLock(t *testing.T) {
+	var writer sync.WaitGroup
+	d := whileWriteHangs(t, func(d *database, added *task) {
+		taken := d.lock()
+		writer.Go(func() {
+			if _, err := added.deliver(sent(0, set("n: 2"))); err != nil {
+				t.Error(err)
+			}
+		})
+		rig.Wait(t, "the lock to be extended or taken", func() bool { return d.lock().Until.After(taken.Until) })
+		if !slices.Equal(d.lock().Holder, taken.Holder) {
+			t.Error("another task has taken the lock during the write")
+		}
+	})
+	writer.Wait()
+	d.expect(`{_id: 1, n: 2}`)
+	d.expectMoveCodes()
+}
+
+// A task that is paused cannot renew its lock, and its writes may then overwrite newer ones.
+func TestLostLockLeavesACondition(t *testing.T) {
+	d := whileWriteHangs(t, func(d *database, _ *task) {
+		d.run(`{update: "weir_offsets", updates: [{q: {"_id.locker": "c"}, u: {$set: {holder: {id: "another"}}}}]}`)
+	})
+	d.expectMoveCodes("partitions_added")
+}
+
+func TestFailedReleaseOfTheLockIsHarmless(t *testing.T) {
+	d := whileWriteHangs(t, func(d *database, _ *task) {
+		d.failOnce("update", fmt.Sprintf(`errorCode: 14031, namespace: "%s.weir_offsets"`, d.Name()))
+	})
+	d.expect(`{_id: 1, n: 1}`)
+	d.expectMoveCodes()
 }
 
 func TestTimestampsOrderMovedDocuments(t *testing.T) {

@@ -3,17 +3,13 @@ package sink
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
@@ -22,11 +18,7 @@ import (
 // stamp of the last change with the whole document, and the partial changes since. A record that arrives late is skipped if it is older than
 // that stamp. Otherwise it is put in its place, and the log is replayed. A stamp alone would not do: of two updates that set different
 // fields, the older one must be applied too.
-const (
-	maxLogBytes = 4 << 20
-	// lockTimeout is how long a task that was killed keeps the others from the logs, on a server without transactions.
-	lockTimeout = 30 * time.Second
-)
+const maxLogBytes = 4 << 20
 
 // stamp orders the changes of a document.
 type stamp struct {
@@ -331,27 +323,4 @@ func (b *batch) writeLogs(ctx context.Context, logs map[string]*changeLog) error
 	}
 	_, err := b.collection.BulkWrite(ctx, changes)
 	return b.explain(err)
-}
-
-// writeLocked is [batch.write] while no other task writes with logs. Without a transaction, two would overwrite each other's steps.
-func (b *batch) writeLocked(ctx context.Context) error {
-	id := bson.M{"locker": b.connector}
-	for attempt := 1; ; attempt++ {
-		free := bson.M{"_id": id, "until": bson.M{"$lt": time.Now()}}
-		take := bson.M{"$set": bson.M{"holder": b.offsets.session, "until": time.Now().Add(lockTimeout)}}
-		_, err := b.collection.UpdateOne(ctx, free, take, options.UpdateOne().SetUpsert(true))
-		if err == nil {
-			break
-		}
-		if !mongo.IsDuplicateKeyError(err) || !(env.Backoff{Min: 5 * time.Millisecond, Max: 100 * time.Millisecond}).Wait(ctx, env.RealClock(), attempt) {
-			return b.explain(errors.Join(err, ctx.Err()))
-		}
-	}
-	defer func() {
-		unlocking, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-		defer cancel()
-		// If this fails, the lock expires.
-		_, _ = b.collection.UpdateOne(unlocking, bson.M{"_id": id, "holder": b.offsets.session}, bson.M{"$set": bson.M{"until": time.Time{}}})
-	}()
-	return b.write(ctx)
 }

@@ -68,8 +68,8 @@ func conditionTypes() []plugin.ConditionType {
 		conditions.LastingAdvice(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.",
 			either),
 		conditions.LastingAdvice(partitionsAdded, "A topic has new partitions, and a key's records could not be put in order: their timestamps are equal "+
-			"or go back, some were written before the sink knew of the partitions, a document has 4 MB of changes, or the write model "+
-			"updates fields or uses a business key.", either),
+			"or go back, some were written before the sink knew of the partitions, a document has 4 MB of changes, a task without "+
+			"transactions was paused for 30 s, or the write model updates fields or uses a business key.", either),
 		conditions.Advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
 			"Transactions need a replica set, which may have one member, and an ordinary collection."),
 		conditions.Advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
