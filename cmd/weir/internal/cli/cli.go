@@ -2,12 +2,15 @@
 package cli
 
 import (
+	"bufio"
+	"context"
 	_ "embed"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -61,6 +64,22 @@ func (s Streams) RecordValue(file string, raw []byte) []byte {
 func (s Streams) Interactive() bool {
 	in, ok := s.In.(*os.File)
 	return ok && isTerminal(in)
+}
+
+// Confirm asks a question on the terminal, and reports whether the answer is yes.
+func (s Streams) Confirm(ctx context.Context, question string) bool {
+	s.Noticef("%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // reading a terminal cannot be interrupted
+		line, _ := bufio.NewReader(s.In).ReadString('\n')
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case word := <-answer:
+		return word == "y" || word == "yes"
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // Logger returns a logger that writes to standard error: text for a terminal, JSON otherwise.

@@ -1,14 +1,12 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -177,7 +175,7 @@ func (p *planCommand) start(ctx context.Context, retire []int32, rate int64) err
 	if err := p.printProposal(plan); err != nil || p.dryRun || len(plan.Moves)+len(retire) == 0 {
 		return err
 	}
-	if !p.yes && (!p.Interactive() || !confirm(ctx, p.CLI, "Start?")) {
+	if !p.yes && (!p.Interactive() || !p.Confirm(ctx, "Start?")) {
 		return errors.New("nothing was changed; to carry the plan out, add --yes")
 	}
 	p.broker.forget() // the user may have taken a long time
@@ -185,20 +183,4 @@ func (p *planCommand) start(ctx context.Context, retire []int32, rate int64) err
 		return err
 	}
 	return p.follow(ctx)
-}
-
-// confirm asks a question on the terminal, and reports whether the answer is yes.
-func confirm(ctx context.Context, c *cli.CLI, question string) bool {
-	c.Noticef("%s [y/N] ", question)
-	answer := make(chan string, 1)
-	go func() { // reading a terminal cannot be interrupted
-		line, _ := bufio.NewReader(c.In).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case word := <-answer:
-		return word == "y" || word == "yes"
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -52,7 +52,7 @@ func (r *recoverCommand) run(ctx context.Context) error {
 		if stopped = r.printReport(report); stopped != nil || r.dryRun {
 			return false
 		}
-		if !r.yes && (!r.Interactive() || !confirm(ctx, r.CLI, "Recover? This cannot be undone.")) {
+		if !r.yes && (!r.Interactive() || !r.Confirm(ctx, "Recover? This cannot be undone.")) {
 			stopped = errors.New("nothing was changed; to recover the cluster, add --yes")
 		}
 		return stopped == nil

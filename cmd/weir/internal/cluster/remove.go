@@ -36,7 +36,7 @@ func clusterRemove(c *cli.CLI) *cobra.Command {
 				if only := onlyOn(topics, nodes); len(only) > 0 {
 					c.Noticef("warning: broker %s has the only complete copy of %s. Keep its data directory: if it starts again, it rejoins with these records\n",
 						joinIDs(nodes), inspect.Abbreviate(only))
-					if !yes && c.Interactive() && !confirm(cmd.Context(), c, "Remove it?") {
+					if !yes && c.Interactive() && !c.Confirm(cmd.Context(), "Remove it?") {
 						return errors.New("nothing was removed; to remove it anyway, add --yes")
 					}
 				}
