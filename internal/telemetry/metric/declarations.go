@@ -140,6 +140,20 @@ func Backup() []Description {
 	}
 }
 
+// Copy returns the metrics of weir copy run.
+func Copy() []Description {
+	return []Description{
+		declare("weir_copy_lag_seconds", Gauge, "The target has all changes that are older. It grows during a snapshot.", "copy"),
+		declare("weir_copy_lag_records", Gauge, "Offsets in the topics that the sink has yet to write.", "copy"),
+		declare("weir_copy_failing", Gauge, "1 while a connector fails.", "copy"),
+		declare("weir_copy_problems", Gauge, "Problems that weir copy status lists.", "copy"),
+		declare("weir_copy_retained_bytes", Gauge, "WAL that PostgreSQL keeps for the copy's slot.", "copy"),
+		declare("weir_copy_verification_result", Gauge, "1 for the result of the last verification: equal, different or undecided.", "copy", "result"),
+		declare("weir_copy_verification_age_seconds", Gauge, "Time since the last verification began.", "copy"),
+		declare("weir_copy_verification_different_rows", Gauge, "Rows that it found to differ.", "copy"),
+	}
+}
+
 // DeadLetters returns the metrics of the dead-letter service.
 func DeadLetters() []Description {
 	return []Description{

@@ -92,6 +92,7 @@ func metricsPage() string {
 		metric.Delay())
 	metricTable(&b, "Mirror", "`/metrics` of a [mirror's runner](../broker/mirror.md#watch-it) serves these for the mirrors that it runs.", metric.Mirror())
 	metricTable(&b, "Backup", "`/metrics` of [`weir backup run`](../broker/backup.md#watch-it) serves these.", metric.Backup())
+	metricTable(&b, "Copy", "`/metrics` of [`weir copy run --listen`](../connect/copy.md#watch-it) serves these.", metric.Copy())
 	metricTable(&b, "Dead letters", "`/metrics` of [`weir dlq serve`](../messaging/dead-letters.md) serves these.", metric.DeadLetters())
 	metricTable(&b, "Schema registry", "`/metrics` of the [schema registry](../schemas/registry.md) serves these.", metric.Registry())
 	metricTable(&b, "Streams", "`App.Handler` of a [streams app](../streams/guide.md) serves these.", metric.Streams())
