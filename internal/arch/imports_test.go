@@ -40,6 +40,7 @@ func repositoryRules() Rules {
 			"internal/httpapi":     list("internal/kafka"),
 			"internal/kafka":       list("internal/admin/extension internal/security/oauthtoken"),
 			"internal/backup":      list("internal/admin/backupstate internal/admin/extension internal/admin/mirrorstate internal/kafka internal/logcopy"),
+			"internal/dbcopy":      list("internal/admin/copystate internal/httpapi/rest internal/kafka"),
 			"internal/logcopy":     list("internal/admin/extension internal/kafka internal/redelivery/delayformat"),
 			"internal/mirror":      list("internal/admin/extension internal/admin/mirrorstate internal/httpapi/ops internal/kafka internal/logcopy"),
 			"internal/redelivery":  list("internal/kafka"),
@@ -56,10 +57,14 @@ func repositoryRules() Rules {
 			"internal/released":    nil,
 			"internal/telemetry":   nil,
 
+			// A checker shares no code with what it checks.
+			"internal/dbcopy/sqldb":  nil,
+			"internal/dbcopy/verify": list("internal/dbcopy/sqldb"),
+
 			// Programs combine components.
 			"internal/testing/apporacle": list("schema/rows streams internal/kafka internal/testing/testkit"),
 
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/dbcopy internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),

@@ -1,0 +1,253 @@
+package sqldb
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Catalog describes a database.
+type Catalog struct {
+	Kind      Kind
+	MariaDB   bool
+	Identity  string // equal only for two connections to the same database
+	Namespace string // the schema or the database of a table whose name is not qualified
+	FoldsCase bool   // the names of tables are not case-sensitive
+
+	Tables    []*Table // sorted by name; without views, partitions and Weir's own tables
+	Internal  []*Table // Weir's own tables
+	Sequences []Sequence
+
+	// MySQL shows a user only the tables and the triggers for which it has privileges.
+	MayHideTables, MayHideTriggers bool
+	HasLargeObjects                bool // in PostgreSQL
+	// MoneyScale is the number of decimals of PostgreSQL's money, which a session reads as if it were 2. It is 2 in the other databases.
+	MoneyScale int
+	// Lacking has the privileges that the user lacks on each sequence of PostgreSQL, of SELECT and UPDATE.
+	Lacking map[Sequence][]string
+	// MissingGrants has the statements that would let the user write the tables, and create more. In PostgreSQL, each table has its own.
+	MissingGrants []string
+
+	Schemas    map[string]bool
+	Types      map[string]bool // of PostgreSQL, by their quoted and qualified names
+	Collations map[string]bool // of MySQL
+}
+
+// Name is the name of a table. Schema is the database in MySQL, and empty in SQLite.
+type Name struct{ Schema, Table string }
+
+// String returns the qualified name without quotes.
+func (n Name) String() string {
+	if n.Schema == "" {
+		return n.Table
+	}
+	return n.Schema + "." + n.Table
+}
+
+// The tables that Weir keeps in a target.
+const (
+	OffsetsTable   = "weir_offsets"
+	PositionsTable = "weir_positions"
+	TriggersTable  = "weir_triggers"
+)
+
+// Table describes a table.
+type Table struct {
+	Name         Name
+	Columns      []*Column
+	Keys         []Key  // the unique indexes of whole columns that cannot be null, the one that change capture uses first
+	Rows         int64  // an estimate, or 0
+	Partitioned  bool   // in PostgreSQL
+	Comment      string // in SQLite, its whole definition
+	HidesColumns bool   // from this user
+
+	Owner        string   // in PostgreSQL
+	MissingGrant string   // the statement that would let the user read and write it, or ""
+	Uncapturable string   // why its changes are not in the server's log, and what to do; or ""
+	Triggers     []string // those that run even when a replica writes
+	Cascades     []string // in MySQL, its foreign keys that change its rows, each with its rule
+}
+
+// Key is a unique index.
+type Key struct {
+	Columns []string
+	Sorted  bool // it can be read in order, from any of its values
+}
+
+// Class says how the text of a value is read.
+type Class int8
+
+// The classes. A type that has no class of its own is Text.
+const (
+	Text Class = iota
+	Number
+	Float32
+	Float64
+	Bool
+	Money
+	Bits
+	Bytes
+	Date
+	Timestamp
+	Time
+	Interval
+	UUID
+	JSON
+	Hstore
+	Geometry
+	Untyped // a column of SQLite without a type
+)
+
+// Column describes a column. A domain is described as its base type.
+type Column struct {
+	Name     string
+	Type     string // the name in the catalog, such as int4 or varchar; for an array that of its elements
+	Declared string // as in CREATE TABLE, without the brackets of an array
+	Class    Class
+	// Dimensions is 0 unless the column is an array. It is only declared, and values may have more.
+	Dimensions int
+	// Length is the limit of characters, bytes or bits, or the precision of a decimal. It is 0 if there is none.
+	Length  int
+	Scale   int // the digits after the point, also of seconds
+	NotNull bool
+
+	Generated string   // its expression, or ""
+	Sequence  Sequence // from which it gets its values, if any
+	Collation string   // in MySQL
+	TypeName  Name     // in PostgreSQL, of a type that is not built in
+	Labels    []string // of an enum of PostgreSQL
+}
+
+// Padded reports whether the server adds spaces to the column's values.
+func (c *Column) Padded() bool { return c.Type == "bpchar" && c.Length > 0 }
+
+// Catalog reads the catalog.
+func (db *DB) Catalog(ctx context.Context) (*Catalog, error) {
+	c := &Catalog{Kind: db.Kind, MoneyScale: 2, Lacking: map[Sequence][]string{}, Schemas: map[string]bool{}, Types: map[string]bool{}, Collations: map[string]bool{}}
+	read := [...]func(context.Context, *DB, *Catalog) error{readPostgres, readMySQL, readSQLite}[db.Kind]
+	if err := read(ctx, db, c); err != nil {
+		return nil, fmt.Errorf("read the catalog of %s: %w", db.Endpoint, err)
+	}
+	c.Tables = slices.DeleteFunc(c.Tables, func(t *Table) bool {
+		internal := slices.Contains([]string{OffsetsTable, PositionsTable, TriggersTable}, t.Name.Table)
+		if internal && t.Name.Schema == c.Namespace {
+			c.Internal = append(c.Internal, t)
+		}
+		return internal
+	})
+	slices.SortFunc(c.Tables, func(a, b *Table) int { return strings.Compare(a.Name.String(), b.Name.String()) })
+	return c, nil
+}
+
+// TableNames returns a text that changes when a table is created or renamed. It costs far less than [DB.Catalog].
+func (db *DB) TableNames(ctx context.Context) (string, error) {
+	query := "SELECT table_name FROM information_schema.tables WHERE table_schema = database() ORDER BY 1"
+	if db.Kind == PostgreSQL {
+		query = "SELECT relnamespace, relname FROM pg_class WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND NOT relispartition ORDER BY oid"
+	}
+	rows, err := db.Rows(ctx, query)
+	return fmt.Sprint(rows), err
+}
+
+// Find returns the table that a statement with a quoted name would use, or nil.
+func (c *Catalog) Find(name Name) *Table {
+	for _, t := range c.Tables {
+		if t.Name == name || c.FoldsCase && strings.EqualFold(t.Name.Table, name.Table) {
+			return t
+		}
+	}
+	return nil
+}
+
+// FindInternal returns one of Weir's own tables, or nil.
+func (c *Catalog) FindInternal(name string) *Table {
+	for _, t := range c.Internal {
+		if t.Name.Table == name {
+			return t
+		}
+	}
+	return nil
+}
+
+// LargeObjects returns a warning for each column that may refer to large objects, which are outside of all tables.
+func (c *Catalog) LargeObjects(t *Table, columns []*Column) (warnings []string) {
+	for _, column := range columns {
+		if c.HasLargeObjects && column.Type == "oid" {
+			warnings = append(warnings, fmt.Sprintf("%s.%s may refer to large objects, which are neither copied nor compared; "+
+				"move them with pg_dump --large-objects", t.Name, column.Name))
+		}
+	}
+	return warnings
+}
+
+// Column returns the column with a name, or else one that differs only in case, or nil.
+func (t *Table) Column(name string) (found *Column) {
+	for _, c := range t.Columns {
+		if c.Name == name {
+			return c
+		}
+		if strings.EqualFold(c.Name, name) {
+			found = c
+		}
+	}
+	return found
+}
+
+// Key returns the columns by which change capture identifies a row, or nil.
+func (t *Table) Key() []string {
+	if len(t.Keys) == 0 {
+		return nil
+	}
+	return t.Keys[0].Columns
+}
+
+// KeyOn returns the key that has exactly these columns, in any order, or nil.
+func (t *Table) KeyOn(names []string) *Key {
+	for i, key := range t.Keys {
+		lacks := func(name string) bool {
+			return t.Column(name) == nil || !slices.Contains(key.Columns, t.Column(name).Name)
+		}
+		if len(key.Columns) == len(names) && !slices.ContainsFunc(names, lacks) {
+			return &t.Keys[i]
+		}
+	}
+	return nil
+}
+
+// tableRows calls add for each row of a query whose first value identifies one of the tables. It passes the other values.
+func tableRows(ctx context.Context, db *DB, tables map[string]*Table, query string, add func(t *Table, row []string)) error {
+	rows, err := db.Rows(ctx, query)
+	for _, row := range rows {
+		if t := tables[row[0]]; t != nil { // otherwise it is a view, or was created meanwhile
+			add(t, row[1:])
+		}
+	}
+	return err
+}
+
+// readSet adds the first values of a query to a set.
+func readSet(ctx context.Context, db *DB, set map[string]bool, query string) error {
+	rows, err := db.Rows(ctx, query)
+	for _, row := range rows {
+		set[row[0]] = true
+	}
+	return err
+}
+
+// number reads an integer of the catalog, where NULL means 0.
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+// classOf returns the class of a type in a table that has the names for each class.
+func classOf(name string, types map[Class]string) Class {
+	for class, names := range types {
+		if slices.Contains(strings.Fields(names), name) {
+			return class
+		}
+	}
+	return Text
+}

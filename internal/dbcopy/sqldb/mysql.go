@@ -1,0 +1,219 @@
+package sqldb
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+func newMySQLSession(e Endpoint) (_ session, err error) {
+	if e.User == "" {
+		return nil, errors.New("the URL names no user; write mysql://USER@HOST/DATABASE")
+	}
+	c := mysql.NewConfig()
+	c.Net, c.Addr, c.DBName, c.User, c.Passwd = "tcp", e.Address(), e.Database, e.User, e.Password
+	c.Timeout, c.MaxAllowedPacket, c.Logger = connectTimeout, 0, &mysql.NopLogger{}
+	c.Params = map[string]string{
+		"time_zone": "'+00:00'", "sql_mode": "'STRICT_ALL_TABLES'", "sql_select_limit": "18446744073709551615", "autocommit": "1",
+		"foreign_key_checks": "0", "sql_safe_updates": "0", "net_write_timeout": "3600", "lock_wait_timeout": "60",
+	}
+	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
+		return nil, err
+	}
+	if c.TLS, err = mysqlTLS(e); err != nil {
+		return nil, err
+	}
+	c.AllowFallbackToPlaintext = cmp.Or(e.TLS.Mode, "prefer") == "prefer" && e.TLS.RootCert == ""
+	connector, err := mysql.NewConnector(c)
+	if err != nil {
+		return nil, err
+	}
+	return newDriverSession(sql.OpenDB(connector)), nil
+}
+
+// mysqlTLS follows libpq, where a root certificate implies verify-ca.
+func mysqlTLS(e Endpoint) (*tls.Config, error) {
+	if e.TLS.Mode == "disable" {
+		return nil, nil
+	}
+	c := &tls.Config{ServerName: e.Host, MinVersion: tls.VersionTLS12}
+	if e.TLS.RootCert != "" && e.TLS.RootCert != "system" {
+		text, err := env.ReadFile(env.Real().FS, e.TLS.RootCert)
+		if c.RootCAs = x509.NewCertPool(); err != nil || !c.RootCAs.AppendCertsFromPEM(text) {
+			return nil, cmp.Or(err, fmt.Errorf("%s has no certificate in PEM", e.TLS.RootCert))
+		}
+	}
+	c.InsecureSkipVerify = e.TLS.Mode != "verify-full"
+	if c.InsecureSkipVerify && (e.TLS.Mode == "verify-ca" || e.TLS.RootCert != "") {
+		c.VerifyConnection = func(s tls.ConnectionState) error {
+			options := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
+			for _, certificate := range s.PeerCertificates[1:] {
+				options.Intermediates.AddCert(certificate)
+			}
+			_, err := s.PeerCertificates[0].Verify(options)
+			return err
+		}
+	}
+	return c, nil
+}
+
+const (
+	mysqlTables = `SELECT table_name, table_type, table_rows, table_comment FROM information_schema.tables WHERE table_schema = database()`
+
+	mysqlColumns = `SELECT table_name, column_name, data_type, column_type, is_nullable, extra, generation_expression, collation_name,
+		coalesce(character_maximum_length, numeric_precision), coalesce(numeric_scale, datetime_precision), column_key
+		FROM information_schema.columns WHERE table_schema = database() ORDER BY ordinal_position`
+
+	mysqlKeys = `SELECT table_name, index_name, column_name, sub_part IS NULL AND index_type = 'BTREE', seq_in_index
+		FROM information_schema.statistics WHERE table_schema = database() AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`
+
+	mysqlTriggers = `SELECT event_object_table, trigger_name FROM information_schema.triggers WHERE trigger_schema = database() ORDER BY action_order, 2`
+
+	// MariaDB lists the collations that serve several character sets without those.
+	mysqlCollations = `SELECT collation_name FROM information_schema.collations
+		/*M!101001 UNION SELECT full_collation_name FROM information_schema.collation_character_set_applicability */`
+
+	mysqlCascades = `SELECT table_name, constraint_name, update_rule, delete_rule FROM information_schema.referential_constraints
+		WHERE constraint_schema = database() ORDER BY 2`
+)
+
+func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
+	about, err := db.Rows(ctx, "SELECT database(), concat_ws(' ', @@hostname, @@port, @@server_id, @@datadir, database()), version(), @@lower_case_table_names")
+	if err != nil {
+		return err
+	}
+	c.Namespace, c.Identity, c.MariaDB, c.FoldsCase = about[0][0], about[0][1], strings.Contains(about[0][2], "MariaDB"), about[0][3] != "0"
+	rows, err := db.Rows(ctx, mysqlTables)
+	if err != nil {
+		return err
+	}
+	tables := map[string]*Table{}
+	for _, row := range rows {
+		t := &Table{Name: Name{c.Namespace, row[0]}, Rows: int64(number(row[2])), Comment: row[3]}
+		switch row[1] {
+		case "SEQUENCE":
+			c.Sequences = append(c.Sequences, Sequence{Name: t.Name})
+		case "SYSTEM VERSIONED":
+			t.Uncapturable = "it is system-versioned, so the binlog does not tell its rows from their history"
+			fallthrough
+		case "BASE TABLE":
+			tables[row[0]], c.Tables = t, append(c.Tables, t)
+		}
+	}
+	primary := map[*Column]bool{} // without a primary key, the server marks the index that stands in for it
+	err = errors.Join(
+		tableRows(ctx, db, tables, mysqlColumns, func(t *Table, row []string) {
+			column := mysqlColumn(t, row)
+			t.Columns, primary[column] = append(t.Columns, column), row[9] == "PRI"
+		}),
+		tableRows(ctx, db, tables, mysqlKeys, addKeyColumn),
+		tableRows(ctx, db, tables, mysqlTriggers, func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }),
+		tableRows(ctx, db, tables, mysqlCascades, addCascades),
+		readSet(ctx, db, c.Collations, mysqlCollations), readMySQLPrivileges(ctx, db, c))
+	for _, t := range c.Tables {
+		t.keepMySQLKeys(primary)
+	}
+	return err
+}
+
+// readMySQLPrivileges finds out what the catalog may have left out.
+func readMySQLPrivileges(ctx context.Context, db *DB, c *Catalog) error {
+	isDenied := func(table string) bool {
+		const tableDenied, columnDenied = 1142, 1143
+		_, err := db.Rows(ctx, "SELECT * FROM "+MySQL.Quote(table)+" LIMIT 0")
+		e, ok := errors.AsType[*mysql.MySQLError](err)
+		return ok && (e.Number == tableDenied || e.Number == columnDenied)
+	}
+	// Only a user who may read the whole database is told that a table does not exist.
+	c.MayHideTables = isDenied("weir: no such table")
+	for _, t := range c.Tables {
+		t.HidesColumns = c.MayHideTables && isDenied(t.Name.Table)
+	}
+	grants, err := db.Rows(ctx, "SHOW GRANTS")
+	var held []string // on the whole database
+	for _, grant := range grants {
+		privileges, on, _ := strings.Cut(strings.ReplaceAll(strings.TrimPrefix(grant[0], "GRANT "), `\`, ""), " ON ")
+		if on, _, _ = strings.Cut(on, " TO "); on == "*.*" || on == MySQL.Quote(c.Namespace)+".*" || strings.Contains(on, "%") {
+			held = append(held, strings.Split(privileges, ", ")...)
+		}
+	}
+	isHeld := func(privilege string) bool {
+		return slices.Contains(held, privilege) || slices.Contains(held, "ALL PRIVILEGES")
+	}
+	if missing := slices.DeleteFunc(strings.Fields("SELECT INSERT UPDATE DELETE CREATE ALTER DROP"), isHeld); len(missing) > 0 {
+		c.MissingGrants = []string{"GRANT " + strings.Join(missing, ", ") + " ON " + MySQL.Quote(c.Namespace) + ".* TO " + MySQL.Quote(db.User)}
+	}
+	c.MayHideTriggers = !isHeld("TRIGGER")
+	return err
+}
+
+func mysqlColumn(t *Table, row []string) *Column {
+	c := &Column{
+		Name: row[0], Type: strings.ToLower(row[1]), Declared: row[2], NotNull: row[3] == "NO", Generated: row[5], Collation: row[6],
+		Length: number(row[7]), Scale: number(row[8]),
+	}
+	c.Class = classOf(c.Type, map[Class]string{
+		Number: "tinyint smallint mediumint int bigint decimal year", Float32: "float", Float64: "double", Bits: "bit",
+		Bytes: "binary varbinary tinyblob blob mediumblob longblob vector", Date: "date", Timestamp: "datetime timestamp", Time: "time",
+		UUID: "uuid", JSON: "json",
+		Geometry: "geometry point linestring polygon multipoint multilinestring multipolygon geometrycollection geomcollection",
+	})
+	if strings.Contains(row[4], "auto_increment") {
+		c.Sequence = Sequence{Name: t.Name, OfTable: true}
+	}
+	return c
+}
+
+// addKeyColumn takes the name of an index, that of a column, whether the index is sorted by it, and its position from 1.
+func addKeyColumn(t *Table, row []string) {
+	if row[3] == "1" || len(t.Keys) == 0 {
+		t.Keys = append(t.Keys, Key{Sorted: true})
+	}
+	key := &t.Keys[len(t.Keys)-1]
+	key.Columns, key.Sorted = append(key.Columns, row[1]), key.Sorted && row[2] == "1"
+}
+
+func addCascades(t *Table, row []string) {
+	for i, event := range []string{"UPDATE", "DELETE"} {
+		if rule := row[1+i]; rule != "RESTRICT" && rule != "NO ACTION" {
+			t.Cascades = append(t.Cascades, row[0]+" ON "+event+" "+rule)
+		}
+	}
+}
+
+// keepMySQLKeys drops the indexes with an expression or a nullable column, and puts the primary one first.
+func (t *Table) keepMySQLKeys(primary map[*Column]bool) {
+	var first, others []Key
+	for _, key := range t.Keys {
+		has := func(is func(*Column) bool) bool {
+			return slices.ContainsFunc(key.Columns, func(name string) bool { return is(t.Column(name)) })
+		}
+		if has(func(c *Column) bool { return c == nil || !c.NotNull }) {
+			continue
+		}
+		key.Sorted = key.Sorted && !has(sortsOddly)
+		if has(func(c *Column) bool { return !primary[c] }) {
+			others = append(others, key)
+		} else {
+			first = append(first, key)
+		}
+	}
+	t.Keys = append(first, others...)
+}
+
+// sortsOddly reports whether MySQL sorts a column in another way than it compares it with the text of its values.
+func sortsOddly(c *Column) bool {
+	charset, _, _ := strings.Cut(c.Collation, "_")
+	return slices.Contains([]string{"enum", "set", "bit", "float", "double"}, c.Type) ||
+		!slices.Contains([]string{"", "ascii", "latin1"}, charset) && !strings.HasPrefix(charset, "utf")
+}

@@ -1,0 +1,218 @@
+package sqldb
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// With row_security off, a policy that would hide a row causes an error.
+const postgresSettings = `SET client_encoding = UTF8; SET datestyle = 'ISO, YMD'; SET intervalstyle = iso_8601; SET timezone = UTC;
+	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off;
+	SET statement_timeout = 0; SET lock_timeout = '60s'`
+
+type postgresSession struct {
+	config *pgconn.Config
+	conn   *pgconn.PgConn
+}
+
+func newPostgresSession(e *Endpoint) (session, error) {
+	u := url.URL{Scheme: "postgres", Host: e.Address(), Path: "/" + e.Database, RawQuery: e.TLS.Values().Encode()}
+	if e.User != "" {
+		u.User = url.User(e.User)
+	}
+	config, err := pgconn.ParseConfig(u.String())
+	if err != nil {
+		return nil, err
+	}
+	if e.Password != "" {
+		config.Password = e.Password
+	}
+	e.User, e.Password = config.User, config.Password
+	config.ConnectTimeout, config.RuntimeParams["application_name"] = connectTimeout, "weir copy"
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, postgresSettings).Close() }
+	return &postgresSession{config: config}, nil
+}
+
+func (s *postgresSession) connect(ctx context.Context) (err error) {
+	if s.conn == nil || s.conn.IsClosed() {
+		s.conn, err = pgconn.ConnectConfig(ctx, s.config)
+	}
+	return err
+}
+
+func (s *postgresSession) each(ctx context.Context, query string, visit func(row [][]byte) error) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	result := s.conn.ExecParams(ctx, query, nil, nil, nil, nil)
+	for result.NextRow() {
+		if err := visit(result.Values()); err != nil {
+			cancel() // or Close would read the remaining rows
+			_, _ = result.Close()
+			return err
+		}
+	}
+	_, err := result.Close()
+	return err
+}
+
+// exec runs several statements in one transaction.
+func (s *postgresSession) exec(ctx context.Context, statements string) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	return s.conn.Exec(ctx, statements).Close()
+}
+
+func (s *postgresSession) close(ctx context.Context) error {
+	if s.conn == nil {
+		return nil
+	}
+	return s.conn.Close(ctx)
+}
+
+// The last value is a table or partition in which the server would refuse updates if it were published.
+const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.relpersistence = 'u', obj_description(c.oid, 'pg_class'), part.*,
+	pg_get_userbyid(c.relowner), NOT has_schema_privilege(n.oid, 'USAGE') OR EXISTS (
+		SELECT FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) p WHERE NOT has_table_privilege(c.oid, p))
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
+		WITH RECURSIVE tree(id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
+		SELECT sum(greatest(p.reltuples, 0))::bigint, min(p.oid::regclass::text) FILTER (WHERE p.relreplident <> 'f' AND NOT EXISTS (
+			SELECT FROM pg_index WHERE indrelid = p.oid AND indimmediate AND (indisreplident OR indisprimary AND p.relreplident = 'd')))
+		FROM tree JOIN pg_class p ON p.oid = id WHERE p.relkind <> 'p') part
+	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
+	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
+
+// A column's type may be a domain over an array of a domain. The sequence is that of an identity, or the one that the default calls.
+const postgresColumns = `WITH RECURSIVE base(id, base, modifier, required) AS (
+		SELECT oid, oid, -1, false FROM pg_type WHERE typtype <> 'd' UNION ALL
+		SELECT t.oid, b.base, greatest(t.typtypmod, b.modifier), t.typnotnull OR b.required FROM pg_type t JOIN base b ON b.id = t.typbasetype)
+	SELECT a.attrelid, a.attname, t.typname, n.nspname, format_type(t.oid, greatest(a.atttypmod, o.modifier, e.modifier)),
+		CASE WHEN t.oid = o.base THEN 0 ELSE greatest(a.attndims, 1) END, a.attnotnull OR o.required,
+		CASE WHEN a.attgenerated <> '' THEN pg_get_expr(d.adbin, d.adrelid) END,
+		CASE WHEN t.typtype = 'e' THEN to_json(array(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder)) END,
+		sn.nspname, s.relname
+	FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN base o ON o.id = a.atttypid
+	JOIN base e ON e.id = coalesce((SELECT typelem FROM pg_type WHERE oid = o.base AND typoutput = 'array_out'::regproc), o.base)
+	JOIN pg_type t ON t.oid = e.base JOIN pg_namespace n ON n.oid = t.typnamespace
+	LEFT JOIN pg_attrdef d ON (d.adrelid, d.adnum) = (a.attrelid, a.attnum)
+	LEFT JOIN LATERAL (SELECT relname, relnamespace FROM pg_class WHERE relkind = 'S' AND oid = ANY (array(
+		SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass UNION ALL
+		SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND (refobjid, refobjsubid) = (a.attrelid, a.attnum) AND deptype = 'i'
+	)) LIMIT 1) s ON true LEFT JOIN pg_namespace sn ON sn.oid = s.relnamespace
+	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.oid >= 16384 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attrelid, a.attnum`
+
+// The operators of a type outside the search path are not found, so its values would be compared as text, but sorted as the type.
+const postgresKeys = `SELECT i.indrelid, json_agg(a.attname ORDER BY k.place), bool_and(pg_type_is_visible(a.atttypid) OR t.typtype = 'e')
+	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid, unnest(i.indkey) WITH ORDINALITY k(number, place)
+	JOIN pg_attribute a ON a.attnum = k.number JOIN pg_type t ON t.oid = a.atttypid
+	WHERE a.attrelid = i.indrelid AND k.place <= i.indnkeyatts AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
+	AND i.indrelid >= 16384 GROUP BY i.indrelid, i.indisprimary, i.indisreplident, c.relname HAVING bool_and(a.attnotnull)
+	ORDER BY i.indisprimary DESC, i.indisreplident DESC, c.relname`
+
+const postgresTriggers = `SELECT DISTINCT coalesce(pg_partition_root(tgrelid)::oid, tgrelid), tgname FROM pg_trigger
+	WHERE NOT tgisinternal AND tgenabled IN ('A', 'R') ORDER BY 2`
+
+func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
+	about, err := db.Rows(ctx, "SELECT current_schema(), concat_ws(' ', pg_postmaster_start_time(), inet_server_port(), current_database()), "+
+		"EXISTS (SELECT FROM pg_largeobject_metadata), has_schema_privilege(current_schema(), 'CREATE')")
+	if err != nil {
+		return err
+	}
+	c.Namespace, c.Identity, c.HasLargeObjects = about[0][0], about[0][1], about[0][2] == "t"
+	// The setting lasts until the end of this statement.
+	scale, err := db.Value(ctx, "SELECT scale(length(set_config('lc_monetary', reset_val, true))::money::numeric) FROM pg_settings WHERE name = 'lc_monetary'")
+	if c.MoneyScale = number(scale); err != nil {
+		return err
+	}
+	if about[0][3] != "t" {
+		c.MissingGrants = []string{"GRANT USAGE, CREATE ON SCHEMA " + PostgreSQL.Quote(cmp.Or(c.Namespace, "public")) + " TO " + PostgreSQL.Quote(db.User)}
+	}
+	rows, err := db.Rows(ctx, postgresTables)
+	if err != nil {
+		return err
+	}
+	tables := map[string]*Table{}
+	for _, row := range rows {
+		t := &Table{Name: Name{row[1], row[2]}, Partitioned: row[3] == "t", Comment: row[5], Rows: int64(number(row[6]))}
+		if t.Owner = row[8]; row[9] == "t" {
+			t.MissingGrant = fmt.Sprintf("GRANT USAGE ON SCHEMA %[1]s TO %[2]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %[1]s TO %[2]s",
+				PostgreSQL.Quote(t.Name.Schema), PostgreSQL.Quote(db.User))
+		}
+		if row[4] == "t" {
+			t.Uncapturable = "it is unlogged; run: ALTER TABLE " + PostgreSQL.Qualified(t.Name) + " SET LOGGED"
+		} else if row[7] != "" {
+			t.Uncapturable = "it has no replica identity; run: ALTER TABLE " + row[7] + " REPLICA IDENTITY FULL"
+		}
+		tables[row[0]], c.Tables = t, append(c.Tables, t)
+	}
+	return errors.Join(
+		tableRows(ctx, db, tables, postgresColumns, func(t *Table, row []string) { t.Columns = append(t.Columns, postgresColumn(row)) }),
+		tableRows(ctx, db, tables, postgresKeys, func(t *Table, row []string) { t.Keys = append(t.Keys, Key{jsonList(row[0]), row[1] == "t"}) }),
+		tableRows(ctx, db, tables, postgresTriggers, func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }),
+		readPostgresObjects(ctx, db, c))
+}
+
+func readPostgresObjects(ctx context.Context, db *DB, c *Catalog) error {
+	rows, err := db.Rows(ctx, `SELECT 'type', nspname, typname, '' FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE t.oid >= 16384
+		UNION ALL SELECT 'sequence', nspname, relname,
+		(SELECT string_agg(p, ' ') FROM unnest('{SELECT,UPDATE}'::text[]) p WHERE NOT has_sequence_privilege(c.oid, p))
+		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'S' AND nspname !~ '^pg_'`)
+	if err != nil {
+		return err
+	}
+	for _, row := range rows {
+		if name := (Name{row[1], row[2]}); row[0] == "type" {
+			c.Types[PostgreSQL.Qualified(name)] = true
+		} else {
+			c.Sequences, c.Lacking[Sequence{Name: name}] = append(c.Sequences, Sequence{Name: name}), strings.Fields(row[3])
+		}
+	}
+	return readSet(ctx, db, c.Schemas, "SELECT nspname FROM pg_namespace")
+}
+
+func postgresColumn(row []string) *Column {
+	c := &Column{
+		Name: row[0], Type: row[1], Declared: row[3], Dimensions: number(row[4]), NotNull: row[5] == "t", Generated: row[6],
+		Labels: jsonList(row[7]), Sequence: Sequence{Name: Name{row[8], row[9]}},
+	}
+	c.Class = classOf(c.Type, map[Class]string{
+		Number: "int2 int4 int8 oid numeric", Float32: "float4", Float64: "float8", Bool: "bool", Money: "money", Bits: "bit varbit", Bytes: "bytea",
+		Date: "date", Timestamp: "timestamp timestamptz", Time: "time timetz", Interval: "interval", UUID: "uuid",
+		JSON: "json jsonb vector halfvec", Hstore: "hstore", Geometry: "point geometry geography",
+	})
+	modifier := ""
+	if at := strings.LastIndexByte(c.Declared, '('); at >= 0 && !strings.HasSuffix(c.Declared, `"`) {
+		modifier = c.Declared[at:]
+	}
+	if c.Class == Number || c.Class == Text || c.Class == Bits {
+		_, _ = fmt.Sscanf(modifier, "(%d,%d)", &c.Length, &c.Scale) // either may be missing
+	}
+	if c.Class == Timestamp || c.Class == Time {
+		c.Scale = 6
+		_, _ = fmt.Sscanf(modifier, "(%d)", &c.Scale)
+	}
+	if row[2] != "pg_catalog" { // whether the server qualifies it depends on the search path
+		c.TypeName = Name{row[2], c.Type}
+		c.Declared = PostgreSQL.Qualified(c.TypeName) + modifier
+	}
+	if c.Labels != nil {
+		c.Type, c.Class = "enum", Text
+	}
+	return c
+}
+
+// jsonList reads a list of strings that the server has written, or nil for NULL.
+func jsonList(text string) (list []string) {
+	_ = json.Unmarshal([]byte(text), &list)
+	return list
+}

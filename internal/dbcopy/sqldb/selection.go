@@ -1,0 +1,87 @@
+package sqldb
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Selection says which tables and columns are copied, and under which names. In its patterns, * stands for any text and ? for
+// any character. A table's schema may be left out.
+type Selection struct {
+	Tables         []string `json:"tables,omitempty"` // all if it is empty
+	ExcludeTables  []string `json:"exclude_tables,omitempty"`
+	ExcludeColumns []string `json:"exclude_columns,omitempty"` // each as table.column
+	TargetName     string   `json:"target_name,omitempty"`     // with ${schema} and ${table}
+}
+
+// Pattern returns the regular expression for a pattern, without anchors.
+func Pattern(pattern string) string {
+	return strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(pattern))
+}
+
+func matches(patterns []string, schema, rest string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		r := regexp.MustCompile("^(?s:" + Pattern(strings.ToValidUTF8(pattern, "?")) + ")$")
+		return r.MatchString(rest) || r.MatchString(schema+"."+rest)
+	})
+}
+
+// Includes reports whether a table is selected.
+func (s *Selection) Includes(n Name) bool {
+	return (len(s.Tables) == 0 || matches(s.Tables, n.Schema, n.Table)) && !matches(s.ExcludeTables, n.Schema, n.Table)
+}
+
+// Of returns the selected tables of a catalog.
+func (s *Selection) Of(c *Catalog) []*Table {
+	return slices.DeleteFunc(slices.Clone(c.Tables), func(t *Table) bool { return !s.Includes(t.Name) })
+}
+
+// Excludes reports whether a column is left out.
+func (s *Selection) Excludes(t *Table, column string) bool {
+	return matches(s.ExcludeColumns, t.Name.Schema, t.Name.Table+"."+column)
+}
+
+// Columns returns the selected columns of a table.
+func (s *Selection) Columns(t *Table) []*Column {
+	return slices.DeleteFunc(slices.Clone(t.Columns), func(c *Column) bool { return s.Excludes(t, c.Name) })
+}
+
+// Unmatched returns the patterns that match nothing, as a misspelled one would.
+func (s *Selection) Unmatched(c *Catalog) (patterns []string) {
+	for _, pattern := range slices.Concat(s.Tables, s.ExcludeTables) {
+		if one := (Selection{Tables: []string{pattern}}); len(one.Of(c)) == 0 {
+			patterns = append(patterns, pattern)
+		}
+	}
+	for _, pattern := range s.ExcludeColumns {
+		one := Selection{ExcludeColumns: []string{pattern}}
+		if !slices.ContainsFunc(c.Tables, func(t *Table) bool { return len(one.Columns(t)) < len(t.Columns) }) {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return patterns
+}
+
+// Format returns the name of a table's copy, with ${schema} and ${table}. Only PostgreSQL has schemas, so elsewhere a table
+// outside public has its schema as a prefix.
+func (s *Selection) Format(source, target Kind, schema string) string {
+	switch {
+	case source == PostgreSQL && target == PostgreSQL:
+		return cmp.Or(s.TargetName, "${schema}.${table}")
+	case source == PostgreSQL && schema != "public":
+		return cmp.Or(s.TargetName, "${schema}_${table}")
+	}
+	return cmp.Or(s.TargetName, "${table}")
+}
+
+// Target returns the name of a table's copy.
+func (s *Selection) Target(source Kind, target *Catalog, n Name) Name {
+	fill := strings.NewReplacer("${schema}", n.Schema, "${table}", n.Table).Replace
+	format := s.Format(source, target.Kind, n.Schema)
+	if schema, table, qualified := strings.Cut(format, "."); qualified && target.Kind == PostgreSQL {
+		return Name{fill(schema), fill(table)}
+	}
+	return Name{target.Namespace, fill(format)}
+}

@@ -1,0 +1,72 @@
+package sqldb
+
+import (
+	"context"
+	"fmt"
+	"math/big"
+)
+
+// Sequence is a sequence, or the auto-increment counter of a table. The zero value stands for none.
+type Sequence struct {
+	Name    Name
+	OfTable bool
+}
+
+// Counter is the state of a [Sequence].
+type Counter struct {
+	Last       *big.Int // it gives only values beyond this one
+	Descending bool
+}
+
+// Before reports whether the counter could still give a value.
+func (c Counter) Before(value *big.Int) bool {
+	if c.Descending {
+		return value.Cmp(c.Last) < 0
+	}
+	return value.Cmp(c.Last) > 0
+}
+
+// Counter reads a sequence.
+func (db *DB) Counter(ctx context.Context, s Sequence) (Counter, error) {
+	name, text := db.Kind.Qualified(s.Name), db.Kind.Text(s.Name.Table)
+	var query string
+	switch {
+	case db.Kind == PostgreSQL:
+		query = "SELECT last_value::numeric - CASE WHEN is_called THEN 0 ELSE sign(seqincrement::numeric) END, (seqincrement < 0)::int FROM " + name +
+			", pg_sequence WHERE seqrelid = " + db.Kind.Text(name) + "::regclass"
+	case db.Kind == SQLite:
+		query = "SELECT coalesce(max(seq), 0), 0 FROM sqlite_sequence WHERE name = " + text
+	case !s.OfTable:
+		query = "SELECT next_not_cached_value - if(increment < 0, -1, 1), increment < 0 FROM " + name
+	default:
+		// MySQL caches the statistics for a day. MariaDB does not, and skips the comment.
+		if err := db.Exec(ctx, "SET autocommit = 1 /*!80000 , information_schema_stats_expiry = 0 */"); err != nil {
+			return Counter{}, err
+		}
+		query = "SELECT greatest(coalesce(auto_increment, 1), 1) - 1, 0 FROM information_schema.tables WHERE table_schema = database() AND table_name = " + text
+	}
+	rows, err := db.Rows(ctx, query)
+	if err != nil {
+		return Counter{}, fmt.Errorf("read the sequence %s of %s: %w", s.Name, db.Endpoint, err)
+	}
+	for _, row := range rows {
+		if last, ok := new(big.Int).SetString(row[0], 10); ok {
+			return Counter{last, row[1] == "1"}, nil
+		}
+	}
+	return Counter{}, fmt.Errorf("%s has no sequence %s", db.Endpoint, s.Name)
+}
+
+// Advance makes a sequence give only values beyond last.
+func (db *DB) Advance(ctx context.Context, s Sequence, last *big.Int) error {
+	name, text := db.Kind.Qualified(s.Name), db.Kind.Text(s.Name.Table)
+	switch {
+	case db.Kind == PostgreSQL:
+		return db.Exec(ctx, fmt.Sprintf("SELECT setval(%s, %d)", db.Kind.Text(name), last))
+	case db.Kind == SQLite:
+		return db.Exec(ctx, "DELETE FROM sqlite_sequence WHERE name = "+text, fmt.Sprintf("INSERT INTO sqlite_sequence VALUES (%s, %d)", text, last))
+	case !s.OfTable:
+		return db.Exec(ctx, fmt.Sprintf("DO SETVAL(%s, %d)", name, last))
+	}
+	return db.Exec(ctx, fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", name, new(big.Int).Add(last, big.NewInt(1))))
+}
