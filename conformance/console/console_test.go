@@ -75,8 +75,10 @@ func use(t *testing.T, b *browser.Browser, at *site) {
 		{"read markup and large numbers", session.readMarkup},
 		{"read a schema on a phone", session.readSchema},
 		{"start the backups", session.startBackups},
+		{"start the copies", session.startCopies},
 		{"inspect a mirror", session.inspectMirror},
 		{"inspect the backups", session.inspectBackups},
+		{"inspect the copies", session.inspectCopies},
 		{"see every page", session.seePages},
 	} {
 		t.Run(step.name, func(t *testing.T) {

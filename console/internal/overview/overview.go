@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/internal/admin/backupstate"
+	"github.com/weirstream/weir/internal/admin/copystate"
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/httpapi/rest"
@@ -64,6 +65,7 @@ func (a *API) Routes() []rest.Route {
 		route("GET /api/mirrors/{name}", a.showMirror),
 		route("GET /api/mirrors/{name}/topics", a.listMirrorTopics),
 		route("GET /api/backups", a.listBackups),
+		route("GET /api/copies", a.listCopies),
 		route("GET /api/cluster", a.showCluster),
 		route("GET /api/brokers/{id}/config", listBrokerConfigs),
 		route("GET /api/users", listUsers),
@@ -78,6 +80,7 @@ type views struct {
 	health      cached[health]
 	mirrors     cached[mirrors]
 	backups     cached[[]backupstate.Status]
+	copies      cached[[]copystate.Copy]
 	connectors  cached[[]connector]
 	delays      cached[delays]
 	deadLetters cached[[]deadLetterTopic]

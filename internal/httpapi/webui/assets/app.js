@@ -15,6 +15,7 @@ const allPages = [
   { name: "groups", label: "Groups" },
   { name: "stores", label: "Stores" },
   { name: "connectors", label: "Connectors", service: "connect" },
+  { name: "copies", label: "Copies" },
   { name: "schemas", label: "Schemas", service: "registry" },
   { name: "delays", label: "Delays", service: "delay" },
   { name: "dead-letters", label: "Dead letters", service: "dlq" },
