@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cluster"
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
 	"github.com/weirstream/weir/cmd/weir/internal/console"
+	"github.com/weirstream/weir/cmd/weir/internal/dbcopy"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/group"
@@ -71,6 +72,7 @@ func commands(c *cli.CLI) []*cobra.Command {
 		user.Command(c),
 		streams.Command(c),
 		connect.Command(c),
+		dbcopy.Command(c, dbcopy.Embedder{DataDir: dataDir, Run: runForCopy}),
 		registry.Command(c),
 		schema.Command(c),
 		dlq.Command(c),

@@ -1,0 +1,98 @@
+package dbcopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/internal/admin/copystate"
+	"github.com/weirstream/weir/internal/dbcopy/sqldb"
+)
+
+func finishCommand(c *commands) *cobra.Command {
+	f := &verifyFlags{commands: c}
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use: "finish SOURCE TARGET", Short: "Cut over: verify the copy, advance its sequences, and end it",
+		Long: "Stop the source's writers first. This waits until the source is quiet and the target has its last change, verifies\n" +
+			"the copy, advances its sequences and auto-increment counters, and then does what weir copy remove does. If the\n" +
+			"copy differs or the source is written to, it exits with 1, and the copy goes on.",
+		RunE: func(cmd *cobra.Command, urls []string) error {
+			ctx := cmd.Context()
+			x, err := c.open(ctx, urls, sqldb.Write)
+			if err != nil {
+				return err
+			}
+			defer detach(ctx, x)
+			d, err := c.attach(ctx, x)
+			if err != nil {
+				return err
+			}
+			return c.withConnectors(ctx, x, d, func(ctx context.Context) (bool, error) {
+				report, err := x.Finish(ctx, f.limits, timeout)
+				ended := err == nil
+				if report != nil {
+					err = errors.Join(err, f.print(report))
+				}
+				if ended {
+					c.say("the copy is finished, and %s can take over", x.TargetURL)
+				}
+				return ended, err
+			})
+		},
+	}
+	f.addTo(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the source to be quiet")
+	return cmd
+}
+
+func removeCommand(c *commands) *cobra.Command {
+	return &cobra.Command{
+		Use: "remove SOURCE TARGET", Short: "End a copy, and drop its slot and publication",
+		Long: "Ends a copy without checking it. This deletes its connectors, topics and directory, drops its replication slot and\n" +
+			"publication, and restores suspended triggers. The rows of the target stay. It also works if the directory is lost.",
+		RunE: func(cmd *cobra.Command, urls []string) error { return c.remove(cmd.Context(), urls) },
+	}
+}
+
+func (c *commands) remove(ctx context.Context, urls []string) error {
+	x, err := c.openSource(ctx, urls)
+	if err != nil {
+		return err
+	}
+	defer detach(ctx, x)
+	unreachable := openTarget(ctx, x, sqldb.Write) // the slot matters most, and a dead target is a common reason to give up
+	d, err := c.attach(ctx, x)
+	if err != nil {
+		return err
+	}
+	if d != nil && x.Host == nil {
+		unlock, err := d.lock()
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	found, err := x.HasTraces(ctx)
+	if err != nil {
+		return err
+	}
+	if c.warnOfSlots(ctx, x); !found && (d == nil || d.file == nil) {
+		return errors.Join(unreachable, c.notStarted(x))
+	}
+	if err := x.Remove(ctx, copystate.Removed); err != nil {
+		return err
+	}
+	if d != nil && x.Host == nil { // otherwise the process that runs it does that
+		if err := d.remove(); err != nil {
+			return err
+		}
+	}
+	if unreachable != nil {
+		return fmt.Errorf("the copy is removed from the source; run this again to clean up the target: %w", unreachable)
+	}
+	return c.PrintLine(map[string]string{"name": string(x.Name), "state": copystate.Removed}, "copy "+string(x.Name)+" is removed")
+}
