@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 var (
@@ -41,7 +42,9 @@ func unusualMySQL() *rig.Server {
 
 func TestMain(m *testing.M) {
 	testkit.SmallFlags(map[string]string{"seeds": "1"})
-	code := rig.Main(m, slices.Concat(slices.Collect(maps.Values(servers))...)...)
+	cleanUp := copycmd.Isolate()
+	code := rig.Main(m, append(slices.Concat(slices.Collect(maps.Values(servers))...), otherMariaDB)...)
+	cleanUp()
 	if err := mongoDB.Close(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1
@@ -104,6 +107,11 @@ func run(t *testing.T, server *rig.Server, seed uint64, r route, count func(step
 	t.Helper()
 	d := newDatabase(t, server, seed, r)
 	o := start(d, seed, count)
+	play(d, &o.worker.Process, o.awaitEqual, count)
+}
+
+// play migrates and writes, while the process that makes the copy is stopped, killed and started.
+func play(d *database, process *rig.Process, awaitEqual func(), count func(step string)) {
 	running := true
 	for range 40 {
 		step := "write"
@@ -114,22 +122,22 @@ func run(t *testing.T, server *rig.Server, seed uint64, r route, count func(step
 			d.write()
 		case !running:
 			step, running = "start", true
-			o.worker.Start()
+			process.Start()
 		case n == 16:
 			step, running = "stop", false
-			o.worker.Stop()
+			process.Stop()
 		case n == 17:
 			step, running = "kill", false
-			o.worker.Kill()
+			process.Kill()
 		default:
 			step = "comparison"
-			o.awaitEqual()
+			awaitEqual()
 		}
 		count(step)
 		d.script = append(d.script, "-- "+step)
 	}
 	if !running {
-		o.worker.Start()
+		process.Start()
 	}
-	o.awaitEqual()
+	awaitEqual()
 }

@@ -157,8 +157,13 @@ func (d *database) rows(conn *sql.Conn, query string) (lines []string, err error
 
 // formatRows is like rows, with a function for the values that are not null.
 func (d *database) formatRows(conn *sql.Conn, query string, format func(column int, value string) string) (lines []string, err error) {
+	return d.formatQuery(conn, d.sql("%s", query), format)
+}
+
+// formatQuery is like formatRows, for a query in the dialect of its server.
+func (d *database) formatQuery(conn *sql.Conn, query string, format func(column int, value string) string) (lines []string, err error) {
 	d.queries++ // pgx would reuse a statement that has the former types
-	rows, err := conn.QueryContext(d.t.Context(), d.sql("%s /* %d */", query, d.queries))
+	rows, err := conn.QueryContext(d.t.Context(), fmt.Sprintf("%s /* %d */", query, d.queries))
 	if err != nil {
 		return nil, err
 	}

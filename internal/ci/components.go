@@ -19,6 +19,7 @@ func components() map[string]string {
 		"bench":      commands + "bench",
 		"connect":    commands + "connect",
 		"console":    commands + "console",
+		"copy":       commands + "dbcopy",
 		"deadletter": commands + "dlq",
 		"delay":      commands + "delay",
 		"demo":       commands + "demo",

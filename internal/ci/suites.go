@@ -62,7 +62,11 @@ func connectSuites() []suite {
 		}},
 		{dir: "copies", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "sql", run: "^TestCopyEqualsSource$", seeds: 12, perUnit: 12},
+			{name: "command", run: "^TestCommand", components: "copy", seeds: 5, perUnit: 5},
 			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
+		}},
+		{dir: "dbcopy", newer: true, part: part{components: "copy console connect sql postgres mysql", needs: "databases"}, parts: []part{
+			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true, notNewer: true},
 		}},
 		{dir: "incidents", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "copy", run: "^TestCopyIsEqualOrSaysSo$", seeds: 50, perUnit: 25},

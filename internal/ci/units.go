@@ -123,7 +123,7 @@ func exampleUnits() []unit {
 // the connectors of each database.
 const smokePages = `README.md docs/broker/backup.md docs/broker/mirror.md docs/messaging/consumer.md docs/messaging/dead-letters.md
 	docs/messaging/delay.md docs/schemas/registry.md docs/start/pipeline.md docs/start/mongodb.md docs/connect/postgres.md
-	docs/connect/mysql.md docs/connect/redis.md`
+	docs/connect/mysql.md docs/connect/redis.md docs/connect/copy.md`
 
 var (
 	manualPage  = regexp.MustCompile(`^(README\.md|docs/.*\.md|examples/[^/]+/README\.md)$`)

@@ -1,0 +1,270 @@
+package copies
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
+)
+
+// otherMariaDB runs beside MySQL, so that each is copied to the other.
+var otherMariaDB = rig.MariaDB()
+
+// startOtherMariaDB must run before the tests do, because the rig chooses between the two by a variable.
+func startOtherMariaDB() error {
+	bin := os.Getenv("MYSQLBIN")
+	defer os.Setenv("MYSQLBIN", bin)
+	os.Unsetenv("MYSQLBIN")
+	otherMariaDB.Settings = []string{"--server-id=4000", "--log-bin=binlog", "--binlog-format=ROW", "--binlog-row-metadata=FULL", "--max-connections=500"}
+	return otherMariaDB.EnsureStarted()
+}
+
+// TestCommandCopyEqualsSource plays the same administrator and applications against weir copy run, which gets no settings.
+func TestCommandCopyEqualsSource(t *testing.T) {
+	pairs := [][2]string{{"postgres", "mysql"}, {"mysql", "postgres"}}
+	if testkit.Full() {
+		pairs = append(pairs, [][2]string{{"postgres", "postgres"}, {"postgres", "sqlite"}, {"mysql", "mysql"}, {"mysql", "sqlite"}}...)
+	}
+	if testkit.Full() && rig.IsMySQL() {
+		if err := startOtherMariaDB(); err != nil {
+			t.Fatal(err)
+		}
+		pairs = append(pairs, [][2]string{{"mysql", "mariadb"}, {"mariadb", "mysql"}}...)
+	}
+	serverOf := func(kind string, n uint64) *rig.Server {
+		if all := servers[kind]; len(all) > 0 {
+			return all[n%uint64(len(all))]
+		}
+		return map[string]*rig.Server{"mariadb": otherMariaDB}[kind]
+	}
+	var mu sync.Mutex
+	counts := map[string]int{}
+	t.Cleanup(func() { t.Log(counts) })
+	for i, pair := range pairs {
+		for seed := *first; seed < *first+*seeds; seed++ {
+			t.Run(fmt.Sprint(pair[0], "-", pair[1], "/", seed), func(t *testing.T) {
+				t.Parallel()
+				own := 1000*uint64(i+1) + seed // each pair has other histories
+				r := newRoute(own)
+				d := newDatabase(t, serverOf(pair[0], seed), own, route{mode: capture, capitals: r.capitals, unattended: r.unattended, partitions: 1})
+				u := startCommand(d, copycmd.Create(t, serverOf(pair[1], seed/2), d.name+"_target"))
+				u.count = func(step string) {
+					mu.Lock()
+					defer mu.Unlock()
+					counts[step]++
+				}
+				play(d, u.process, u.awaitEqual, u.count)
+				u.verifyUnderWrites()
+				u.finish()
+			})
+		}
+	}
+}
+
+// commandUser reads the status of the copy, and repairs it when that says so.
+type commandUser struct {
+	*database
+	command *copycmd.Copy
+	process *rig.Process
+	target  *copycmd.Database
+	count   func(step string)
+}
+
+func startCommand(d *database, target *copycmd.Database) *commandUser {
+	d.addTable()
+	d.changeSettings()
+	d.write()
+	u := &commandUser{database: d, command: copycmd.New(d.t, copycmd.URL(d.server, d.name), target.URL), target: target}
+	u.process = u.command.Run()
+	return u
+}
+
+// awaitEqual waits until the copy equals the source, its status has no problem, and its verification agrees.
+func (u *commandUser) awaitEqual() {
+	u.t.Helper()
+	for _, t := range u.tables { // a migration alone sends no record
+		u.insert(t)
+	}
+	tick := time.NewTicker(500 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(*patience); ; {
+		differences, status := u.differences(), u.command.Status()
+		if len(differences) == 0 && len(status.Problems) == 0 && status.State == "following" {
+			if u.checkVerification(); len(u.command.Status().Problems) == 0 {
+				return
+			}
+		}
+		if u.needsRepair(status) {
+			u.checkVerification()
+			r := u.command.Must("verify", "--repair", "--yes")
+			u.script = append(u.script, "-- "+strings.ReplaceAll(r.Err, "\n", "\n-- "))
+			u.count("repair")
+			rig.Wait(u.t, "a status that is newer than the repair", func() bool { return !u.needsRepair(u.command.Status()) })
+			deadline = time.Now().Add(*patience)
+		}
+		if now := <-tick.C; now.After(deadline) {
+			u.t.Fatalf("%v\nstatus: %+v", differences, status)
+		}
+	}
+}
+
+// needsRepair fails the test if all migrations of the table should have been followed. SQLite cannot widen a column.
+func (u *commandUser) needsRepair(status copycmd.Status) (needed bool) {
+	u.t.Helper()
+	for _, p := range status.Problems {
+		t := u.tableNamed(p.Table)
+		if needed = needed || p.NeedsRepair; p.NeedsRepair && u.target.Server != nil && (t == nil && u.unattended || t != nil && !t.mayNeedHelp) {
+			u.t.Fatalf("table %s should need no help, but the status says: %s", p.Table, p.Text)
+		}
+	}
+	return needed
+}
+
+func (u *commandUser) tableNamed(qualified string) *table {
+	name := qualified[strings.LastIndexByte(qualified, '.')+1:]
+	if i := slices.IndexFunc(u.tables, func(t *table) bool { return strings.EqualFold(t.name, name) }); i >= 0 {
+		return u.tables[i]
+	}
+	return nil
+}
+
+// checkVerification compares the verdict on each table with the oracle's, unless the copy has changed meanwhile.
+func (u *commandUser) checkVerification() {
+	u.t.Helper()
+	before, report, after := u.differences(), u.command.Verify(), u.differences()
+	seen := 0
+	for _, r := range report.Tables {
+		t := u.tableNamed(r.Table)
+		if t == nil {
+			continue
+		}
+		if seen++; before[t] != after[t] {
+			continue
+		}
+		if u.count("verified " + r.Result); (r.Result == "equal") != (after[t] == "") {
+			u.t.Fatalf("weir copy verify says %+v, but the oracle: %s", r, after[t])
+		}
+	}
+	if seen != len(u.tables) {
+		u.t.Fatalf("weir copy verify has compared %d of %d tables: %+v", seen, len(u.tables), report)
+	}
+}
+
+// verifyUnderWrites checks that a verification finds one planted row and nothing else while the applications write, and repairs it.
+func (u *commandUser) verifyUnderWrites() {
+	u.t.Helper()
+	const planted = 999_999
+	t := u.tables[0]
+	u.inTarget(fmt.Sprintf("INSERT INTO `%[1]s` (id, %[2]s) SELECT %[3]d, %[2]s FROM `%[1]s` LIMIT 1", t.name, names(t.columns[1:]), planted))
+	report := u.command.Parse(u.whileWriting("verify", "-o", "json"))
+	var found []string
+	for _, r := range report.Tables {
+		for _, row := range r.Different {
+			found = append(found, fmt.Sprint(u.tableNamed(r.Table) == t, " ", row.Kind, " ", strings.HasSuffix(row.Key, fmt.Sprint("id=", planted))))
+		}
+		if len(r.Undecided) > 0 {
+			u.count("undecided under writes")
+		}
+	}
+	if !slices.Equal(found, []string{"true extra true"}) {
+		u.t.Fatalf("want only the planted row, got %+v", report)
+	}
+	if report := u.command.Parse(u.whileWriting("verify", "--repair", "--yes", "-o", "json")); report.Result == "different" {
+		u.t.Fatalf("after the repair: %+v", report)
+	}
+	u.awaitEqual()
+}
+
+func (u *commandUser) whileWriting(command string, flags ...string) copycmd.Result {
+	poll, tick := u.command.Start(command, flags...), time.NewTicker(40*time.Millisecond)
+	defer tick.Stop()
+	for length := len(u.script); ; <-tick.C {
+		if r, ended := poll(); ended {
+			u.script = append(u.script[:length], "-- writes during "+command)
+			return r
+		}
+		u.write()
+	}
+}
+
+func (u *commandUser) finish() {
+	u.t.Helper()
+	u.command.Must("finish")
+	if differences := u.differences(); len(differences) > 0 {
+		u.t.Fatal(differences)
+	}
+}
+
+func (u *commandUser) forTarget(statement string) string {
+	if slices.Contains(u.server.Settings, "--lower-case-table-names=1") { // the source has stored the name so
+		statement = strings.ReplaceAll(statement, "`T", "`t")
+	}
+	if u.target.IsMySQL() {
+		return statement
+	}
+	return strings.ReplaceAll(statement, "`", `"`)
+}
+
+func (u *commandUser) inTarget(statement string) {
+	u.t.Helper()
+	_, err := u.target.ExecContext(u.t.Context(), u.forTarget(statement))
+	u.must(err)
+}
+
+// differences describes how each table differs from its copy. The two may be on different kinds of server.
+func (u *commandUser) differences() map[*table]string {
+	conn, err := u.target.Conn(u.t.Context())
+	u.must(err)
+	defer conn.Close()
+	differences := map[*table]string{}
+	for _, t := range u.tables {
+		query := fmt.Sprintf("SELECT %s FROM `%s`", names(t.columns), t.name)
+		format := func(column int, value string) string { return strconv.Quote(neutral(t.columns[column].kind, value)) }
+		want, err := u.formatRows(u.source, query, format)
+		u.must(err)
+		if got, err := u.formatQuery(conn, u.forTarget(query), format); err != nil {
+			differences[t] = fmt.Sprintf("table %s: %v", t.name, err)
+		} else if !slices.Equal(got, want) {
+			differences[t] = fmt.Sprintf("%s\nonly in the copy:\n%s\nonly in the source:\n%s", query, without(got, want), without(want, got))
+		}
+	}
+	return differences
+}
+
+// neutral returns a value as it reads on every server.
+func neutral(kind, value string) string {
+	switch kind {
+	case "money", "amount", "bigint":
+		return trailingZeros.ReplaceAllString(value, "$1")
+	case "real", "double":
+		if f, err := strconv.ParseFloat(value, 64); err == nil {
+			return fmt.Sprint(f)
+		}
+	case "flag":
+		return strings.NewReplacer("true", "1", "false", "0").Replace(value)
+	case "list":
+		return strings.Replace(value, "[]", "{}", 1)
+	case "json":
+		var document any
+		if json.Unmarshal([]byte(value), &document) == nil {
+			return fmt.Sprintf("%#v", document)
+		}
+	case "day", "time", "micros", "instant":
+		for _, layout := range []string{time.RFC3339Nano, "2006-01-02 15:04:05.999999", time.DateOnly} {
+			if at, err := time.Parse(layout, value); err == nil {
+				return at.UTC().String()
+			}
+		}
+	}
+	return value
+}

@@ -1,0 +1,168 @@
+package dbcopy
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
+)
+
+// These tests are about mistakes that could cost rows, or block the source's writers.
+
+func TestWrongArgumentsChangeNothing(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, mysql)
+	source.run(orders, "INSERT INTO orders VALUES (1, 'tea', 'hidden')")
+	c.Flags = []string{"--name", source.name()}
+	run := c.Run("--exclude-column", "*.secret")
+	target.await("SELECT count(*) FROM orders", "1")
+	swapped := copyOf(t, target, source)
+	swapped.Flags = c.Flags
+	for _, command := range [][]string{{"verify", "--repair", "--yes"}, {"finish"}, {"remove"}, {"run"}} {
+		says(t, swapped.Do(command[0], command[1:]...), 1, "give these URLs")
+	}
+	says(t, c.Do("verify", "--repair", "--yes", "--target-name", "x${table}"), 1, "another --target-name")
+
+	says(t, c.Do("verify", "--repair", "--yes", "-T", "orders"), 2, "for the whole copy")
+
+	if err := syscall.Kill(run.PID(), syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	says(t, c.Do("remove"), 1, "does not respond")
+	run.Kill()
+	says(t, c.Do("run", "--exclude-column", "*.item"), 1, "another --target-name or --exclude-column")
+	says(t, c.Do("run", "-t", "typo"), 1, "no table to copy")
+	says(t, c.Do("finish"), 0, "1 row in 1 table")
+}
+
+func TestValueThatDoesNotFitCostsNoRows(t *testing.T) {
+	t.Parallel()
+	for value, declared := range map[string]string{"'infinity'": "date", "1e40": "numeric", "'NaN'": "float8", "'{{1}}'": "int[]", "'NaN'::numeric": "numeric(5)"} {
+		t.Run(declared, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, mysql)
+			source.run("CREATE TABLE t (id int PRIMARY KEY, v "+declared+")", "INSERT INTO t (id) VALUES (1), (2), (3), (4)")
+			run := c.Run()
+			target.await("SELECT count(*) FROM t", "4")
+			target.run("CREATE INDEX mine ON t (id)")
+			source.run("UPDATE t SET v = "+value+" WHERE id = 1", "DELETE FROM t WHERE id = 4")
+			rig.Wait(t, "the problem", func() bool { return run.Printed("Change the value in the source") > 0 })
+			says(t, c.Do("verify", "--repair", "--yes"), 1, "skip ")
+			target.has("SELECT count(*) FROM t WHERE id < 4", "3")
+			source.run("UPDATE t SET v = NULL")
+			says(t, c.Do("verify", "--repair", "--yes"), 0, "3 rows in 1 table")
+			rig.Wait(t, "the end of the problems", func() bool { return len(c.Status().Problems) == 0 })
+			target.run("DROP INDEX mine ON t")
+		})
+	}
+}
+
+func TestPublicationNeverBlocksTheSource(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run(orders, "CREATE TABLE notes (id int PRIMARY KEY, file oid)", "INSERT INTO notes VALUES (1, lo_from_bytea(0, 'text'))")
+	run := c.Run()
+	target.await("SELECT count(*) FROM notes", "1")
+	says(t, c.Do("verify"), 0, "notes.file may refer to large objects")
+	source.run("BEGIN", "CREATE TABLE sums (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED)", "ALTER TABLE sums REPLICA IDENTITY FULL",
+		"INSERT INTO sums VALUES (1)", "COMMIT")
+	rig.Wait(t, "the new table", func() bool { return run.Printed("sums: copied")+run.Printed("REPLICA IDENTITY DEFAULT") > 0 }) // before or from version 18
+	run.Stop()
+	c.Run("-T", "notes").Stop()
+	c.Run("-T", "sums") // notes stays excluded
+	source.run("ALTER TABLE notes DROP CONSTRAINT notes_pkey", "UPDATE notes SET id = 2", "UPDATE sums SET id = 2", "INSERT INTO orders (id) VALUES (1)")
+	says(t, c.Do("verify"), 0, "1 row in 1 table")
+	if problems := c.Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+}
+
+func as(user string, c *copycmd.Copy, server *rig.Server) {
+	c.Source, c.Target = strings.Replace(c.Source, server.Admin+"@", user+"@", 1), strings.Replace(c.Target, server.Admin+"@", user+"@", 1)
+}
+
+func TestWhatMySQLHidesIsNotTakenForEqual(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, mysql)
+	user := "u" + source.name()
+	for _, d := range []database{source, target} {
+		d.run(orders, "CREATE TABLE items (id int PRIMARY KEY)", "CREATE TABLE unseen (id int PRIMARY KEY)",
+			"CREATE TRIGGER stamp BEFORE INSERT ON items FOR EACH ROW SET NEW.id = NEW.id + 1")
+	}
+	grant := func(privileges, on string) { source.run(fmt.Sprint("GRANT ", privileges, " ON ", on, " TO ", user)) }
+	source.run("CREATE USER " + user)
+	grant("SELECT", "items")
+	grant("SELECT (id, item)", "orders")
+	grant("REPLICATION SLAVE, REPLICATION CLIENT, RELOAD", "*.*")
+	grant("SELECT, INSERT, UPDATE, DELETE, CREATE, DROP", target.name()+".*")
+	as(user, c, mysql)
+	says(t, c.Do("verify"), 1, "may not read all of its columns", "MySQL hides the tables")
+	says(t, c.Do("verify", "-t", "items"), 0)
+	says(t, c.Do("run"), 1, "may not read all columns of", "MySQL hides the triggers")
+	grant("TRIGGER", target.name()+".*")
+	says(t, c.Do("run", "-t", "items", "--triggers", "suspend"), 1, "stamp could not be restored")
+	target.has("SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = database()", "stamp")
+}
+
+func TestPrivilegesAreNamedAtTheStart(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	user := "u" + source.name()
+	source.run("CREATE USER "+user+" REPLICATION", "CREATE USER app"+user, "CREATE SEQUENCE numbers",
+		"CREATE TABLE t (id int PRIMARY KEY DEFAULT nextval('numbers'), s text)", "ALTER TABLE t OWNER TO app"+user, "INSERT INTO t (s) VALUES ('long')")
+	target.run("CREATE TABLE t (id int PRIMARY KEY, s varchar(2))", "CREATE USER w"+user, "ALTER TABLE t OWNER TO w"+user)
+	as(user, c, postgres)
+	refusal := c.Do("run")
+	says(t, refusal, 1, "is text, but character varying(2) in the target")
+	// Each statement that it names is run as it is.
+	for line := range strings.SplitSeq(refusal.Err, "\n") {
+		if m := regexp.MustCompile(`GRANT .* TO "?` + user + `"?`).FindString(line); strings.Contains(line, "Run there") || strings.Contains(line, "ON PARAMETER") {
+			target.run(m)
+		} else if m != "" {
+			source.run(m)
+		}
+	}
+	target.run("GRANT w" + user + " TO " + user) // to widen the column
+	const needs = `the source's user needs SELECT on the sequences "public"."numbers"`
+	if run := c.Run(); run.Printed(needs) != 1 {
+		t.Error("no warning")
+	}
+	says(t, c.Do("finish"), 1, needs)
+	source.run("GRANT SELECT ON numbers TO " + user)
+	says(t, c.Do("finish"), 0)
+}
+
+func TestAnotherFileIsNotTheCopy(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, nil)
+	source.run(orders, "INSERT INTO orders (id) VALUES (1)")
+	c.Flags = []string{"--name", source.name()}
+	run := c.Run()
+	target.await("SELECT count(*) FROM orders", "1")
+	run.Stop()
+	c.Target = "sqlite:" + filepath.Join(t.TempDir(), target.name())
+	says(t, c.Do("run"), 1, "is not the database that copy")
+}
+
+func TestSequencesContinueWhereTheSourcesAre(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run("CREATE TABLE t (id serial PRIMARY KEY)", "INSERT INTO t VALUES (DEFAULT), (DEFAULT), (2147483647)")
+	c.Run()
+	says(t, c.Do("finish"), 0, "has the value 2147483647")
+	target.has("INSERT INTO t DEFAULT VALUES RETURNING id", "3")
+	if rig.IsMySQL() {
+		return // it has no sequences
+	}
+	source, target, c = pair(t, mysql, mysql)
+	source.run(orders, "CREATE SEQUENCE s NOCACHE", "DO SETVAL(s, 50)")
+	target.run("CREATE SEQUENCE s", "DO NEXTVAL(s)")
+	c.Run()
+	says(t, c.Do("finish"), 0)
+	target.has("SELECT NEXTVAL(s)", "51")
+}
