@@ -27,6 +27,7 @@ type runFlags struct {
 	overrides       [2][]string
 	dryRun          bool
 	listen, console string
+	starting        bool // the copy exists, at least in part, and is not supervised yet
 }
 
 func runCommand(c *commands) *cobra.Command {
@@ -102,6 +103,15 @@ func (f *runFlags) run(ctx context.Context, urls []string) error {
 		return err
 	}
 	defer detach(ctx, x)
+	if err = f.host(ctx, x, s); err != nil && ctx.Err() != nil && f.starting {
+		f.sayStopped(x) // the next run repeats the steps that the signal has cut short
+		return nil
+	}
+	return err
+}
+
+// host runs the copy on the worker of --url, or else in this process.
+func (f *runFlags) host(ctx context.Context, x *dbcopy.Copy, s dbcopy.Settings) error {
 	d, err := f.attach(ctx, x)
 	if err != nil {
 		return err
@@ -109,6 +119,7 @@ func (f *runFlags) run(ctx context.Context, urls []string) error {
 	if err := f.checkContinuation(x, d); err != nil {
 		return err
 	}
+	f.starting = f.stored != nil && !f.dryRun
 	f.refer(x, &s)
 	if d == nil {
 		_, err := f.checkAndRun(ctx, x, s, nil, func() error { return nil })
@@ -188,6 +199,7 @@ func (f *runFlags) checkAndRun(ctx context.Context, x *dbcopy.Copy, s dbcopy.Set
 		return false, err
 	}
 	defer stopMetrics()
+	f.starting = true
 	if err := x.Start(ctx, p); err != nil {
 		if f.worker != "" && cmp.Or(s.DefaultPasswords[:]...) != "" {
 			err = fmt.Errorf("%w\nthe worker gets references to the passwords, which its config.providers must resolve; see --source-password-ref", err)
@@ -197,6 +209,7 @@ func (f *runFlags) checkAndRun(ctx context.Context, x *dbcopy.Copy, s dbcopy.Set
 	if err := started(); err != nil {
 		return false, err
 	}
+	f.starting = false
 	if state := supervisor.Run(ctx); state != copystate.Stopped {
 		f.say("the copy has been %s", state)
 		return true, nil
@@ -207,6 +220,8 @@ func (f *runFlags) checkAndRun(ctx context.Context, x *dbcopy.Copy, s dbcopy.Set
 
 func (f *runFlags) sayStopped(x *dbcopy.Copy) {
 	switch {
+	case f.starting && f.stored == nil:
+		f.say("the copy was stopped before it had started in full; its tables and its replication slot, if it has one, may exist")
 	case f.worker != "":
 		f.say("the connectors go on, but until this command runs again, no new table is added and the topics are not trimmed")
 	case x.Source.Kind == sqldb.PostgreSQL:
