@@ -40,6 +40,63 @@ func TestWrongArgumentsChangeNothing(t *testing.T) {
 	says(t, c.Do("finish"), 0, "1 row in 1 table")
 }
 
+func TestStopWhileTheCopyStarts(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run(orders, "INSERT INTO orders VALUES (1, 'tea', 'hidden')")
+	blocker, err := target.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := blocker.ExecContext(t.Context(), orders); err != nil { // the copy's CREATE TABLE waits for this one
+		t.Fatal(err)
+	}
+	run := rig.Spawn(t, func() bool {
+		return source.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = '"+target.name()+"'") == "1"
+	}, "copy", "run", c.Source, c.Target, "--data", c.Dir)
+	if run.Stop(); run.Printed("continue it: ") != 1 {
+		t.Error("the stop does not say how to continue")
+	}
+	if err := blocker.Rollback(); err != nil {
+		t.Fatal(err)
+	}
+	c.Run()
+	says(t, c.Do("finish"), 0, "1 row in 1 table")
+}
+
+func TestDifferencesOfAnExistingTableAreNamed(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, mysql)
+	source.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) UNIQUE, secret text)")
+	target.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) COLLATE utf8mb4_general_ci UNIQUE, secret text, note text)")
+	says(t, c.Do("run", "--dry-run", "--exclude-column", "*.secret"), 0, "not copied (secret, note)", "users.mail is unique and has the collation")
+}
+
+func TestSameCollationIsNoProblem(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, mysql)
+	const table = "CREATE TABLE t (k varchar(9) COLLATE utf8mb4_general_ci PRIMARY KEY)"
+	source.run(table, "INSERT INTO t VALUES ('Ä'), ('b')")
+	target.run(table)
+	run := c.Run()
+	rig.Wait(t, "the snapshot", func() bool { return run.Printed("following the changes") > 0 })
+	if problems := c.Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+}
+
+func TestSequenceOfMariaDBBecomesACounter(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, postgres)
+	if !strings.Contains(source.value("SELECT version()"), "MariaDB") {
+		t.Skip("MySQL has no sequences")
+	}
+	source.run("CREATE SEQUENCE ids START WITH 100 NOCACHE", "CREATE TABLE t (id int PRIMARY KEY DEFAULT nextval(ids), v int)", "INSERT INTO t (v) VALUES (1), (2)")
+	c.Run()
+	says(t, c.Do("finish"), 0, "2 rows in 1 table")
+	target.has("INSERT INTO t (v) VALUES (3) RETURNING id", "102")
+}
+
 func TestValueThatDoesNotFitCostsNoRows(t *testing.T) {
 	t.Parallel()
 	for value, declared := range map[string]string{"'infinity'": "date", "1e40": "numeric", "'NaN'": "float8", "'{{1}}'": "int[]", "'NaN'::numeric": "numeric(5)"} {

@@ -33,7 +33,8 @@ type Copy struct {
 	Clock env.Clock
 	Say   func(format string, args ...any) // writes a line for the user
 
-	tracker *tracker
+	tracker         *tracker
+	keepsCollations bool // as of the last [Copy.Check]
 }
 
 // Host is where the connectors of a copy run.

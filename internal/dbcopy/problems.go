@@ -64,6 +64,7 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 		for _, x := range s.Conditions {
 			switch {
 			case isLimit(x), isGap(x) && (t.isSending(x.Table) || !slices.Contains(t.tables, x.Table)):
+			case x.Code == "key_collation" && c.keepsCollations: // the source cannot have such keys either
 			case x.Code == "value_changed":
 				problems = append(problems, copystate.Problem{Text: x.Text, Table: x.Table, Advice: "Change those values in the source. " + repairAdvice})
 			case mayDiffer(x):

@@ -50,10 +50,10 @@ func sequenceUses(d plan.Databases) (uses []sequenceUse) {
 	for _, t := range d.Source.Tables {
 		theirs := d.Target.Find(d.TargetName(t))
 		for _, column := range t.Columns {
-			if inColumns[column.Sequence] = true; theirs == nil || !d.Selection.Includes(t.Name) {
-				continue
-			}
-			if c := theirs.Column(column.Name); c != nil && c.Sequence != (sqldb.Sequence{}) {
+			if theirs == nil || !d.Selection.Includes(t.Name) {
+				inColumns[column.Sequence] = true
+			} else if c := theirs.Column(column.Name); c != nil && c.Sequence != (sqldb.Sequence{}) {
+				inColumns[column.Sequence] = true
 				uses = append(uses, sequenceUse{theirs.Name.String() + "." + c.Name, column.Sequence, c.Sequence, theirs, c})
 			}
 		}

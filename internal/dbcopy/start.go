@@ -56,6 +56,7 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	if d.Source.Identity == d.Target.Identity {
 		return nil, verify.ErrSameDatabase
 	}
+	c.keepsCollations = d.KeepsCollations()
 	p := &Plan{stored: stored, Continues: stored.Source != nil}
 	tables := slices.DeleteFunc(plan.Tables(stored.Source), func(table string) bool { return !c.Selection.Includes(d.NameOf(table)) })
 	base := plan.Preset(c.Name, c.Source.Kind)

@@ -183,17 +183,52 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 			found.Add(d.checkType(t, c, theirs))
 		}
 	}
+	found.Add(d.checkDifferences(t, existing))
 	return found
+}
+
+// checkDifferences warns of columns that only the target has or fills, and of unique ones that take more values for equal.
+func (d Databases) checkDifferences(t, existing *sqldb.Table) (found Findings) {
+	var own []string
+	for _, theirs := range existing.Columns {
+		switch c := t.Column(theirs.Name); {
+		case theirs.Generated != "":
+		case c == nil || d.Selection.Excludes(t, c.Name):
+			own = append(own, theirs.Name)
+		case mayConflate(c, theirs):
+			found.warn("%s.%s is unique and has the collation %s, so of the rows whose values differ only in case, accents or trailing spaces, "+
+				"only one arrives; give it a binary collation", existing.Name, theirs.Name, theirs.Collation)
+		}
+	}
+	if len(own) > 0 {
+		found.warn("the target's table %s has columns that are not copied (%s); a row whose key changes loses its values there, "+
+			"and a unique value that another row of the target still has stops the copy", existing.Name, strings.Join(own, ", "))
+	}
+	return found
+}
+
+func mayConflate(c, theirs *sqldb.Column) bool {
+	return theirs.Unique && strings.HasSuffix(theirs.Collation, "_ci") && c.Collation != theirs.Collation
+}
+
+// KeepsCollations reports whether the keys of the copies compare their texts as those of the source do.
+func (d Databases) KeepsCollations() bool {
+	return d.Source.Kind == sqldb.MySQL && !slices.ContainsFunc(d.Selection.Of(d.Source), func(t *sqldb.Table) bool {
+		existing := d.Target.Find(d.TargetName(t))
+		return existing != nil && slices.ContainsFunc(t.Key(), func(name string) bool {
+			return existing.Column(name) != nil && existing.Column(name).Collation != t.Column(name).Collation
+		})
+	})
 }
 
 // checkType warns of an existing column that may not hold all values.
 func (d Databases) checkType(t *sqldb.Table, c, theirs *sqldb.Column) (found Findings) {
 	isShorter := theirs.Length > 0 && theirs.Length < 1<<24 && (c.Length == 0 && c.Type != "enum" && d.Source.Kind == sqldb.PostgreSQL || theirs.Length < c.Length)
-	switch isDecimal := theirs.Type == "numeric" || theirs.Type == "decimal"; {
+	switch {
 	case c.Type == "timetz":
 		found.warn("%s.%s: %s", t.Name, c.Name, losesZone)
 	case d.Source.Kind == d.Target.Kind && c.Type != theirs.Type, c.Class == theirs.Class && theirs.Scale < c.Scale,
-		c.Class == theirs.Class && isShorter && (isDecimal || c.Class == sqldb.Text):
+		c.Class == theirs.Class && isShorter && (isDecimal(theirs) || c.Class == sqldb.Text):
 		found.warn("%s.%s is %s, but %s in the target; the copy widens it when a value needs that, or stops if it cannot", t.Name, c.Name, c.Declared, theirs.Declared)
 	}
 	return found

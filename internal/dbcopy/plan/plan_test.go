@@ -64,3 +64,20 @@ func TestNamesDoNotDependOnLogins(t *testing.T) {
 		t.Error(name)
 	}
 }
+
+func TestATableOutgrowsItsCopyWhenANumberChangesItsKind(t *testing.T) {
+	t.Parallel()
+	integer, price, unsigned := sqldb.Column{Type: "bigint"}, sqldb.Column{Type: "decimal", Length: 8, Scale: 2}, sqldb.Column{Type: "numeric", Length: 20}
+	table := func(c sqldb.Column) *sqldb.Table {
+		c.Name, c.Class = "n", sqldb.Number
+		return &sqldb.Table{Keys: []sqldb.Key{{Columns: []string{"n"}}}, Columns: []*sqldb.Column{&c}}
+	}
+	for _, c := range []struct {
+		source, target sqldb.Column
+		want           bool
+	}{{integer, price, true}, {price, integer, true}, {price, price, false}, {integer, integer, false}, {integer, unsigned, false}} {
+		if got := toMySQL().HasOutgrown(table(c.source), table(c.target)); got != c.want {
+			t.Errorf("%s in %s: got %v", c.source.Type, c.target.Type, got)
+		}
+	}
+}

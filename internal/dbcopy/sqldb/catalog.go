@@ -116,6 +116,7 @@ type Column struct {
 	Generated string   // its expression, or ""
 	Sequence  Sequence // from which it gets its values, if any
 	Collation string   // in MySQL
+	Unique    bool     // in MySQL, it is part of a unique index
 	TypeName  Name     // in PostgreSQL, of a type that is not built in
 	Labels    []string // of an enum of PostgreSQL
 }

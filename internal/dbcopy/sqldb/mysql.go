@@ -71,7 +71,7 @@ const (
 	mysqlTables = `SELECT table_name, table_type, table_rows, table_comment FROM information_schema.tables WHERE table_schema = database()`
 
 	mysqlColumns = `SELECT table_name, column_name, data_type, column_type, is_nullable, extra, generation_expression, collation_name,
-		coalesce(character_maximum_length, numeric_precision), coalesce(numeric_scale, datetime_precision), column_key
+		coalesce(character_maximum_length, numeric_precision), coalesce(numeric_scale, datetime_precision), column_key, column_default
 		FROM information_schema.columns WHERE table_schema = database() ORDER BY ordinal_position`
 
 	mysqlKeys = `SELECT table_name, index_name, column_name, sub_part IS NULL AND index_type = 'BTREE', seq_in_index
@@ -170,6 +170,8 @@ func mysqlColumn(t *Table, row []string) *Column {
 	})
 	if strings.Contains(row[4], "auto_increment") {
 		c.Sequence = Sequence{Name: t.Name, OfTable: true}
+	} else if name, ok := strings.CutPrefix(row[10], "nextval("+MySQL.Quote(t.Name.Schema)+".`"); ok && strings.HasSuffix(name, "`)") {
+		c.Sequence = Sequence{Name: Name{t.Name.Schema, strings.ReplaceAll(strings.TrimSuffix(name, "`)"), "``", "`")}} // of MariaDB
 	}
 	return c
 }
@@ -178,6 +180,9 @@ func mysqlColumn(t *Table, row []string) *Column {
 func addKeyColumn(t *Table, row []string) {
 	if row[3] == "1" || len(t.Keys) == 0 {
 		t.Keys = append(t.Keys, Key{Sorted: true})
+	}
+	if c := t.Column(row[1]); c != nil { // otherwise it is an expression
+		c.Unique = true
 	}
 	key := &t.Keys[len(t.Keys)-1]
 	key.Columns, key.Sorted = append(key.Columns, row[1]), key.Sorted && row[2] == "1"
