@@ -174,3 +174,25 @@ func (e *Event) Created() (nanos, log int64) {
 
 // IsFromBinlog reports whether the event comes from MySQL or MariaDB, whose log lacks the changes that foreign keys have caused.
 func (e *Event) IsFromBinlog() bool { return has(e.Source, "server_id") }
+
+// MovedKey returns the other key of a delete or create event that stands for an update of the key, or a null value.
+func (e *Event) MovedKey(from *plugin.Record) plugin.Value {
+	name := "__debezium.newkey"
+	if e.Op == Write {
+		name = "__debezium.oldkey"
+	}
+	for _, h := range from.Headers {
+		if h.Name == name {
+			return h.Value
+		}
+	}
+	return plugin.Value{}
+}
+
+// Columns returns the number of columns that the source sends of the row's table, or 0 if the row has no schema.
+func (e *Event) Columns() int {
+	if e.Row.Schema == nil {
+		return 0
+	}
+	return len(e.Row.Schema.Fields)
+}

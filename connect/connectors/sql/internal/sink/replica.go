@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
@@ -87,22 +86,8 @@ func (s *sink) checkTriggers(ctx context.Context) error {
 	return nil
 }
 
-// movedKey returns the other key of a delete or create event that stands for an update of the key, or a null value.
-func movedKey(from *plugin.Record, e *changeevent.Event) plugin.Value {
-	name := "__debezium.newkey"
-	if e.Op == changeevent.Write {
-		name = "__debezium.oldkey"
-	}
-	for _, h := range from.Headers {
-		if h.Name == name {
-			return h.Value
-		}
-	}
-	return plugin.Value{}
-}
-
-// addKeyChange plans to update the key of a row whose children follow it, since the deletion of the old key would delete them. The delete
-// and the create event may come in either order, so both do that unless the new key exists.
+// addKeyChange plans to update the key of a row, if the deletion of the old key would delete its children, or values that the records lack.
+// The delete and the create event may come in either order, so both do that unless the new key exists.
 func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) error {
 	if !s.movesKey(t, r) {
 		return nil
@@ -127,7 +112,7 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 	st.text = "UPDATE " + name + " SET " + strings.Join(sets, ", ") + " WHERE " + s.condition(st, key)
 	st.text += " AND NOT EXISTS (SELECT 1 FROM (SELECT 1 AS one FROM " + name + " WHERE " + s.condition(st, key) + " LIMIT 1) taken)"
 	c := &change{statement: st, rows: 1, values: slices.Concat(newKey, oldKey, newKey)}
-	if s.asReplica {
+	if s.asReplica && s.cascadesKey(t, r) {
 		b.changes = append(b.changes, single(t, update, "SET foreign_key_checks = 1"), c, single(t, update, "SET foreign_key_checks = 0"))
 	} else {
 		b.changes = append(b.changes, c)
@@ -135,13 +120,18 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 	return nil
 }
 
-// movesKey reports whether a record is to update the key of its row. As a replica, only MySQL can cascade without running triggers that
-// it would not run anyway, and only a binlog lacks the changes of the children.
+// movesKey reports whether a record is to update the key of its row.
 func (s *sink) movesKey(t *table, r *record) bool {
-	if r.movedKey.IsNull() || t.effects == nil || !t.effects.FollowsKey || s.keys.mode != sinkkeys.RecordKey || s.mode == insert || !s.deletes {
+	if r.movedKey.IsNull() || t.effects == nil || s.keys.mode != sinkkeys.RecordKey || s.mode == insert || !s.deletes {
 		return false
 	}
-	return !s.asReplica || r.fromBinlog && s.db.Kind.IsMySQL() && !t.effects.BlocksKey
+	return s.cascadesKey(t, r) || s.asReplica && r.sourceColumns > 0 && r.sourceColumns < len(t.columns)
+}
+
+// cascadesKey reports whether the children of a row follow an update of its key. As a replica, only MySQL can cascade without running
+// triggers that it would not run anyway, and only a binlog lacks the changes of the children.
+func (s *sink) cascadesKey(t *table, r *record) bool {
+	return t.effects.FollowsKey && (!s.asReplica || r.fromBinlog && s.db.Kind.IsMySQL() && !t.effects.BlocksKey)
 }
 
 // keyParams returns the parameters of a record's key and of r.movedKey, or nil if either does not fit. The header converter may have

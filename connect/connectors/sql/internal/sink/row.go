@@ -43,6 +43,8 @@ type record struct {
 	shape      int64 // see [rowPosition]
 	fromBinlog bool
 	movedKey   plugin.Value // the old or new key of a row whose key has changed
+
+	sourceColumns int // how many a captured change has, or 0 if that is unknown
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -87,7 +89,7 @@ func (s *sink) isOutdated(
 	ctx context.Context, b *batch, t database.Table, from *plugin.Record, e *changeevent.Event, r *record,
 ) (bool, error) {
 	if r.captured {
-		r.fromBinlog, r.movedKey = e.IsFromBinlog(), movedKey(from, e)
+		r.fromBinlog, r.movedKey, r.sourceColumns = e.IsFromBinlog(), e.MovedKey(from), e.Columns()
 	}
 	if truncated, err := s.place(ctx, b, t, from, e, r); truncated || err != nil || b.overtaken[b.index] {
 		return true, err
