@@ -26,7 +26,7 @@ func TestVerifyOfAnotherToolsCopy(t *testing.T) {
 	says(t, c.Do("verify"), 1, "line='a', n=1: not as often", "Name='B0', born='2000-01-02': missing from the copy", "born='2000-01-02 00:00:01': only in the copy")
 	target.run("DROP TABLE db_public_log", "ALTER TABLE db_public_people DROP paid")
 	says(t, c.Do("verify"), 1, "the target has no table", "the copy has no column paid")
-	says(t, c.Do("verify", "--repair"), 1, "there is no copy")
+	says(t, c.Do("verify", "--repair"), 1, "was not found")
 }
 
 // The test itself is the tool here. It applies each change two seconds late, and one row changes faster than it can be read.

@@ -64,12 +64,53 @@ func TestStopWhileTheCopyStarts(t *testing.T) {
 	says(t, c.Do("finish"), 0, "1 row in 1 table")
 }
 
-func TestDifferencesOfAnExistingTableAreNamed(t *testing.T) {
+func TestChangedKeyKeepsTheColumnsThatAreNotCopied(t *testing.T) {
+	t.Parallel()
+	eachPair(t, func(t *testing.T, from, to *rig.Server) {
+		source, target, c := pair(t, from, to)
+		const columns = "(id int, tag %s NOT NULL, name text, secret text%s, PRIMARY KEY (id, tag))"
+		bytes := map[*rig.Server]string{postgres: "bytea", mysql: "varbinary(4)", nil: "blob"}
+		source.run("CREATE TABLE users "+fmt.Sprintf(columns, bytes[from], ""), "INSERT INTO users VALUES (1, 'a', 'Ann', 's'), (2, 'b', 'Bob', 's')")
+		target.run("CREATE TABLE users " + fmt.Sprintf(columns, bytes[to], ", note text"))
+		c.Run("--exclude-column", "*.secret")
+		target.await("SELECT count(*) FROM users", "2")
+		target.run("UPDATE users SET secret = name, note = name")
+		source.run("UPDATE users SET id = 3, tag = 'c', name = 'Anna' WHERE id = 1", "UPDATE users SET id = 1, tag = 'a' WHERE id = 2",
+			"INSERT INTO users VALUES (2, 'b', 'Cem', 's')")
+		says(t, c.Do("finish"), 0, "3 rows in 1 table")
+		target.has("SELECT coalesce(secret, '-') FROM users ORDER BY id", "Bob,-,Ann")
+		target.has("SELECT coalesce(note, '-') FROM users ORDER BY id", "Bob,-,Ann")
+	})
+}
+
+func TestRowsWaitForAnIndexThatIgnoresCase(t *testing.T) {
 	t.Parallel()
 	source, target, c := pair(t, postgres, mysql)
-	source.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) UNIQUE, secret text)")
-	target.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) COLLATE utf8mb4_general_ci UNIQUE, secret text, note text)")
-	says(t, c.Do("run", "--dry-run", "--exclude-column", "*.secret"), 0, "not copied (secret, note)", "users.mail is unique and has the collation")
+	source.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) UNIQUE)", "INSERT INTO users VALUES (1, 'a@x'), (2, 'A@x')")
+	target.run("CREATE TABLE users (id int PRIMARY KEY, mail varchar(50) COLLATE utf8mb4_general_ci UNIQUE)")
+	const cause = "users.mail is unique and has the collation"
+	if run := c.Run(); run.Printed(cause) != 1 {
+		t.Error("no warning")
+	}
+	target.await("SELECT count(*) FROM users", "1")
+	says(t, c.Do("verify", "--repair", "--yes"), 1, cause)
+	says(t, c.Do("finish"), 1)
+	target.run("ALTER TABLE users MODIFY mail varchar(50) COLLATE utf8mb4_bin")
+	says(t, c.Do("verify", "--repair", "--yes"), 0, "2 rows in 1 table")
+}
+
+func TestZeroDatesAreRefused(t *testing.T) {
+	t.Parallel()
+	source, _, c := pair(t, mysql, postgres)
+	source.run("SET sql_mode = ''", "CREATE TABLE t (id int PRIMARY KEY, d date, m datetime NOT NULL, s timestamp NULL, fine date)",
+		"INSERT INTO t VALUES (1, '2020-00-07', '0000-00-00', 0, '2000-10-10'), (2, '2020-01-01', '2020-01-01', NULL, NULL)")
+	says(t, c.Do("run"), 1, "t.d has a zero date", "t.m has a zero date", "t.s has a zero date")
+	source.run("UPDATE t SET d = NULL, m = '2020-01-01'")
+	run := c.Run("--exclude-column", "t.s")
+	says(t, c.Do("verify"), 0)
+	source.run("UPDATE t SET d = '0000-00-00'")
+	rig.Wait(t, "the problem", func() bool { return run.Printed("a zero date") > 0 })
+	says(t, c.Do("finish"), 1, "0000-00-00")
 }
 
 func TestSameCollationIsNoProblem(t *testing.T) {

@@ -37,7 +37,7 @@ func TestRunNamesWhatStandsInTheWay(t *testing.T) {
 	says(t, copyOf(t, source, source).Do("run"), 1, "the same database")
 	says(t, copyOf(t, source, source).Do("verify"), 1, "the same database")
 	for _, command := range []string{"finish", "status", "remove"} {
-		says(t, c.Do(command), 1, "there is no copy")
+		says(t, c.Do(command), 1, "was not found")
 	}
 	source.has("SELECT count(*) FROM pg_publication", "0")
 	target.has("SELECT count(*) FROM information_schema.tables WHERE table_schema = database()", "2")

@@ -54,7 +54,7 @@ func (c *Copy) Repair(ctx context.Context, limits Limits, confirm func(*verify.R
 		t, err := c.awaitCurrent(ctx, limits.MaxLag)
 		var shown *verify.Report
 		if err == nil {
-			report, err = c.verifyAgain(ctx, limits, report, touched)
+			report, err = c.updateReport(ctx, limits, report, touched)
 			shown, touched = report, []string{}
 		}
 		if err != nil && !errors.Is(err, errBlocked) {
@@ -70,7 +70,7 @@ func (c *Copy) Repair(ctx context.Context, limits Limits, confirm func(*verify.R
 			return nil, fmt.Errorf("the rows of %s still cannot be copied: %s\nchange the value in the source, or alter or drop the target's table, and repair again",
 				c.blockingTable(t), withoutAdvice(t.source.failure()+t.sink.failure()))
 		case len(fixes) == 0:
-			return report, c.dismissConditions(ctx, t, report)
+			return report, c.endRepair(ctx, t, report)
 		case !confirm(shown, fixes):
 			return shown, ErrDeclined
 		}
@@ -86,8 +86,8 @@ func (c *Copy) Repair(ctx context.Context, limits Limits, confirm func(*verify.R
 	}
 }
 
-// verifyAgain verifies all tables if there is no report yet, and otherwise those that have been touched or were not equal.
-func (c *Copy) verifyAgain(ctx context.Context, limits Limits, report *verify.Report, touched []string) (*verify.Report, error) {
+// updateReport verifies all tables if there is no report yet, and otherwise those that have been touched or were not equal.
+func (c *Copy) updateReport(ctx context.Context, limits Limits, report *verify.Report, touched []string) (*verify.Report, error) {
 	if report == nil {
 		return c.verifyTables(ctx, limits, nil)
 	}
@@ -192,7 +192,7 @@ func planRebuild(d plan.Databases, table *sqldb.Table, reason string) (Fix, erro
 		f.create = slices.Insert(f.create, 0, "DROP TABLE "+d.Target.Kind.Qualified(f.copy.Name))
 		f.Text = "drop " + f.copy.Name.String() + " with its indexes, create it again"
 	default:
-		found, f.deletions, f.Text = d.CheckExisting(table, f.copy), []string{"1 = 1"}, "delete all rows of "+f.copy.Name.String()
+		found, f.deletions, f.Text = d.CheckExisting(table, f.copy), []string{"1 = 1"}, "delete all rows of "+f.copy.Name.String()+", with any values in columns that are not copied"
 	}
 	if f.Text += ", and send all rows, because " + reason; len(found.Errors) > 0 {
 		return f, errors.New(strings.Join(found.Errors, "\n"))
@@ -280,11 +280,32 @@ func (c *Copy) skipUnreadable(ctx context.Context, limits Limits) error {
 	return errors.Join(err, c.whileStopped(ctx, c.Name.Source(), func() error { return patch(ctx, nil) }))
 }
 
-// dismissConditions removes the warnings that a copy may differ, once it is known to be equal.
-func (c *Copy) dismissConditions(ctx context.Context, t *tracker, report *verify.Report) error {
-	if report.Result != verify.Equal {
-		return nil
+// endRepair dismisses the conditions of a copy that is equal now, and otherwise says what may keep it from that.
+func (c *Copy) endRepair(ctx context.Context, t *tracker, report *verify.Report) error {
+	if report.Result == verify.Equal {
+		return c.dismissConditions(ctx, t)
 	}
+	d, err := c.databases(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range c.problems(t) {
+		c.Say("problem: %s", p.Text)
+	}
+	for _, r := range report.Tables {
+		if table := d.Source.Find(d.NameOf(r.Table)); table != nil && r.Result == verify.Different {
+			if existing := d.Target.Find(d.TargetName(table)); existing != nil {
+				for _, warning := range plan.CollationWarnings(table, existing) {
+					c.Say("warning: %s", warning)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// dismissConditions removes the warnings that a copy may differ, once it is known to be equal.
+func (c *Copy) dismissConditions(ctx context.Context, t *tracker) error {
 	for connector, status := range map[string]connectorStatus{c.Name.Source(): t.source, c.Name.Sink(): t.sink} {
 		for _, x := range status.Conditions {
 			if isGap(x) || !x.Lasting && x.Severity != condition.DataDiffers {

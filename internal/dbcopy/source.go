@@ -23,7 +23,7 @@ func (p logPosition) before(other logPosition) bool {
 }
 
 func binlogPosition(file string, offset uint64) logPosition {
-	number, _ := strconv.ParseUint(file[strings.LastIndexByte(file, '.')+1:], 10, 64) // 0 if there is no file
+	number, _ := strconv.ParseUint(file[strings.LastIndexByte(file, '.')+1:], 10, 64) // 0 for an empty name
 	return logPosition{number, offset}
 }
 
@@ -129,7 +129,7 @@ func (c *Copy) dropSlot(ctx context.Context) error {
 	return c.Source.Exec(ctx, "DROP PUBLICATION "+name)
 }
 
-// hasPublication reports whether the source has the copy's publication. That of a standby is the user's, who has made it on the primary.
+// hasPublication reports whether the source has a publication that the copy may drop. A standby is read-only, so it never has.
 func (c *Copy) hasPublication(ctx context.Context) (bool, error) {
 	if c.Source.Kind != sqldb.PostgreSQL {
 		return false, nil

@@ -132,7 +132,40 @@ func (c *Copy) planTable(ctx context.Context, d plan.Databases, t *sqldb.Table, 
 	if existing := d.Target.Find(d.TargetName(t)); existing != nil && existing.MissingGrant == "" {
 		hasRows, err = c.Target.HasRows(ctx, existing, "1 = 1")
 	}
-	return d.Add(t, hasRows, consent), err
+	p := d.Add(t, hasRows, consent)
+	if err == nil && len(p.Errors) == 0 && d.Source.Kind == sqldb.MySQL {
+		p.Errors, err = c.findZeroDates(ctx, t)
+	}
+	return p, err
+}
+
+// findZeroDates returns an error text for each column with a date such as 0000-00-00, which a change event cannot hold.
+func (c *Copy) findZeroDates(ctx context.Context, t *sqldb.Table) (texts []string, err error) {
+	var names, conditions []string
+	for _, column := range c.Selection.Columns(t) {
+		if column.Class == sqldb.Date || column.Class == sqldb.Timestamp {
+			names = append(names, column.Name)
+			conditions = append(conditions, fmt.Sprintf("%s LIKE '0000-%%' OR %[1]s LIKE '%%-00%%'", "CAST("+sqldb.MySQL.Quote(column.Name)+" AS CHAR)"))
+		}
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	const largeTable = 1_000_000
+	if t.Rows > largeTable {
+		c.Say("%s: looking for zero dates", t.Name)
+	}
+	rows, err := c.Source.Rows(ctx, "SELECT max("+strings.Join(conditions, "), max(")+") FROM "+sqldb.MySQL.Qualified(t.Name))
+	if err != nil {
+		return nil, fmt.Errorf("look for zero dates in %s: %w", t.Name, err)
+	}
+	for i, name := range names {
+		if rows[0][i] == "1" {
+			texts = append(texts, fmt.Sprintf("%s.%s has a zero date, which cannot be copied; set it to NULL or a date WHERE %s, "+
+				"or leave it out with --exclude-column %[1]s.%[2]s", t.Name, name, conditions[i]))
+		}
+	}
+	return texts, nil
 }
 
 // examine runs the connectors' own checks, with the real passwords. It leaves out the tables that have been refused, and the signal

@@ -60,7 +60,7 @@ func (c *Copy) track(ctx context.Context) (*tracker, error) {
 		return t, err
 	}
 	t.signals = signals.sum()
-	// Without the source database there is no new probe, but the connectors' statuses say more.
+	// A probe needs the source database. If that is down, the connectors' statuses are still read.
 	position, unflushed, unreachable := c.logEnd(ctx)
 	if unreachable == nil {
 		t.add(probe{time: now.Add(-unflushed), position: position, signals: t.signals})

@@ -48,6 +48,8 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	const converter = "org.apache.kafka.connect.json.JsonConverter"
 	common := Config{ // the worker may have other defaults
 		"key.converter": converter, "key.converter.schemas.enable": "true", "value.converter": converter, "value.converter.schemas.enable": "true",
+		// A change of a key has the other key in a header, and without its schema, bytes would become text.
+		"header.converter": converter, "header.converter.schemas.enable": "true",
 	}
 	c := Connectors{Source: Config{
 		"name": name.Source(), "topic.prefix": name.Prefix(), "skipped.operations": "none",

@@ -1,5 +1,5 @@
-// Package plan decides how a database is copied: which tables are created with which types, what stands in the way, and how the two
-// connectors are configured. It does no I/O.
+// Package plan validates the tables of a copy, maps their column types, and builds the CREATE TABLE statements and the configurations of
+// the two connectors. It does no I/O.
 package plan
 
 import (
@@ -183,32 +183,19 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 			found.Add(d.checkType(t, c, theirs))
 		}
 	}
-	found.Add(d.checkDifferences(t, existing))
+	found.Warnings = append(found.Warnings, CollationWarnings(t, existing)...)
 	return found
 }
 
-// checkDifferences warns of columns that only the target has or fills, and of unique ones that take more values for equal.
-func (d Databases) checkDifferences(t, existing *sqldb.Table) (found Findings) {
-	var own []string
+// CollationWarnings names the unique columns of a copy that may take more values for equal than the source does.
+func CollationWarnings(t, existing *sqldb.Table) (warnings []string) {
 	for _, theirs := range existing.Columns {
-		switch c := t.Column(theirs.Name); {
-		case theirs.Generated != "":
-		case c == nil || d.Selection.Excludes(t, c.Name):
-			own = append(own, theirs.Name)
-		case mayConflate(c, theirs):
-			found.warn("%s.%s is unique and has the collation %s, so of the rows whose values differ only in case, accents or trailing spaces, "+
-				"only one arrives; give it a binary collation", existing.Name, theirs.Name, theirs.Collation)
+		if c := t.Column(theirs.Name); c != nil && theirs.Unique && strings.HasSuffix(theirs.Collation, "_ci") && c.Collation != theirs.Collation {
+			warnings = append(warnings, fmt.Sprintf("%s.%s is unique and has the collation %s, so of the rows whose values differ only in case, "+
+				"accents or trailing spaces, only one arrives; give it a binary collation", existing.Name, theirs.Name, theirs.Collation))
 		}
 	}
-	if len(own) > 0 {
-		found.warn("the target's table %s has columns that are not copied (%s); a row whose key changes loses its values there, "+
-			"and a unique value that another row of the target still has stops the copy", existing.Name, strings.Join(own, ", "))
-	}
-	return found
-}
-
-func mayConflate(c, theirs *sqldb.Column) bool {
-	return theirs.Unique && strings.HasSuffix(theirs.Collation, "_ci") && c.Collation != theirs.Collation
+	return warnings
 }
 
 // KeepsCollations reports whether the keys of the copies compare their texts as those of the source do.

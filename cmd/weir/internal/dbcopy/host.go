@@ -185,5 +185,5 @@ func (c *commands) notWhole(ctx context.Context, x *dbcopy.Copy) error {
 }
 
 func (c *commands) notStarted(x *dbcopy.Copy) error {
-	return fmt.Errorf("there is no copy %s here; if weir copy run had --data, --url or --name, give the same", x.Name)
+	return fmt.Errorf("copy %s was not found; if weir copy run had --data, --url or --name, give the same", x.Name)
 }

@@ -39,7 +39,7 @@ func statusCommand(c *commands) *cobra.Command {
 	}
 }
 
-// stateOf returns the state of a copy, with the present size of its slot, or nil if there is no trace of it.
+// stateOf returns the state of a copy, with the present size of its slot, or nil if the copy is not found.
 func stateOf(ctx context.Context, x *dbcopy.Copy, hasDirectory bool) (state *copystate.Copy, err error) {
 	slot, err := x.Slot(ctx)
 	if err == nil && x.Host != nil {
