@@ -20,11 +20,11 @@ import (
 )
 
 // describe returns the point of a cut, or an error if the copier lacks something that it needs. The copier must be synced since the cut.
-func (c *copier) describe(cut *cut) (*format.Point, error) {
+func (c *copier) describe(cut *pointCut) (*format.Point, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	point := &format.Point{Format: format.Version, Groups: describeGroups(cut)}
-	point.Summary = format.Summary{Time: cut.at.UTC().Truncate(time.Millisecond), Generation: c.packer.generation.ID, Consistent: c.holds, Topics: len(cut.view.topics)}
+	point.Summary = format.Summary{Time: cut.At.UTC().Truncate(time.Millisecond), Generation: c.packer.generation.ID, Consistent: c.holds, Topics: len(cut.view.topics)}
 	for _, name := range cut.view.names() {
 		source, copied := cut.view.topics[name], c.topics[name]
 		if copied == nil || !mayBeSameTopic(copied.id, source.ID.Topic) {
@@ -32,12 +32,12 @@ func (c *copier) describe(cut *cut) (*format.Point, error) {
 		}
 		t := describeTopic(source, cut.view.configs[name])
 		for i := range source.Leaders {
-			p, b := copied.partitions[i], cut.bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}]
-			if !p.SyncedSince(cut.at) || b.start > b.end || !p.Covers(b.start, b.end) {
+			p, b := copied.partitions[i], cut.Bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}]
+			if !p.SyncedSince(cut.At) || b.Start > b.End || !p.Covers(b.Start, b.End) {
 				return nil, fmt.Errorf("partition %s-%d was compacted, purged or truncated before it was copied", name, i)
 			}
 			deleted, _ := p.Garbage()
-			t.Partitions, point.Summary.Bytes = append(t.Partitions, format.Partition{Chain: p.ID, Start: b.start, End: b.end}), point.Summary.Bytes+p.Bytes-deleted
+			t.Partitions, point.Summary.Bytes = append(t.Partitions, format.Partition{Chain: p.ID, Start: b.Start, End: b.End}), point.Summary.Bytes+p.Bytes-deleted
 		}
 		point.Topics = append(point.Topics, t)
 	}
@@ -61,12 +61,12 @@ func describeTopic(source *logcopy.Topic, configs []kadm.Config) format.Topic {
 	return t
 }
 
-func describeGroups(c *cut) (groups []format.Group) {
-	for _, name := range slices.Sorted(maps.Keys(c.groups)) {
-		g := format.Group{Name: name, Share: c.groups[name].Share, Configs: c.shareConfigs[name]}
-		for tp, o := range c.groups[name].Offsets {
-			if b, ok := c.bounds[tp]; ok {
-				o = o.Clamped(b.end)
+func describeGroups(c *pointCut) (groups []format.Group) {
+	for _, name := range slices.Sorted(maps.Keys(c.Groups)) {
+		g := format.Group{Name: name, Share: c.Groups[name].Share, Configs: c.shareConfigs[name]}
+		for tp, o := range c.Groups[name].Offsets {
+			if b, ok := c.Bounds[tp]; ok {
+				o = o.Clamped(b.End)
 				g.Offsets = append(g.Offsets, format.Offset{Topic: tp.Topic, Partition: tp.Index, Offset: o.Offset, Metadata: o.Metadata})
 			}
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/backup/format"
 	"github.com/weirstream/weir/internal/backup/store"
+	"github.com/weirstream/weir/internal/cut"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
@@ -241,7 +242,7 @@ func (r *Runner) retryPoint(ctx context.Context) error {
 		if attempt == 1 {
 			failingSince = r.clock.Now()
 		}
-		permanent := errors.Is(err, ErrCannotHold) || !kafka.IsTransient(err)
+		permanent := errors.Is(err, cut.ErrCannotHold) || !kafka.IsTransient(err)
 		if permanent && !r.hasPoint && r.clock.Now().Sub(r.started) < commandTimeout || r.Interval == 0 && r.clock.Now().Sub(failingSince) > commandTimeout {
 			return err
 		}
@@ -276,14 +277,14 @@ func (r *Runner) takePoint(ctx context.Context) error {
 		return err
 	}
 	c.watch()
-	cut, err := r.takeCut(ctx, v)
+	taken, err := r.takeCut(ctx, v)
 	if err == nil {
-		err = r.awaitSync(ctx, c, cut.at)
+		err = r.awaitSync(ctx, c, taken.At)
 	}
 	if err != nil {
 		return err
 	}
-	point, err := c.describe(cut)
+	point, err := c.describe(taken)
 	if err != nil {
 		return err
 	}
@@ -291,7 +292,7 @@ func (r *Runner) takePoint(ctx context.Context) error {
 	if r.partial {
 		point.Notes = append(point.Notes, "only the topics that were selected are copied")
 	}
-	return r.commitPoint(ctx, c, point, cut.held)
+	return r.commitPoint(ctx, c, point, taken.Held)
 }
 
 // awaitSync waits until a copier has what the cluster had at a given time. Meanwhile it commits its progress, so that a restart does

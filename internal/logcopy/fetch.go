@@ -26,6 +26,7 @@ type Fetcher struct {
 	Broker      *kgo.Broker
 	MaxWait     time.Duration
 	Uncommitted bool // read up to the high watermark, with the batches of open transactions
+	NoSession   bool // for a short read, whose session would stay behind in the broker
 
 	id, epoch int32
 	byName    bool // the session has topic names, not ids
@@ -111,7 +112,9 @@ func (f *Fetcher) request(parts []*Fetch, maxBytes int32) *kmsg.FetchRequest {
 	if f.Uncommitted {
 		req.IsolationLevel = 0
 	}
-	req.SessionID, req.SessionEpoch = f.id, f.epoch
+	if req.SessionID, req.SessionEpoch = f.id, f.epoch; f.NoSession {
+		req.SessionEpoch = -1
+	}
 	eachTopic(f.update(parts), func(p *Fetch) Partition { return p.Partition }, func(topic Partition, run []*Fetch) {
 		t := kmsg.FetchRequestTopic{Topic: topic.Topic, TopicID: topic.TopicID}
 		for _, p := range run {
