@@ -12,16 +12,18 @@ import (
 	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/console/internal/records"
+	"github.com/weirstream/weir/console/internal/sql"
 	"github.com/weirstream/weir/console/internal/stores"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/httpapi/webui"
 	"github.com/weirstream/weir/internal/kafka/topicname"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
-// validatePattern is the only route of a read-only console that is not a GET.
+// validatePattern and [sql.Pattern] are the only routes of a read-only console that are not a GET.
 const validatePattern = "PUT /connect/connector-plugins/{class}/config/validate"
 
 // routes returns the handler of all routes.
@@ -44,6 +46,7 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 	}
 	style.Mount(mux, views.Routes()...)
 	style.Mount(mux, records.Routes(s.sessions, codec)...)
+	style.Mount(mux, sql.Route(s.sessions, readable.NewReader(codec), c.ReadOnly))
 	style.Mount(mux, stores.Routes(s.sessions, stores.Options{Hosts: c.AppHosts, Properties: c.Properties, ReadFile: readFile})...)
 	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)
@@ -65,7 +68,7 @@ func newCodec(c Config) (*schemajson.Codec, error) {
 // refuseChanges enforces Config.ReadOnly for all routes, which change nothing on a GET.
 func refuseChanges(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, pattern := mux.Handler(r); r.Method != http.MethodGet && r.Method != http.MethodHead && pattern != validatePattern {
+		if _, pattern := mux.Handler(r); r.Method != http.MethodGet && r.Method != http.MethodHead && pattern != validatePattern && pattern != sql.Pattern {
 			rest.Style{}.Fail(w, rest.Errorf(http.StatusForbidden, "this console is read-only; use the weir command to make changes"))
 			return
 		}

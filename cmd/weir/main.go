@@ -33,6 +33,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/records"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
 	"github.com/weirstream/weir/cmd/weir/internal/schema"
+	"github.com/weirstream/weir/cmd/weir/internal/sql"
 	"github.com/weirstream/weir/cmd/weir/internal/streams"
 	"github.com/weirstream/weir/cmd/weir/internal/topic"
 	"github.com/weirstream/weir/cmd/weir/internal/txn"
@@ -65,6 +66,8 @@ func commands(c *cli.CLI) []*cobra.Command {
 		topic.Command(c),
 		records.Produce(c),
 		records.Consume(c),
+		sql.Command(c),
+		sql.Export(c),
 		group.Command(c),
 		txn.Command(c),
 		acl.Command(c),

@@ -18,7 +18,7 @@ func repositoryRules() Rules {
 			"delay":      list(clients + "statestore"),
 			"deadletter": list(clients + "internal/admin/inspect schema/data"),
 			"registry":   list(clients + "schema"),
-			"console":    list(clients + "internal/admin internal/streamsmeta schema/data"),
+			"console":    list(clients + "internal/admin internal/query internal/streamsmeta schema/data"),
 			"schema":     list("internal/schema internal/redelivery/unavailable"),
 			"logfile":    list("internal/kafka"),
 			"statestore": nil,
@@ -44,6 +44,7 @@ func repositoryRules() Rules {
 			"internal/dbcopy":      list("internal/admin/copystate internal/httpapi/rest internal/kafka"),
 			"internal/logcopy":     list("internal/admin/extension internal/kafka internal/redelivery/delayformat"),
 			"internal/mirror":      list("internal/admin/extension internal/admin/mirrorstate internal/httpapi/ops internal/kafka internal/logcopy"),
+			"internal/query":       list("internal/cut internal/kafka internal/logcopy internal/redelivery/unavailable internal/schema internal/streamsmeta schema/data"),
 			"internal/redelivery":  list("internal/kafka"),
 			"internal/schema":      list("internal/httpapi/rest internal/kafka internal/redelivery/unavailable internal/security/oauthtoken schema/data"),
 			"internal/security":    list("internal/redelivery"),
@@ -65,7 +66,7 @@ func repositoryRules() Rules {
 			// Programs combine components.
 			"internal/testing/apporacle": list("schema/rows streams internal/kafka internal/testing/testkit"),
 
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/dbcopy internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/dbcopy internal/logcopy internal/mirror internal/query internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),

@@ -25,6 +25,7 @@ func components() map[string]string {
 		"demo":       commands + "demo",
 		"mirror":     commands + "mirror",
 		"new":        commands + "newapp",
+		"query":      commands + "sql",
 		"registry":   commands + "registry",
 		"streams":    commands + "streams",
 		"http":       connectors + "internal/httpsink",

@@ -108,6 +108,12 @@ func otherSuites() []suite {
 		}},
 		{dir: "mongodb/streams", part: part{needs: "mongodb"}},
 		{dir: "pvuv", part: part{builds: "examples/pv-uv", needs: "browser"}},
+		{dir: "query", part: part{components: "query", needs: "duckdb"}, parts: []part{
+			{name: "answers", run: "^TestAnswersEqualDuckDBs$", seeds: 200, perUnit: 100},
+			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true},
+			{name: "pv-uv", run: "PVUV$", builds: "examples/pv-uv", needs: "access_log", fullOnly: true},
+			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
+		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
 		{dir: "scenarios", part: part{needs: "kafka", fullOnly: true}},
 	}

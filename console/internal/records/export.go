@@ -1,7 +1,6 @@
 package records
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -11,7 +10,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -79,8 +77,8 @@ func (t *topic) csvWriter(ctx context.Context, w io.Writer) writeFunc {
 		}
 		return rows.WriteAll([][]string{{
 			strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10), r.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"),
-			defuse(printable(t.decoder.text(ctx, schemajson.Key(r)))), defuse(printable(t.decoder.text(ctx, schemajson.Value(r)))),
-			defuse(strings.Join(headers, "\n")),
+			readable.DefuseFormulas(printable(t.decoder.text(ctx, schemajson.Key(r)))), readable.DefuseFormulas(printable(t.decoder.text(ctx, schemajson.Value(r)))),
+			readable.DefuseFormulas(strings.Join(headers, "\n")),
 		}})
 	}
 }
@@ -90,19 +88,4 @@ func printable(b []byte) string {
 		return string(b)
 	}
 	return "base64:" + base64.StdEncoding.EncodeToString(b)
-}
-
-// defuse puts an apostrophe before each character that could begin a formula in a spreadsheet. That is not only the first one:
-// where the list separator is a semicolon or a tab, a spreadsheet splits our cells there, and at their line breaks.
-func defuse(cell string) string {
-	var out bytes.Buffer
-	atStart := true
-	for _, r := range cell {
-		if atStart && strings.ContainsRune("=+-@＝＋－＠", r) {
-			out.WriteByte('\'')
-		}
-		out.WriteRune(r)
-		atStart = strings.ContainsRune(";\t\r\n", r) || atStart && (r == '"' || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
-	}
-	return out.String()
 }

@@ -42,3 +42,18 @@ func Escape(text string) string {
 func isLayoutControl(r rune) bool {
 	return unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp) || r >= 0x206a && r <= 0x206f || r >= 0xfff9 && r <= 0xfffb
 }
+
+// DefuseFormulas puts an apostrophe before each character that could begin a formula in a spreadsheet. That is not only the first one:
+// where the list separator is a semicolon or a tab, a spreadsheet splits our cells there, and at their line breaks.
+func DefuseFormulas(cell string) string {
+	var out strings.Builder
+	atStart := true
+	for _, r := range cell {
+		if atStart && strings.ContainsRune("=+-@＝＋－＠", r) {
+			out.WriteByte('\'')
+		}
+		out.WriteRune(r)
+		atStart = strings.ContainsRune(";\t\r\n", r) || atStart && (r == '"' || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
+	}
+	return out.String()
+}

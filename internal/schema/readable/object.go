@@ -66,3 +66,14 @@ func (o *Object) Member(name string) []byte {
 	}
 	return nil
 }
+
+// Members calls visit for the members of the object that was scanned, unless it came with a schema. It reports whether it did.
+func (o *Object) Members(visit func(name, value []byte)) bool {
+	if o.schema != nil {
+		return false
+	}
+	for _, m := range o.members {
+		visit(m.name, m.value)
+	}
+	return true
+}

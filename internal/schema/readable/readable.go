@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -40,8 +41,9 @@ type Value struct {
 	Origin string
 	Window *Window // of a windowed key; the other fields then describe the key within it
 
-	schema *data.Schema // of Text, or nil
-	key    *Value       // see [Value.SetKey]
+	schema  *data.Schema // of Text, or nil
+	key     *Value       // see [Value.SetKey]
+	wasJSON bool         // its schema is one of JSON Schema
 }
 
 // Reader reads keys and values. It is safe for concurrent use. The zero value has no registry.
@@ -117,7 +119,8 @@ func (r *Reader) read(ctx context.Context, p schemajson.Part) (Value, error) {
 	if err != nil {
 		return r.plain(p.Data), err
 	}
-	return Value{Kind: JSON, Text: appendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data), Origin: "schema", schema: v.Schema}, nil
+	_, wasJSON := v.Data.(json.RawMessage)
+	return Value{Kind: JSON, Text: appendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data), Origin: "schema", schema: v.Schema, wasJSON: wasJSON}, nil
 }
 
 // plain reads data that names no schema of a registry.

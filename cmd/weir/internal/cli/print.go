@@ -41,7 +41,7 @@ func table(rows [][]string) string {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], displayWidth(Escape(cell)))
+			widths[i] = max(widths[i], DisplayWidth(Escape(cell)))
 		}
 	}
 	var out strings.Builder
@@ -50,7 +50,7 @@ func table(rows [][]string) string {
 			cell = Escape(cell)
 			out.WriteString(cell)
 			if i < len(row)-1 {
-				out.WriteString(strings.Repeat(" ", widths[i]-displayWidth(cell)+2))
+				out.WriteString(strings.Repeat(" ", widths[i]-DisplayWidth(cell)+2))
 			}
 		}
 		out.WriteByte('\n')
@@ -58,8 +58,8 @@ func table(rows [][]string) string {
 	return out.String()
 }
 
-// displayWidth returns the columns that text takes in a terminal.
-func displayWidth(text string) (n int) {
+// DisplayWidth returns the columns that text takes in a terminal.
+func DisplayWidth(text string) (n int) {
 	for _, r := range text {
 		switch kind := width.LookupRune(r).Kind(); {
 		case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):

@@ -14,6 +14,7 @@ const allPages = [
   { name: "topics", label: "Topics" },
   { name: "groups", label: "Groups" },
   { name: "stores", label: "Stores" },
+  { name: "sql", label: "SQL" },
   { name: "connectors", label: "Connectors", service: "connect" },
   { name: "copies", label: "Copies" },
   { name: "schemas", label: "Schemas", service: "registry" },

@@ -1,0 +1,221 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/internal/query/cell"
+	"github.com/weirstream/weir/internal/query/exact"
+	"github.com/weirstream/weir/internal/query/function"
+	"github.com/weirstream/weir/internal/query/sqlite"
+	"github.com/weirstream/weir/internal/query/table"
+)
+
+// runner answers a SELECT.
+//
+// It learns the tables from SQLite's errors, and begins with the columns of their samples. If the records then show that a column has
+// another type, or that * has more columns, it runs the statement again on the same offsets.
+type runner struct {
+	Options
+	catalog   *table.Catalog
+	statement *statement
+	numbers   *exact.Numbers
+	now       time.Time
+
+	tables     []*table.Table
+	hasEnds    bool
+	discovered map[*table.Table]bool // all its records were read; true if there are any
+	warnings   []string
+}
+
+// maxRuns is never reached by a statement whose rows do not depend on chance.
+const maxRuns = 8
+
+var errRunAgain = errors.New("run again")
+
+func (r *runner) say(format string, args ...any) {
+	if r.Say != nil {
+		r.Say(fmt.Sprintf(format, args...))
+	}
+}
+
+func (r *runner) answer(ctx context.Context) (*Result, error) {
+	for runs := 0; runs < maxRuns; {
+		a, err := r.prepare(ctx)
+		if mistake, ok := errors.AsType[*sqlite.Error](err); ok {
+			if err = r.resolve(ctx, mistake); err == nil {
+				continue
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		result, err := r.run(ctx, a)
+		if a.close(); !errors.Is(err, errRunAgain) {
+			return result, err
+		}
+		runs++
+	}
+	return nil, fmt.Errorf("the types of the columns have changed in each of %d runs; use weir export", maxRuns)
+}
+
+// attempt is a statement that is prepared with the columns that are known so far.
+type attempt struct {
+	conn      *sqlite.Conn
+	statement *sqlite.Statement
+	tables    []*sqlite.Table // like those of the runner
+}
+
+func (a *attempt) close() {
+	if a.statement != nil {
+		a.statement.Close()
+	}
+	a.conn.Close()
+}
+
+func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
+	text, err := r.statement.withExactNumbers(r.numbers)
+	if err != nil {
+		return nil, err
+	}
+	a := &attempt{}
+	a.conn, err = sqlite.Open(sqlite.Options{
+		Memory: r.Limits.Memory / sqliteShare, Disk: r.catalog.Disk, Numbers: r.numbers, Functions: function.All(r.now), Interrupted: ctx.Err,
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range r.tables {
+		declared := &sqlite.Table{Schema: t.Schema, Name: t.Name, Columns: columnsOf(t)}
+		if a.tables = append(a.tables, declared); err == nil {
+			err = a.conn.AddTable(declared)
+		}
+	}
+	if err == nil {
+		a.statement, err = a.conn.Prepare(text)
+	}
+	if err != nil {
+		a.close()
+		return nil, err
+	}
+	return a, nil
+}
+
+func columnsOf(t *table.Table) (columns []sqlite.Column) {
+	for i, names := range t.Names() {
+		columns = append(columns, sqlite.Column{Names: names, Type: t.Type(i), Narrows: t.Narrows(i), FewValues: i == table.Partition})
+	}
+	return columns
+}
+
+func (r *runner) fixEnds(ctx context.Context) error {
+	if r.hasEnds {
+		return nil
+	}
+	r.hasEnds = true
+	return r.catalog.FixEnds(ctx, r.tables, r.Ends)
+}
+
+var errEnoughRows = errors.New("enough rows")
+
+func (r *runner) run(ctx context.Context, a *attempt) (*Result, error) {
+	if err := r.fixEnds(ctx); err != nil {
+		return nil, err
+	}
+	result := &Result{Columns: a.statement.Columns(), rows: r.catalog.Disk.NewSpool()}
+	err := r.execute(ctx, a, func(row []cell.Cell) error {
+		if result.Truncated = r.MaxRows > 0 && result.Count == r.MaxRows; result.Truncated {
+			return errEnoughRows
+		}
+		return result.add(row)
+	})
+	if errors.Is(err, errEnoughRows) {
+		err = nil
+	}
+	// An error too may come from a column whose type was not known.
+	if why := r.whyRunAgain(a); why != "" && ctx.Err() == nil && !errors.Is(err, table.ErrUndecodable) {
+		if slices.ContainsFunc(r.tables, (*table.Table).IsLarge) {
+			r.say("%s, so the query runs again", why)
+		}
+		err = errRunAgain
+	}
+	if err != nil {
+		result.Close()
+		return nil, err
+	}
+	result.Warnings = slices.Concat(r.warnings, r.columnWarnings(a), r.catalog.Warnings())
+	return result, nil
+}
+
+func (r *runner) execute(ctx context.Context, a *attempt, visit func([]cell.Cell) error) error {
+	references := 0
+	for _, declared := range a.tables {
+		references += declared.References
+	}
+	for i, declared := range a.tables {
+		scanner := r.tables[i].NewScanner(declared.Used, references > 1)
+		defer scanner.Close()
+		declared.Scan = func(conditions []sqlite.Condition) sqlite.Rows {
+			bounds := table.Everything()
+			for _, c := range conditions {
+				bounds.Narrow(c.Column, c.Value, c.Lower, c.Upper)
+			}
+			return scanner.Scan(ctx, bounds)
+		}
+	}
+	return a.statement.Each(visit)
+}
+
+// whyRunAgain returns what a run has found that makes its result wrong, or "".
+func (r *runner) whyRunAgain(a *attempt) (why string) {
+	if r.numbers.Separate() {
+		why = "some numbers differ only after 15 digits"
+	}
+	for i, before := range a.tables {
+		now := columnsOf(r.tables[i])
+		takesAll := r.statement.mentions("natural") || r.statement.mentions("*") && usesAll(before)
+		for j, column := range now {
+			switch isNew, name := j >= len(before.Columns), r.tables[i].Columns()[j].Name; {
+			case isNew && (takesAll || r.statement.mentions(name)), !isNew && takesAll && !slices.Equal(column.Names, before.Columns[j].Names):
+				return fmt.Sprintf("later records of %s have the column %s", r.tables[i], name)
+			case !isNew && before.Used[j] && column.Type != before.Columns[j].Type:
+				return fmt.Sprintf("later records of %s have another type in %s", r.tables[i], name)
+			}
+		}
+	}
+	return why
+}
+
+func usesAll(t *sqlite.Table) bool {
+	for i, column := range t.Columns {
+		if column.Names != nil && !t.Used[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// columnWarnings names the columns in use that may not mean what the user thinks.
+func (r *runner) columnWarnings(a *attempt) (warnings []string) {
+	for i, declared := range a.tables {
+		t := r.tables[i]
+		for j, c := range t.Columns() {
+			if j >= len(declared.Columns) || j < table.FirstField || !r.statement.mentions(c.Name) {
+				continue
+			}
+			if name := declared.Columns[j].Names[0]; !strings.EqualFold(name, c.Name) && !r.statement.mentions(name) {
+				warnings = append(warnings, fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, name))
+			} else if c.HasNumberText && declared.Used[j] && !r.statement.mentions("decimal") && !r.statement.mentions("cast") {
+				warnings = append(warnings, fmt.Sprintf("%s of %s has numbers in strings, which compare and sort as text; decimal(%[1]s) is their value", name, t))
+			}
+		}
+		if t.HasMoreFields() && usesAll(declared) {
+			warnings = append(warnings, fmt.Sprintf("%s has more than %d fields; * has the others only in the column value", t, table.MaxFields))
+		}
+	}
+	return warnings
+}
