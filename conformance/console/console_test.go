@@ -79,6 +79,7 @@ func use(t *testing.T, b *browser.Browser, at *site) {
 		{"inspect a mirror", session.inspectMirror},
 		{"inspect the backups", session.inspectBackups},
 		{"inspect the copies", session.inspectCopies},
+		{"ask with SQL", session.askWithSQL},
 		{"see every page", session.seePages},
 	} {
 		t.Run(step.name, func(t *testing.T) {

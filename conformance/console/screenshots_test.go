@@ -15,7 +15,7 @@ import (
 
 // The pages of every console, and those that show a part of the demo.
 const (
-	listPages = "/,/apps,/why,/topics,/groups,/stores,/connectors,/copies,/schemas,/delays,/dead-letters,/mirrors,/backups,/cluster,/cluster/1"
+	listPages = "/,/apps,/why,/topics,/groups,/stores,/sql,/connectors,/copies,/schemas,/delays,/dead-letters,/mirrors,/backups,/cluster,/cluster/1"
 	demoPages = "/apps/pv-uv,/why/pv-uv,/topics/signups,/groups/archive,/stores/pv-uv/per-minute,/connectors/stats-sink,/schemas/signups-value"
 )
 

@@ -71,22 +71,24 @@ func startBilling(t *testing.T, s *site) {
 	})
 }
 
-// differences counts the rows of the output topic and of three stores that are not those of SQL over the input.
+// differences counts the rows of the output topic and of two stores that are not those of SQL over the input.
 const differences = `
 	with sums as (select key, sum(cents) as value from orders group by key),
 		minutes as (select key, date_trunc('minute', timestamp) as start, count(*) as value from orders group by 1, 2)
 	select (select count(*) from sums a full join latest.totals b using (key) where a.value is not b.value)
 		+ (select count(*) from sums a full join billing.sums b using (key) where a.value is not b.value)
 		+ (select count(*) from minutes a full join billing.minutes b on a.key = b.key and b.window_start = a.start where a.value is not b.value)
-		+ (select count(*) from (select 1 from (select country as key, 1 as n from orders union all select key, -value from billing."by-country"
-			union all select key, -1 from unread."billing-countries-repartition") group by key having sum(n) <> 0)) as wrong,
-		(select count(*) > 0 from sums) as some`
+		as wrong, (select count(*) > 0 from sums) as some`
+
+// differencesByCountry is for the store behind a repartition.
+const differencesByCountry = `select key from (select country as key, 1 as n from orders union all select key, -value from billing."by-country"
+	union all select key, -1 from unread."billing-countries-repartition") group by key having sum(n) <> 0`
 
 func TestRunningAppEqualsSQL(t *testing.T) {
 	s := startSite(t, true)
 	startBilling(t, s)
 	for i := range testkit.Size(10, 100) {
-		if got := s.sql(t, differences, "--cut", "--app", "billing")[0]; got != "some:1 wrong:0" {
+		if got := s.sql(t, differences+";"+differencesByCountry, "--cut", "--app", "billing"); got[0] != "some:1 wrong:0" || got[1] != "" {
 			t.Fatalf("query %d: %s", i, got)
 		}
 	}

@@ -46,6 +46,9 @@ func randomRow(random *rand.Rand, version int) row {
 	if random.IntN(3) > 0 { // most differ only in their last digits
 		micros.Add(micros, new(big.Int).Mul(big.NewInt(random.Int64N(5)-2), new(big.Int).Exp(big.NewInt(10), big.NewInt(27), nil)))
 	}
+	if random.IntN(8) == 0 { // an integer that no float holds
+		micros.Mul(big.NewInt(1<<53+random.Int64N(3)), big.NewInt(1e6))
+	}
 	r := row{
 		n:     []int64{0, 1, 100, 1 << 53, math.MaxInt64 - 4, math.MinInt64}[random.IntN(6)] + random.Int64N(4),
 		cents: maybe(random, random.Int64N(40_000)-10_000), micros: micros, ratio: float64(random.IntN(200)-50) / 8,

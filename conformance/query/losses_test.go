@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/query"
 	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/internal/query/committed"
@@ -101,6 +102,15 @@ func testLosses(t *testing.T, s *site) {
 		})
 		if !errors.Is(err, committed.ErrDeleted) {
 			t.Error(err)
+		}
+	})
+	t.Run("retention-before-a-lookup", func(t *testing.T) {
+		name := create(t, "delete")
+		_, err := kafka.Check(kadm.NewClient(s.client).DeleteRecords(t.Context(), kadm.Offsets{name: {0: {Topic: name, At: 1}}}))
+		must(t, err)
+		reader := committed.Reader{Client: s.client, Log: committed.Log{Partition: logcopy.Partition{Topic: name}, End: 3}}
+		if from, err := reader.Seek(t.Context(), 0, 1); from != 0 || err != nil {
+			t.Errorf("the deleted record is skipped: %d, %v", from, err)
 		}
 	})
 	t.Run("later-writes", func(t *testing.T) {

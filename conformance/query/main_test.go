@@ -49,7 +49,11 @@ func startSite(t *testing.T, isWeir bool) *site {
 	if isWeir {
 		s.addr = rig.StartWeir(t, eagerCleaner...).Addr()
 	} else {
-		s.addr = rig.StartKafkaCluster(t, 1, func(c *rig.MultiBroker) { c.Nodes[0].Set(eagerCleaner...) }).Addrs()[0]
+		s.addr = rig.StartKafkaCluster(t, 1, func(c *rig.MultiBroker) {
+			c.Nodes[0].Set(eagerCleaner...)
+			c.Nodes[0].Set("default.replication.factor=1", "min.insync.replicas=1", "offsets.topic.replication.factor=1",
+				"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")
+		}).Addrs()[0]
 	}
 	server := httptest.NewServer(registrytest.New())
 	t.Cleanup(server.Close)

@@ -320,7 +320,8 @@ func randomQuery(random *rand.Rand) string {
 		return "select " + randomAggregates(random, "l") + " from " + left + where
 	case 3:
 		return "select " + randomGroup(random, "l") + " as g, " + randomAggregates(random, "l") + " from " + left + where + " group by 1" +
-			pick(random, "", " having sum(l.amount) > 100", " having sum(l.wide) < 0")
+			pick(random, "", " having sum(l.amount) > 100", " having sum(l.wide) < 0", " having max(l.seen) >= '2026-10-25 17:30:00'",
+				" having date_trunc('hour', min(l.seen)) = '2026-10-25T00:00:00Z'")
 	case 4:
 		return "select " + randomAggregates(random, "l") + " from " + left + where + pick(random, " and ", " and not ") +
 			"exists (select 1 from " + right + " where " + on + " and " + randomCondition(random, "r", 1) + ")"

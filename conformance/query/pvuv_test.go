@@ -23,7 +23,7 @@ func TestGuideGivesTheFiguresOfPVUV(t *testing.T) {
 	must(t, err)
 	s := startSite(t, true)
 	rig.CreateTopic(t, s.client, "access", 3, nil)
-	_, _, err = s.weir(t.Context(), string(log), "produce", "access")
+	_, _, err = s.weir(t.Context(), string(log), "produce", "access", "--value-schema", "none")
 	must(t, err)
 	got := s.sql(t, string(regexp.MustCompile(`(?s)with views as.*?order by minute, page`).Find(guide)))[0]
 

@@ -68,6 +68,7 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 		"broker":                        light + "streams connect registry",
 		"github.com/cockroachdb/pebble": light + "broker connect registry",
 		"modernc.org/sqlite":            light + "broker streams registry connect/connectors/mysql",
+		"internal/query":                light + "broker streams connect registry weirtest",
 		"github.com/minio/minio-go":     light + "broker streams connect",
 	} {
 		packages, _ := linking(t, heavy)

@@ -33,6 +33,9 @@ func (r *runner) resolve(ctx context.Context, mistake *sqlite.Error) error {
 	} else if strings.HasSuffix(mistake.Text, "syntax error") {
 		hint = r.quotingHint()
 	}
+	if s := r.statement; hint == "" && (s.mentions("interval") || s.mentions("now")) {
+		hint = "ago('1h') is the time an hour before the query"
+	}
 	return fmt.Errorf("%s%s", strings.TrimSuffix(mistake.Text+"; "+hint, "; "), locate(r.statement.text, mistake))
 }
 

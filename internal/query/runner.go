@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/query/cell"
@@ -67,6 +66,7 @@ func (r *runner) answer(ctx context.Context) (*Result, error) {
 type attempt struct {
 	conn      *sqlite.Conn
 	statement *sqlite.Statement
+	columns   []string
 	tables    []*sqlite.Table // like those of the runner
 }
 
@@ -78,13 +78,13 @@ func (a *attempt) close() {
 }
 
 func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
-	text, err := r.statement.withExactNumbers(r.numbers)
+	text, err := r.statement.rewrite(r.numbers, slices.ContainsFunc(r.tables, hasDecimals))
 	if err != nil {
 		return nil, err
 	}
-	a := &attempt{}
+	a, memory := &attempt{}, r.Limits.Memory/sqliteShare
 	a.conn, err = sqlite.Open(sqlite.Options{
-		Memory: r.Limits.Memory / sqliteShare, Disk: r.catalog.Disk, Numbers: r.numbers, Functions: function.All(r.now), Interrupted: ctx.Err,
+		Memory: memory, Disk: r.catalog.Disk, Numbers: r.numbers, Functions: function.All(r.now, sqlite.MaxValueBytes(memory)), Interrupted: ctx.Err,
 	})
 	if err != nil {
 		return nil, err
@@ -95,6 +95,9 @@ func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
 			err = a.conn.AddTable(declared)
 		}
 	}
+	if err == nil { // as it was written, for the place of a mistake and the names of the result's columns
+		a.columns, err = a.conn.Check(r.statement.text)
+	}
 	if err == nil {
 		a.statement, err = a.conn.Prepare(text)
 	}
@@ -103,6 +106,10 @@ func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
 		return nil, err
 	}
 	return a, nil
+}
+
+func hasDecimals(t *table.Table) bool {
+	return slices.ContainsFunc(t.Columns(), func(c table.Column) bool { return c.Kinds.Has(cell.Decimal) })
 }
 
 func columnsOf(t *table.Table) (columns []sqlite.Column) {
@@ -126,7 +133,7 @@ func (r *runner) run(ctx context.Context, a *attempt) (*Result, error) {
 	if err := r.fixEnds(ctx); err != nil {
 		return nil, err
 	}
-	result := &Result{Columns: a.statement.Columns(), rows: r.catalog.Disk.NewSpool()}
+	result := &Result{Columns: a.columns, rows: r.catalog.Disk.NewSpool()}
 	err := r.execute(ctx, a, func(row []cell.Cell) error {
 		if result.Truncated = r.MaxRows > 0 && result.Count == r.MaxRows; result.Truncated {
 			return errEnoughRows
@@ -197,25 +204,4 @@ func usesAll(t *sqlite.Table) bool {
 		}
 	}
 	return true
-}
-
-// columnWarnings names the columns in use that may not mean what the user thinks.
-func (r *runner) columnWarnings(a *attempt) (warnings []string) {
-	for i, declared := range a.tables {
-		t := r.tables[i]
-		for j, c := range t.Columns() {
-			if j >= len(declared.Columns) || j < table.FirstField || !r.statement.mentions(c.Name) {
-				continue
-			}
-			if name := declared.Columns[j].Names[0]; !strings.EqualFold(name, c.Name) && !r.statement.mentions(name) {
-				warnings = append(warnings, fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, name))
-			} else if c.HasNumberText && declared.Used[j] && !r.statement.mentions("decimal") && !r.statement.mentions("cast") {
-				warnings = append(warnings, fmt.Sprintf("%s of %s has numbers in strings, which compare and sort as text; decimal(%[1]s) is their value", name, t))
-			}
-		}
-		if t.HasMoreFields() && usesAll(declared) {
-			warnings = append(warnings, fmt.Sprintf("%s has more than %d fields; * has the others only in the column value", t, table.MaxFields))
-		}
-	}
-	return warnings
 }

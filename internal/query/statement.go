@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/weirstream/weir/internal/query/cell"
-	"github.com/weirstream/weir/internal/query/exact"
 	"github.com/weirstream/weir/internal/query/sqlite"
 )
 
@@ -65,6 +62,20 @@ func Split(script string) (statements []string, rest string) {
 	return statements, ""
 }
 
+// OneLine returns a statement without its comments, and without line breaks between its tokens.
+func OneLine(statement string) string {
+	var line strings.Builder
+	end := 0
+	for _, t := range tokenize(statement) {
+		if t.start > end && line.Len() > 0 {
+			line.WriteByte(' ')
+		}
+		line.WriteString(t.text)
+		end = t.start + len(t.text)
+	}
+	return line.String()
+}
+
 // statement is one statement. Only SQLite parses it.
 type statement struct {
 	text   string
@@ -95,34 +106,20 @@ func parse(text string) (*statement, error) {
 		"rollback savepoint update vacuum"), s.verb()) {
 		return nil, fmt.Errorf("%s is refused; %w", strings.ToUpper(s.verb()), sqlite.ErrNotReadOnly)
 	}
-	return s, nil
+	return s, s.checkCasts()
 }
 
-func (s *statement) verb() string { return strings.ToLower(s.tokens[0].text) }
+// word returns a token in lower case, or "" beyond the statement's ends.
+func (s *statement) word(i int) string {
+	if i < 0 || i >= len(s.tokens) {
+		return ""
+	}
+	return strings.ToLower(s.tokens[i].text)
+}
+
+func (s *statement) verb() string { return s.word(0) }
 
 func (s *statement) mentions(name string) bool { return s.names[strings.ToLower(name)] }
-
-var plainNumber = regexp.MustCompile(`^\d*\.?\d+$`)
-
-// withExactNumbers returns the text, in which each number of more than 15 digits is the float that the same number in a record becomes.
-func (s *statement) withExactNumbers(numbers *exact.Numbers) (string, error) {
-	text := s.text
-	for _, t := range slices.Backward(s.tokens) {
-		if len(t.text) <= cell.ExactDigits || !plainNumber.MatchString(t.text) {
-			continue
-		}
-		n, err := numbers.Parse([]byte(t.text))
-		if err != nil {
-			return "", err
-		}
-		if nearest, _ := strconv.ParseFloat(t.text, 64); n.IsInt && strings.Contains(t.text, ".") && int64(nearest) != n.Int {
-			text = text[:t.start] + strconv.FormatInt(n.Int, 10) + text[t.start+len(t.text):]
-		} else if !n.IsInt && n.Float != nearest {
-			text = text[:t.start] + strconv.FormatFloat(n.Float, 'e', -1, 64) + text[t.start+len(t.text):]
-		}
-	}
-	return text, nil
-}
 
 // locate adds to an error of SQLite the line with the mistake, and a mark below it.
 func locate(text string, e *sqlite.Error) string {

@@ -118,15 +118,16 @@ type Type string
 
 // The types.
 const (
-	AnyType     Type = "any" // its values have several types, or are all null
-	BoolType    Type = "boolean"
-	IntegerType Type = "integer"
-	RealType    Type = "real"
-	NumberType  Type = "number" // like real, but its large integers stay integers
-	TextType    Type = "text"
-	TimeType    Type = "time"
-	JSONType    Type = "json"
-	BytesType   Type = "blob"
+	AnyType        Type = "any" // its values have several types, or are all null
+	BoolType       Type = "boolean"
+	IntegerType    Type = "integer"
+	RealType       Type = "real"
+	NumberType     Type = "number" // like real, but its large integers stay integers
+	TextType       Type = "text"
+	TimeType       Type = "time"
+	TextOrTimeType Type = "text or time"
+	JSONType       Type = "json"
+	BytesType      Type = "blob"
 )
 
 // Type returns the type that holds the kinds.
@@ -142,8 +143,10 @@ func (s Kinds) Type() Type {
 		return NumberType
 	case s.Only(Time):
 		return TimeType
-	case s.Only(Text, Time):
+	case s.Only(Text):
 		return TextType
+	case s.Only(Text, Time):
+		return TextOrTimeType
 	case s.Only(JSON):
 		return JSONType
 	case s.Only(Bytes):

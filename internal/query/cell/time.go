@@ -83,16 +83,17 @@ func (s *timeScanner) clock() time.Duration {
 
 // offset reads Z or ±HH[[:]MM].
 func (s *timeScanner) offset() (d time.Duration, found bool) {
-	sign := time.Duration(1)
-	if s.skip('-') {
-		sign = -1
-	} else if !s.skip('+') {
+	isWest := s.skip('-')
+	if !isWest && !s.skip('+') {
 		return 0, s.skip('Z')
 	}
 	if d = time.Duration(s.number(2, 23)) * time.Hour; s.skip(':') || s.hasDigit() {
 		d += time.Duration(s.number(2, 59)) * time.Minute
 	}
-	return sign * d, true
+	if isWest {
+		d = -d
+	}
+	return d, true
 }
 
 func parseISO(text []byte) (t time.Time, hasOffset, ok bool) {
@@ -116,4 +117,41 @@ func parseISO(text []byte) (t time.Time, hasOffset, ok bool) {
 		t = t.Add(-offset)
 	}
 	return t, hasOffset, !s.failed && len(s.rest) == 0
+}
+
+// CompareText compares the texts that are times as those, and others by their bytes. To be consistent, it compares a time with other text as
+// if it were written in UTC with a space.
+func CompareText(a, b []byte) int {
+	if AreAlike(a, b) {
+		return bytes.Compare(a, b)
+	}
+	var bufferA, bufferB [40]byte
+	return bytes.Compare(normalize(bufferA[:0], a), normalize(bufferB[:0], b))
+}
+
+// AreAlike reports whether two times are written in the same way and with the same offset, so that their bytes are in their order.
+func AreAlike(a, b []byte) bool {
+	const date = len(time.DateOnly)
+	if len(a) != len(b) || !LooksLikeTime(a) || !LooksLikeTime(b) {
+		return false
+	}
+	inOffset := false
+	for i := date; i < len(a); i++ {
+		isDigit := a[i]-'0' <= 9 && b[i]-'0' <= 9
+		if inOffset = inOffset || a[i] == '+' || a[i] == '-'; a[i] != b[i] && (inOffset || !isDigit) {
+			return false
+		}
+	}
+	return true
+}
+
+func normalize(buffer, text []byte) []byte {
+	if !LooksLikeTime(text) {
+		return text
+	}
+	t, _, ok := parseISO(text)
+	if !ok {
+		return text
+	}
+	return t.AppendFormat(buffer, time.DateTime+".000000000")
 }

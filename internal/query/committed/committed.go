@@ -62,19 +62,20 @@ type Reader struct {
 
 // fetch returns the batches at an offset. There are none only if the log has none from there up to to.
 func (r *Reader) fetch(ctx context.Context, at, to int64, committed bool, maxBytes int32) (result *kmsg.FetchResponseTopicPartition, err error) {
+	var gone error // which no retry brings back
 	err = kafka.Retry(ctx, retryTimeout, func() error {
-		if result, err = r.fetchOnce(ctx, at, to, committed, maxBytes); err == nil || errors.Is(err, kerr.OffsetOutOfRange) {
-			return err
+		switch result, err = r.fetchOnce(ctx, at, to, committed, maxBytes); {
+		case errors.Is(err, kerr.OffsetOutOfRange):
+			gone = fmt.Errorf("%w at offset %d since the query began; run it again, or leave out the oldest with a condition on timestamp", ErrDeleted, at)
+		case err != nil:
+			gone = r.findLeader(ctx)
 		}
-		if gone := r.findLeader(ctx); gone != nil {
-			return gone
+		if gone != nil {
+			return nil
 		}
 		return err
 	})
-	switch {
-	case errors.Is(err, kerr.OffsetOutOfRange):
-		return nil, fmt.Errorf("%s: %w at offset %d since the query began; run it again, or leave out the oldest with a condition on timestamp", r.Log, ErrDeleted, at)
-	case err != nil:
+	if err = cmp.Or(gone, err); err != nil {
 		return nil, fmt.Errorf("read %s: %w", r.Log, err)
 	}
 	return result, nil
@@ -220,10 +221,23 @@ func (r *Reader) readMarkers(ctx context.Context, from int64) (map[int64][]marke
 	})
 }
 
-// OffsetAt returns the offset before which all records have an earlier timestamp. Later ones may have any.
-func (r *Reader) OffsetAt(ctx context.Context, ms int64) (offset int64, err error) {
+// Seek returns the offset up to which all records from an offset on have a timestamp before ms. Later ones may have any.
+func (r *Reader) Seek(ctx context.Context, from, ms int64) (int64, error) {
+	const logStart = -2
+	first, err := r.listOffset(ctx, ms)
+	if err != nil || first <= from {
+		return from, err
+	}
+	start, err := r.listOffset(ctx, logStart)
+	if first <= start { // those before it may have had such a timestamp too, so their fetch must fail
+		return from, err
+	}
+	return first, err
+}
+
+func (r *Reader) listOffset(ctx context.Context, timestamp int64) (offset int64, err error) {
 	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.Timestamp = r.Log.Index, max(ms, 0)
+	p.Partition, p.Timestamp = r.Log.Index, timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.Log.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 	err = kafka.Retry(ctx, retryTimeout, func() error {

@@ -67,7 +67,7 @@ func isShort(f float64) bool {
 // Parse returns the number for digits with an optional minus sign and point.
 func (n *Numbers) Parse(text []byte) (Number, error) {
 	f, err := strconv.ParseFloat(string(text), 64)
-	if err != nil {
+	if err != nil || math.Abs(f) > 1e300 || math.Abs(f) < 1e-300 && countDigits(text) > 0 { // it may need the floats beside its own
 		return Number{}, fmt.Errorf("the number %.40s is beyond SQLite's range", text)
 	}
 	if countDigits(text) <= cell.ExactDigits && math.Abs(f) < 1e15 {

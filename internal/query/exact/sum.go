@@ -2,6 +2,7 @@ package exact
 
 import (
 	"math"
+	"strconv"
 
 	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/schema/data"
@@ -34,7 +35,11 @@ func (s *Sum) Add(n *Numbers, x Number, sign int) {
 			return
 		}
 	}
-	if digits, found := n.Digits(x.Float); found {
+	digits, isExact := n.Digits(x.Float)
+	if size := math.Abs(x.Float); !isExact && 1e-100 < size && size < 1 && isShort(x.Float) { // it has many zeros after its point
+		digits, isExact = strconv.FormatFloat(x.Float, 'f', -1, 64), true
+	}
+	if isExact {
 		d, _ := data.ParseDecimal(digits)
 		s.long = s.long.Add(d.Mul(data.NewDecimal(int64(sign), 0)))
 		return

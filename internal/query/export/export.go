@@ -93,7 +93,7 @@ type orderedGroup struct {
 // Fields implements [parquet.Node].
 func (g orderedGroup) Fields() []parquet.Field { return g.fields }
 
-func newWriter(w io.Writer, columns []*column) *parquet.Writer {
+func newWriter(w io.Writer, columns []*column) *parquet.GenericWriter[any] {
 	root := orderedGroup{Group: parquet.Group{}}
 	options := []parquet.WriterOption{
 		parquet.Compression(&parquet.Zstd), parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain), parquet.PageBufferSize(64 << 10),
@@ -106,10 +106,10 @@ func newWriter(w io.Writer, columns []*column) *parquet.Writer {
 			options = append(options, parquet.SkipPageBounds(c.name))
 		}
 	}
-	return parquet.NewWriter(w, append(options, parquet.NewSchema("record", root))...)
+	return parquet.NewGenericWriter[any](w, append(options, parquet.NewSchema("record", root))...)
 }
 
-func writeRows(w *parquet.Writer, columns []*column, rows *table.Rows, cells []cell.Cell) (count int64, err error) {
+func writeRows(w *parquet.GenericWriter[any], columns []*column, rows *table.Rows, cells []cell.Cell) (count int64, err error) {
 	batch := []parquet.Row{make(parquet.Row, len(columns))}
 	for size := 0; ; count++ {
 		if _, err := rows.Next(cells); errors.Is(err, io.EOF) {

@@ -155,6 +155,8 @@ func (c *column) chooseType(t *table.Table, e *extent) (why string) {
 				return parquet.Int64Value(int64(d / unit))
 			}
 		}
+	case t.Type(c.index) == cell.TextOrTimeType && source.Schema == nil && c.index >= table.FirstField:
+		return "only some of its values are times"
 	case t.Type(c.index) == cell.AnyType && kinds&^cell.Set(cell.Null, cell.Unknown) != 0:
 		return "its values have several types"
 	}
@@ -163,7 +165,6 @@ func (c *column) chooseType(t *table.Table, e *extent) (why string) {
 
 func (c *column) chooseNumber(source table.Column, kinds cell.Kinds, e *extent) (why string) {
 	isDecimal := source.Schema != nil && retype.IsDecimal(source.Schema)
-	// A schema of JSON has only one type for all numbers, so their digits may be more than a float's.
 	fitsFloat := kinds.Only(cell.Int, cell.Float)
 	switch c.isUnbounded = e.hasNaN; {
 	case c.index == table.Partition, hasOnly(source, data.Int8, data.Int16, data.Int32) && kinds.Only(cell.Int):

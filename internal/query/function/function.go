@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
-	"strconv"
 	"time"
 
 	"github.com/weirstream/weir/internal/query/cell"
@@ -24,15 +23,16 @@ type Function struct {
 // state is what the functions of one query share.
 type state struct {
 	now      time.Time
+	maxBytes int64
 	zones    map[string]*time.Location
-	patterns map[string]*regexp.Regexp
+	patterns map[string]pattern
 	layouts  map[string]string
 	buffer   []byte
 }
 
-// All returns the functions for a query that has started at a time. They are not safe for concurrent use.
-func All(now time.Time) []Function {
-	s := &state{now: now, zones: map[string]*time.Location{}, patterns: map[string]*regexp.Regexp{}, layouts: map[string]string{}}
+// All returns the functions for a query that has started at a time, and whose values have at most maxBytes. They are not safe for concurrent use.
+func All(now time.Time, maxBytes int64) []Function {
+	s := &state{now: now, maxBytes: maxBytes, zones: map[string]*time.Location{}, patterns: map[string]pattern{}, layouts: map[string]string{}}
 	return []Function{
 		{"ago", 1, 1, s.ago},
 		{"date_trunc", 2, 3, s.truncate},
@@ -40,12 +40,19 @@ func All(now time.Time) []Function {
 		{"regexp", 2, 2, s.matches},
 		{"regexp_extract", 2, 3, s.extract},
 		{"strptime", 2, 2, s.parseTime},
+		{"to_time", 1, 1, s.toTime},
+
+		{"instr", 2, 2, s.find},
+		{"replace", 3, 3, s.replace},
+		{"trim", 2, 2, trimmer(bytes.Trim)},
+		{"ltrim", 2, 2, trimmer(bytes.TrimLeft)},
+		{"rtrim", 2, 2, trimmer(bytes.TrimRight)},
 	}
 }
 
 // cached returns the value for a key, and keeps it for the next row. A key may come from the rows, so only a few are kept.
 func cached[T any](cache map[string]T, key []byte, load func(string) (T, error)) (value T, err error) {
-	const maxEntries, maxKeyBytes = 64, 4096
+	const maxEntries, maxKeyBytes = 32, 4096
 	value, found := cache[string(key)]
 	switch {
 	case found:
@@ -73,32 +80,4 @@ func Decimal(text []byte) (cell.Cell, error) {
 		kind = cell.Decimal
 	}
 	return cell.Cell{Kind: kind, Text: text}, nil
-}
-
-// matches is what SQLite calls for text REGEXP pattern.
-func (s *state) matches(arguments []cell.Cell) (cell.Cell, error) {
-	pattern, err := cached(s.patterns, arguments[0].Text, regexp.Compile)
-	if err != nil {
-		return cell.Cell{}, err
-	}
-	s.buffer = strconv.AppendBool(s.buffer[:0], pattern.Match(arguments[1].Text))
-	return cell.Cell{Kind: cell.Bool, Text: s.buffer}, nil
-}
-
-// extract returns a group of the first match, by default all of it. It returns null without a match.
-func (s *state) extract(arguments []cell.Cell) (cell.Cell, error) {
-	pattern, err := cached(s.patterns, arguments[1].Text, regexp.Compile)
-	if err != nil {
-		return cell.Cell{}, err
-	}
-	group := 0
-	if len(arguments) > 2 {
-		if group, err = strconv.Atoi(string(arguments[2].Text)); err != nil || group < 0 || group > pattern.NumSubexp() {
-			return cell.Cell{}, fmt.Errorf("the pattern has no group %.20s", arguments[2].Text)
-		}
-	}
-	if found := pattern.FindSubmatchIndex(arguments[0].Text); found != nil && found[2*group] >= 0 {
-		return cell.Cell{Kind: cell.Text, Text: arguments[0].Text[found[2*group]:found[2*group+1]]}, nil
-	}
-	return cell.Cell{}, nil
 }

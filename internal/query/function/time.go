@@ -15,7 +15,7 @@ func ParseTime(text []byte) (time.Time, error) {
 	t, _, ok := cell.ParseTime(text)
 	if !ok {
 		return t, fmt.Errorf("%.40q is not a time; write one such as '2026-05-17', '2026-05-17 10:05' or '2026-05-17T10:05:00+02:00', "+
-			"or milliseconds since 1970", text)
+			"or milliseconds since 1970, which are seconds * 1000", text)
 	}
 	return t, nil
 }
@@ -41,8 +41,13 @@ func (s *state) ago(arguments []cell.Cell) (cell.Cell, error) {
 	return s.text(s.now.UTC().Truncate(time.Millisecond).AddDate(0, 0, -count).Add(-d), ""), nil
 }
 
-// truncate returns the start of a time's second, minute, hour, day, week, month, quarter or year. With a zone it has that zone's offset,
-// which tells apart the two hours that have the same name when summer time ends.
+func (s *state) toTime(arguments []cell.Cell) (cell.Cell, error) {
+	t, err := ParseTime(arguments[0].Text)
+	return s.text(t, ""), err
+}
+
+// truncate returns the start of a time's second, minute or hour, or the date on which its day, week, month, quarter or year starts. With a zone
+// a time has that zone's offset, which tells apart the two hours that have the same name when summer time ends.
 func (s *state) truncate(arguments []cell.Cell) (cell.Cell, error) {
 	if text := string(arguments[1].Text); text == cell.Infinity || text == cell.NegativeInfinity {
 		return arguments[1], nil
@@ -57,17 +62,23 @@ func (s *state) truncate(arguments []cell.Cell) (cell.Cell, error) {
 		if err != nil {
 			return cell.Cell{}, fmt.Errorf("%.40q is not a time zone such as 'Europe/Berlin'", arguments[2].Text)
 		}
-		t, suffix = t.In(zone), "-07:00"
+		if isDate := len(arguments[1].Text) == len(time.DateOnly); !isDate { // a date is the same in every zone
+			t, suffix = t.In(zone), "-07:00"
+		}
 	}
-	start, ok := startOf(strings.ToLower(string(arguments[0].Text)), t)
+	unit := strings.ToLower(string(arguments[0].Text))
+	if start, ok := startInDay(unit, t); ok {
+		return s.text(start, suffix), nil
+	}
+	start, ok := firstDay(unit, t)
 	if !ok {
 		return cell.Cell{}, fmt.Errorf("the first argument is %.40q; want second, minute, hour, day, week, month, quarter or year", arguments[0].Text)
 	}
-	return s.text(start, suffix), nil
+	s.buffer = start.AppendFormat(s.buffer[:0], time.DateOnly)
+	return cell.Cell{Kind: cell.Text, Text: s.buffer}, nil
 }
 
-func startOf(unit string, t time.Time) (time.Time, bool) {
-	year, month, day := t.Date()
+func startInDay(unit string, t time.Time) (time.Time, bool) {
 	_, minute, second := t.Clock()
 	t = t.Truncate(time.Second)
 	switch unit {
@@ -77,6 +88,13 @@ func startOf(unit string, t time.Time) (time.Time, bool) {
 		return t.Add(-time.Duration(second) * time.Second), true
 	case "hour":
 		return t.Add(-time.Duration(60*minute+second) * time.Second), true
+	}
+	return t, false
+}
+
+func firstDay(unit string, t time.Time) (time.Time, bool) {
+	year, month, day := t.Date()
+	switch unit {
 	case "day":
 	case "week": // from Monday
 		day -= (int(t.Weekday()) + 6) % 7
@@ -89,11 +107,7 @@ func startOf(unit string, t time.Time) (time.Time, bool) {
 	default:
 		return t, false
 	}
-	start := time.Date(year, month, day, 0, 0, 0, 0, t.Location())
-	if start.Hour() == 23 { // the zone has skipped this midnight
-		_, start = start.ZoneBounds()
-	}
-	return start, true
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC), true
 }
 
 var directive = regexp.MustCompile(`%.?|[A-SU-Ya-z0-9_]+`)

@@ -148,13 +148,17 @@ func Open(o Options) (*Conn, error) {
 	return c, nil
 }
 
+// MaxValueBytes returns the limit of a text or a blob in a connection with some memory.
+func MaxValueBytes(memory int64) int64 { return min(memory/8, 1<<30) }
+
 func (c *Conn) configure() error {
 	if c.db == 0 {
 		return ErrMemory
 	}
 	const stepsBetweenChecks = 2000
 	lib.Xsqlite3_progress_handler(c.tls, c.db, stepsBetweenChecks, callback(progress), 0)
-	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_LENGTH, int32(min(c.Memory/8, 1<<30)))
+	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_LENGTH, int32(MaxValueBytes(c.Memory)))
+	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000)
 	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_WORKER_THREADS, 0) // the callbacks know only this thread
 	return cmp.Or(
 		// Otherwise a misspelled column in double quotes would be a string.

@@ -14,8 +14,11 @@ import (
 	"github.com/weirstream/weir/internal/query/function"
 )
 
-// timeCollation compares texts as the times that they stand for, whatever their offsets and digits.
-const timeCollation = "time"
+// These collations compare texts as the times that they stand for, whatever their offsets and digits.
+const (
+	timeCollation       = "time"         // any other text is an error
+	TextOrTimeCollation = "text_or_time" // see [cell.CompareText]
+)
 
 // functionState is what the functions of a connection keep between calls.
 type functionState struct {
@@ -35,7 +38,8 @@ func (c *Conn) registerFunctions() error {
 	return cmp.Or(
 		c.check(lib.Xsqlite3_create_window_function(c.tls, c.db, c.cString("sum"), 1, flags, 0,
 			callback(addToSum), callback(finishSum), callback(returnSum), callback(removeFromSum), 0)),
-		c.check(lib.Xsqlite3_create_collation_v2(c.tls, c.db, c.cString(timeCollation), lib.SQLITE_UTF8, 0, callback(compareTimes), 0)))
+		c.check(lib.Xsqlite3_create_collation_v2(c.tls, c.db, c.cString(timeCollation), lib.SQLITE_UTF8, 0, callback(compareTimes), 0)),
+		c.check(lib.Xsqlite3_create_collation_v2(c.tls, c.db, c.cString(TextOrTimeCollation), lib.SQLITE_UTF8, 0, callback(compareTextsOrTimes), 0)))
 }
 
 func (c *Conn) failCall(call uintptr, err error) {
@@ -122,8 +126,11 @@ func finishSum(tls *libc.TLS, call uintptr) {
 
 func compareTimes(tls *libc.TLS, _ uintptr, sizeA int32, addressA uintptr, sizeB int32, addressB uintptr) int32 {
 	a, b := bytesAt(addressA, sizeA), bytesAt(addressB, sizeB)
-	if n := len(a); n == len(b) && n >= len("2006-01-02T15:04:05Z") && a[10] == 'T' && b[10] == 'T' && a[n-1] == 'Z' && b[n-1] == 'Z' {
+	if cell.AreAlike(a, b) {
 		return int32(bytes.Compare(a, b))
+	}
+	if len(a) == 0 || len(b) == 0 { // it is usual to ask whether a time is empty
+		return int32(cmp.Compare(len(a), len(b)))
 	}
 	timeA, errA := function.ParseTime(a)
 	timeB, errB := function.ParseTime(b)
@@ -131,4 +138,8 @@ func compareTimes(tls *libc.TLS, _ uintptr, sizeA int32, addressA uintptr, sizeB
 		connOf(tls).fail(err)
 	}
 	return int32(timeA.Compare(timeB))
+}
+
+func compareTextsOrTimes(_ *libc.TLS, _ uintptr, sizeA int32, a uintptr, sizeB int32, b uintptr) int32 {
+	return int32(cell.CompareText(bytesAt(a, sizeA), bytesAt(b, sizeB)))
 }

@@ -21,6 +21,19 @@ type Statement struct {
 // queryFlattener is the flag of the optimization that merges a view into the query that reads it.
 const queryFlattener = 1
 
+// Check compiles one statement, and returns the names of its result's columns.
+func (c *Conn) Check(text string) (columns []string, err error) {
+	s, err := c.compile(text, queryFlattener)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	for i := range lib.Xsqlite3_column_count(c.tls, s.address) {
+		columns = append(columns, libc.GoString(lib.Xsqlite3_column_name(c.tls, s.address, i)))
+	}
+	return columns, nil
+}
+
 // Prepare compiles one statement, and tells each table how it is used.
 //
 // The views of the tables are merged into the statement only if it reads one table in one place. Otherwise each stays a subquery. SQLite
@@ -102,14 +115,6 @@ func (s *Statement) findUses() error {
 		return err
 	}
 	return c.check(lib.Xsqlite3_stmt_explain(c.tls, s.address, mode))
-}
-
-// Columns returns the names of the result's columns.
-func (s *Statement) Columns() (names []string) {
-	for i := range lib.Xsqlite3_column_count(s.conn.tls, s.address) {
-		names = append(names, libc.GoString(lib.Xsqlite3_column_name(s.conn.tls, s.address, i)))
-	}
-	return names
 }
 
 // Each runs the statement. A row is valid until visit returns.

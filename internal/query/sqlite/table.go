@@ -99,13 +99,13 @@ func (c *Conn) AddTable(t *Table) error {
 
 // virtualTable extends sqlite3_vtab.
 type virtualTable struct {
-	base   lib.Tsqlite3_vtab
-	number int32
+	_      lib.Tsqlite3_vtab
+	number int
 }
 
 // virtualCursor extends sqlite3_vtab_cursor.
 type virtualCursor struct {
-	table         uintptr
+	_             lib.Tsqlite3_vtab_cursor
 	handle, atEnd int32
 	id            int64
 }
@@ -137,12 +137,12 @@ func connectTable(tls *libc.TLS, db, _ uintptr, count int32, arguments, out, _ u
 	t, declarations := c.tables[number], []string{}
 	declared := map[cell.Type]string{
 		cell.BoolType: declaredBool, cell.IntegerType: "INTEGER", cell.RealType: "REAL", cell.TextType: "TEXT", cell.TimeType: "TEXT COLLATE " + timeCollation,
-		cell.JSONType: declaredJSON,
+		cell.TextOrTimeType: "TEXT COLLATE " + TextOrTimeCollation, cell.JSONType: declaredJSON,
 	}
 	for i, column := range t.Columns {
 		declarations = append(declarations, fmt.Sprintf("c%d %s", i, declared[column.Type]))
 	}
-	t.address = store(c, virtualTable{number: int32(number)})
+	t.address = store(c, virtualTable{number: number})
 	*at[uintptr](out) = t.address
 	wasTrusted := c.trusted
 	c.trusted = true
@@ -174,7 +174,8 @@ func planScan(tls *libc.TLS, table, infoAt uintptr) int32 {
 			continue
 		}
 		column := t.Columns[constraint.FiColumn]
-		comparesAsText := column.Type == cell.TimeType && !strings.EqualFold(libc.GoString(lib.Xsqlite3_vtab_collation(tls, infoAt, int32(i))), timeCollation)
+		collation := strings.ToLower(libc.GoString(lib.Xsqlite3_vtab_collation(tls, infoAt, int32(i))))
+		comparesAsText := column.Type == cell.TimeType && collation != timeCollation && collation != TextOrTimeCollation
 		if isList := lib.Xsqlite3_vtab_in(tls, infoAt, int32(i), -1) != 0; !comparesAsText && (!isList || column.FewValues) {
 			plan = append(plan, byte('0'+constraint.FiColumn), bounds)
 			usages[i].FargvIndex = int32(len(plan) / 2)

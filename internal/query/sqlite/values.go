@@ -20,7 +20,7 @@ func (c *Conn) returnCell(call uintptr, value cell.Cell, column cell.Type) error
 		lib.Xsqlite3_result_null(c.tls, call)
 	case kind == cell.Bytes:
 		lib.Xsqlite3_result_blob(c.tls, call, c.stage(value.Text), int32(len(value.Text)), transient)
-	case kind >= cell.Text || column == cell.TextType:
+	case kind >= cell.Text || column == cell.TextType || column == cell.TextOrTimeType:
 		lib.Xsqlite3_result_text(c.tls, call, c.stage(value.Text), int32(len(value.Text)), transient)
 	default:
 		number, err := c.numberOf(value, column)

@@ -51,11 +51,11 @@ func (b *Bounds) offsets(ctx context.Context, client *kgo.Client, s span) (from,
 	from, to = max(s.from, b.lowest[Offset]), min(s.to, b.highest[Offset]+1)
 	if b.lowest[Timestamp] > 0 && from < to {
 		reader := committed.Reader{Client: client, Log: s.log}
-		first, err := reader.OffsetAt(ctx, b.lowest[Timestamp])
+		first, err := reader.Seek(ctx, from, b.lowest[Timestamp])
 		if err != nil {
 			return 0, 0, err
 		}
-		from = max(from, first)
+		from = first
 	}
 	return from, max(from, to), nil
 }

@@ -72,7 +72,7 @@ func (f format) read(ctx context.Context, reader *readable.Reader, p schemajson.
 	v, err := reader.Read(ctx, p)
 	switch {
 	case f.isOpaque && (err != nil || v.Origin != "schema"):
-		return unread(p), nil
+		return unread(p), nil //nolint:nilerr // its bytes only seem to name a schema
 	case v.Window != nil || slices.Contains([]string{"schema", "envelope", "uuid"}, v.Origin):
 		return v, err
 	case v.Kind == readable.JSON && v.Origin == "" && utf8.Valid(p.Data):
@@ -147,7 +147,7 @@ func jsonCell(text []byte, s *data.Schema) cell.Cell {
 	case s == nil:
 	case kind == cell.Float && retype.IsDecimal(s) && !bytes.ContainsAny(text, "eE"):
 		kind = cell.Decimal
-	case kind != cell.Decimal && isFloat(s) && (kind != cell.LargeInt || s.Kind == data.Float32):
+	case kind != cell.Decimal && isFloat(s):
 		kind = cell.Float
 	}
 	return cell.Cell{Kind: kind, Text: text}

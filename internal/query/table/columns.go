@@ -89,6 +89,9 @@ func (c *Column) observe(value cell.Cell, schema *data.Schema) {
 	case value.Kind != cell.Null:
 		c.SchemaKinds |= 1
 	}
+	if value.Kind == cell.Decimal && bytes.IndexByte(value.Text, '.') > cell.ExactDigits {
+		c.Kinds |= cell.Set(cell.LargeInt) // it is one if its fraction is zero
+	}
 	if text := value.Text; value.Kind == cell.Text && len(text) > 2 && text[0] <= '9' && !c.HasNumberText {
 		c.HasNumberText = string(bytes.Trim(text, "-0123456789")) == "."
 	}
@@ -108,7 +111,8 @@ func (t *Table) Type(column int) cell.Type {
 	kinds := t.shape.columns[column].Kinds
 	// Among words, the key 42 is a word too.
 	if (column == Key || column == Value) && kinds&cell.Set(cell.Text, cell.Time) != 0 && !kinds.Has(cell.Bytes) && !kinds.Only(cell.Time) {
-		return cell.TextType
+		kinds &= cell.Set(cell.Text, cell.Time)
+		kinds |= cell.Set(cell.Text)
 	}
 	return kinds.Type()
 }

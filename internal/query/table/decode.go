@@ -106,10 +106,10 @@ func (d *decoder) decode(ctx context.Context, r *kgo.Record) error {
 			return err
 		}
 	}
-	if r.Value != nil && (d.usesFields || d.uses(Value) || d.uses(Operation) || d.table.IsLatest) {
-		return d.decodeValue(ctx, r)
+	if r.Value == nil {
+		return nil
 	}
-	return nil
+	return d.decodeValue(ctx, r) // even for a count, because a new field may take a name that the statement has
 }
 
 func (d *decoder) decodeKey(ctx context.Context, r *kgo.Record) (err error) {
@@ -139,14 +139,14 @@ func (d *decoder) decodeValue(ctx context.Context, r *kgo.Record) error {
 		d.addField(position, name, text, nil)
 		position++
 	}
-	if d.isPlainObject(part) && (!d.usesFields || d.object.Members(visit)) {
+	if d.isPlainObject(part) && d.object.Members(visit) {
 		return nil
 	}
 	v, err := d.table.values.read(ctx, d.table.catalog.Reader, part)
-	if err == nil && v.Kind != readable.JSON && d.usesFields && len(d.shape.columns) > FirstField {
+	if err == nil && v.Kind != readable.JSON && (d.table.hasObjects || d.usesFields && len(d.shape.columns) > FirstField) {
 		err = whyNotJSON(part.Data)
 	}
-	if err == nil || d.table.catalog.OnError == Keep {
+	if err == nil || d.table.catalog.OnError == Keep || v.Kind == readable.Text && !d.table.hasObjects {
 		d.add(Value, partCell(&v, part), v.Schema())
 	}
 	if err != nil {
@@ -155,12 +155,18 @@ func (d *decoder) decodeValue(ctx context.Context, r *kgo.Record) error {
 	if d.usesKey {
 		v.SetKey(&d.key)
 	}
+	return d.addRow(r, &v)
+}
+
+func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	row := v.Row()
 	if d.isDeleted = v.Origin == "envelope" && string(v.Text) == "null"; row.Operation != "" {
 		d.operation, d.isDeleted, d.eventTime = row.Operation, row.Operation == "delete", eventTime(v.Text)
 		d.add(Operation, cell.Cell{Kind: cell.Text, Text: append(d.text[:0], row.Operation...)}, nil)
 	}
-	d.addFields(row)
+	if d.addFields(row); d.table.IsLatest && row.Operation == "update" && row.Text == nil {
+		return d.fail(r, "value", errors.New("the update has only the changes of its document"))
+	}
 	return nil
 }
 

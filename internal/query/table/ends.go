@@ -51,13 +51,15 @@ func (c *Catalog) FixEnds(ctx context.Context, tables []*Table, e Ends) error {
 	} else if err != nil || e.App == "" {
 		return err
 	}
-	offsets := taken.Groups[e.App].Offsets
+	app, offsets := e.App, taken.Groups[e.App].Offsets
 	if len(offsets) == 0 {
 		return fmt.Errorf("the app or group %s has committed no offsets; weir group list shows the groups", e.App)
 	}
 	for _, t := range slices.Concat(tables, between) {
-		isSource := slices.ContainsFunc(entries, func(e topology.Entry) bool { return slices.Contains(e.Sources, t.topic.Name) })
-		if err := t.endAt(offsets, isSource || slices.Contains(between, t), e.App); err != nil {
+		isSource := slices.ContainsFunc(entries, func(e topology.Entry) bool {
+			return slices.Contains(e.Sources, t.topic.Name) || e.Repartition && e.Topic(app) == t.topic.Name
+		})
+		if err := t.endAt(offsets, isSource, e.App); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/query/cell"
@@ -21,8 +22,13 @@ type version struct {
 	partition int32
 	isDeleted bool
 	offset    int64
-	time      int64 // in nanoseconds
+	time      int64 // the record's timestamp
+	eventTime int64 // of a change event; it orders those of one millisecond
 	row       []byte
+}
+
+func compareTimes(a, b version) int {
+	return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.eventTime, b.eventTime))
 }
 
 // latest finds the last record of each key. If the keys outgrow their memory, it spreads them over files by their hash, and then
@@ -64,7 +70,7 @@ func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, er
 		if err := d.decode(ctx, r); err != nil {
 			return err
 		}
-		v := version{r.Partition, d.isDeleted, r.Offset, cmp.Or(d.eventTime, r.Timestamp.UnixNano()), d.row}
+		v := version{r.Partition, d.isDeleted, r.Offset, r.Timestamp.UnixMilli(), d.eventTime, d.row}
 		switch {
 		case d.operation == "truncate":
 			l.truncations[r.Partition] = v
@@ -115,8 +121,6 @@ func (l *latest) add(key []byte, v version) error {
 	switch {
 	case old.offset >= 0 && l.table.store != nil && l.table.store.isVersioned && v.time < old.time:
 		return nil
-	case v.isDeleted && old.isDeleted && old.offset >= 0 && l.table.store == nil: // a tombstone is sent a little later than its change event
-		v.time, v.row = old.time, nil
 	case v.isDeleted:
 		v.row = nil
 	default:
@@ -166,13 +170,8 @@ func (l *latest) spill() error {
 	var encoded []byte
 	for key, versions := range l.byKey {
 		for _, v := range versions {
-			encoded = append(cell.AppendRow(encoded[:0], []byte(key)), 0)
-			if v.isDeleted {
-				encoded[len(encoded)-1] = 1
-			}
-			encoded = binary.BigEndian.AppendUint32(encoded, uint32(v.partition))
-			encoded = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(encoded, uint64(v.offset)), uint64(v.time))
-			encoded = append(encoded, v.row...)
+			encoded = kbin.AppendInt32(kbin.AppendBool(cell.AppendRow(encoded[:0], []byte(key)), v.isDeleted), v.partition)
+			encoded = append(kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(encoded, v.offset), v.time), v.eventTime), v.row...)
 			if err := l.buckets[maphash.String(l.seed, key)%bucketCount].Add(encoded); err != nil {
 				return err
 			}
@@ -185,10 +184,10 @@ func (l *latest) spill() error {
 
 func (l *latest) addSpilled(encoded []byte) error {
 	key, rest := cell.NextRow(encoded)
-	return l.add(key, version{
-		isDeleted: rest[0] == 1, partition: int32(binary.BigEndian.Uint32(rest[1:])),
-		offset: int64(binary.BigEndian.Uint64(rest[5:])), time: int64(binary.BigEndian.Uint64(rest[13:])), row: rest[21:],
-	})
+	in := kbin.Reader{Src: rest}
+	v := version{isDeleted: in.Bool(), partition: in.Int32(), offset: in.Int64(), time: in.Int64(), eventTime: in.Int64()}
+	v.row = in.Src
+	return l.add(key, v)
 }
 
 // finish writes the rows.
@@ -224,7 +223,7 @@ func (l *latest) writeRows() error {
 		if len(versions) > 1 {
 			l.spread++
 			slices.SortFunc(versions, func(a, b version) int {
-				return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.partition, b.partition))
+				return cmp.Or(compareTimes(a, b), cmp.Compare(a.partition, b.partition))
 			})
 			for i := 1; i < len(versions); i++ {
 				versions[i].row = fillUnknown(versions[i].row, versions[i-1].row)
@@ -251,7 +250,7 @@ func (l *latest) writeRows() error {
 
 func (l *latest) isTruncated(v *version) bool {
 	for partition, t := range l.truncations {
-		if partition == v.partition && t.offset > v.offset || partition != v.partition && t.time > v.time {
+		if partition == v.partition && t.offset > v.offset || partition != v.partition && compareTimes(t, *v) > 0 {
 			return true
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/internal/query/scratch"
 )
@@ -34,6 +32,7 @@ type Scanner struct {
 	keeps      bool
 	kept       *scratch.Spool
 	keptBounds Bounds
+	paused     *stream // it keeps its rows, and was left before its end, as by EXISTS
 
 	undecodable  int64
 	firstFailure string
@@ -46,6 +45,9 @@ func (t *Table) NewScanner(used []bool, isShared bool) *Scanner {
 
 // Close frees the scanner, whose scans must be closed.
 func (s *Scanner) Close() {
+	if s.paused != nil {
+		s.paused.close()
+	}
 	if s.kept != nil {
 		s.kept.Close()
 	}
@@ -61,15 +63,18 @@ type Rows struct {
 	scanner *Scanner
 	next    func() (row []byte, err error)
 	close   func()
-	counts  bool // it is the first that meets its records
+
+	undecodable int64
 }
 
 // Scan returns the rows within bounds, and perhaps more.
 func (s *Scanner) Scan(ctx context.Context, b Bounds) *Rows {
-	rows := &Rows{scanner: s, close: func() {}, counts: true}
-	switch {
+	rows := &Rows{scanner: s, close: func() {}}
+	switch err := s.finishPaused(b); {
+	case err != nil:
+		rows.next = func() ([]byte, error) { return nil, err }
 	case s.kept != nil && (s.keptBounds == b || s.keptBounds == Everything()):
-		rows.next, rows.counts = s.kept.Read().Next, false
+		rows.next = s.kept.Read().Next
 	case s.table.IsLatest:
 		spool, err := s.table.readLatest(ctx, s.used)
 		if rows.next = func() ([]byte, error) { return nil, err }; err == nil {
@@ -77,9 +82,25 @@ func (s *Scanner) Scan(ctx context.Context, b Bounds) *Rows {
 		}
 	default:
 		stream := s.startStream(ctx, b)
-		rows.next, rows.close = stream.next, stream.close
+		rows.next, rows.close = stream.next, stream.leave
 	}
 	return rows
+}
+
+// finishPaused reads the rest of a paused stream if a scan has the same bounds, and otherwise ends it.
+func (s *Scanner) finishPaused(b Bounds) (err error) {
+	st := s.paused
+	if s.paused = nil; st == nil {
+		return nil
+	}
+	defer st.close()
+	for st.bounds == b && err == nil {
+		_, err = st.next()
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }
 
 // Next fills the cells, and returns a number that only this row has. It returns [io.EOF] at the end.
@@ -93,9 +114,8 @@ func (r *Rows) Next(cells []cell.Cell) (id int64, err error) {
 		if cell.Decode(cells, row); cells[failure].Kind == cell.Null {
 			return id, nil
 		}
-		if r.counts {
-			s.undecodable, s.firstFailure = s.undecodable+1, cmp.Or(s.firstFailure, string(cells[failure].Text))
-		}
+		r.undecodable++
+		s.undecodable, s.firstFailure = max(s.undecodable, r.undecodable), cmp.Or(s.firstFailure, string(cells[failure].Text))
 		switch s.table.catalog.OnError {
 		case Keep:
 			return id, nil
@@ -109,89 +129,3 @@ func (r *Rows) Next(cells []cell.Cell) (id int64, err error) {
 
 // Close ends the scan.
 func (r *Rows) Close() { r.close() }
-
-// stream fetches and decodes records in a goroutine of its own, while the statement works on the earlier ones.
-type stream struct {
-	scanner *Scanner
-	bounds  Bounds
-	decoder *decoder
-	cancel  context.CancelFunc
-	full    chan []byte // blocks of rows; it is closed after err is set
-	empty   chan []byte
-	err     error
-
-	block, rest []byte
-	keeping     *scratch.Spool // nil if the rows are not kept
-}
-
-func (s *Scanner) startStream(ctx context.Context, b Bounds) *stream {
-	const blocks = 4
-	ctx, cancel := context.WithCancel(ctx)
-	st := &stream{scanner: s, bounds: b, decoder: s.table.newDecoder(s.used), cancel: cancel, full: make(chan []byte, blocks), empty: make(chan []byte, blocks+2)}
-	if s.keeps && s.kept == nil {
-		st.keeping = s.table.catalog.Disk.NewSpool()
-	}
-	s.keeps = true
-	go func() {
-		defer close(st.full)
-		st.err = st.produce(ctx)
-	}()
-	return st
-}
-
-func (st *stream) produce(ctx context.Context) error {
-	var block []byte
-	send := func() error {
-		select {
-		case st.full <- block:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		select {
-		case block = <-st.empty:
-		default:
-			block = nil
-		}
-		return nil
-	}
-	err := st.scanner.table.read(ctx, st.bounds, true, func(r *kgo.Record) error {
-		if err := st.decoder.decode(ctx, r); err != nil {
-			return err
-		}
-		if block = cell.AppendRow(block, st.decoder.row); len(block) >= scratch.BlockBytes {
-			return send()
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return cmp.Or(send(), io.EOF)
-}
-
-func (st *stream) next() (row []byte, err error) {
-	for open := true; len(st.rest) == 0; st.rest = st.block {
-		if st.block != nil {
-			st.empty <- st.block[:0]
-		}
-		if st.block, open = <-st.full; !open {
-			if s := st.scanner; errors.Is(st.err, io.EOF) && st.keeping != nil && s.kept == nil {
-				s.kept, s.keptBounds, st.keeping = st.keeping, st.bounds, nil
-			}
-			return nil, st.err
-		}
-	}
-	if row, st.rest = cell.NextRow(st.rest); st.keeping != nil {
-		err = st.keeping.Add(row)
-	}
-	return row, err
-}
-
-func (st *stream) close() {
-	st.cancel()
-	for range st.full { // until the goroutine has ended
-	}
-	if st.scanner.table.shape.merge(&st.decoder.shape); st.keeping != nil {
-		st.keeping.Close()
-	}
-}

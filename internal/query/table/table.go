@@ -6,6 +6,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type Table struct {
 	store        *store // nil for a topic
 	isUnread     bool
 	keys, values format
+	hasObjects   bool // many values of the sample are JSON objects, so one that is not JSON is damaged
 	shape        shape
 	spans        []span // by partition
 	badSample    string // the first failure to decode a record of the sample
@@ -112,6 +114,13 @@ func (t *Table) chooseFormats(ctx context.Context, records []*kgo.Record) {
 	t.keys, t.values = formatOf(ctx, t.catalog.Reader, keys), formatOf(ctx, t.catalog.Reader, values)
 	t.keys.isOpaque = t.store != nil && t.store.isOpaque
 	t.values.isOpaque = t.keys.isOpaque
+	objects := 0
+	for _, p := range values {
+		if v, _ := t.values.read(ctx, t.catalog.Reader, p); v.Row().Text != nil {
+			objects++
+		}
+	}
+	t.hasObjects = 3*objects > len(values)
 }
 
 // Discover reads all records, so that the columns and their types are complete, and calls visit for each cell. It reports whether
@@ -176,7 +185,7 @@ func (t *Table) checkCompaction(ctx context.Context, reader *committed.Reader, f
 	} else if err != nil {
 		return withRetryAdvice(err)
 	}
-	if ms, err := strconv.ParseInt(configs["delete.retention.ms"], 10, 64); t.IsLatest && (err != nil || took.Milliseconds() < ms) {
+	if ms, _ := strconv.ParseInt(cmp.Or(configs["delete.retention.ms"], "86400000"), 10, 64); t.IsLatest && took.Milliseconds() < ms {
 		return nil
 	}
 	return withRetryAdvice(reader.CheckUnchanged(ctx, from))

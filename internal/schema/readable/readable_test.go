@@ -181,7 +181,7 @@ func TestSchemasOfARegistry(t *testing.T) {
 		{"AVRO", record(`{"type":"array","items":"bytes"}`), `{"f":["a"]}`, `{"f":["YQ=="]}`},
 		{"AVRO", record(`["null","R"]`), `{"f":{"f":null}}`, `{"f":{"f":null}}`},
 		{"PROTOBUF", `syntax = "proto3"; message M { map<int32, string> m = 1; float x = 2; }`, `{"m":{"1":"a"},"x":0.1}`, `{"m":{"1":"a"},"x":0.1}`},
-		{"PROTOBUF", `syntax = "proto3"; message M { uint64 n = 1; }`, `{"n":"18446744073709551615"}`, `{"n":"18446744073709551615"}`},
+		{"PROTOBUF", `syntax = "proto3"; message M { uint64 n = 1; }`, `{"n":"18446744073709551615"}`, `{"n":18446744073709551615}`},
 		{"JSON", `{"type":"object","properties":{"a":{"type":"number"}}}`, `{"z":1,"a":1.50}`, `{"z":1,"a":1.50}`},
 	} {
 		subject := fmt.Sprint("s", i)

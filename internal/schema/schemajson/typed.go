@@ -24,7 +24,7 @@ func newTypedReader(s schemaformat.Schema) typedReader {
 			return r.Read
 		}
 	case *protobuf.Schema:
-		return protodata.NewDecoder(s, protodata.Options{FlattenUnions: true, WrapperForNullable: true, IgnoreDefaults: true}).Decode
+		return protodata.NewDecoder(s, protodata.Options{FlattenUnions: true, WrapperForNullable: true, IgnoreDefaults: true, KeepUint64: true}).Decode
 	case *jsonschema.Schema:
 		schema := s.ToConnect(jsonschema.ConnectOptions{})
 		return func(payload []byte) (data.Value, error) { // a struct would lose the properties that the schema does not name

@@ -41,17 +41,18 @@ func textRow(names []string) (row []cell.Cell) {
 
 // writeTable aligns numbers to the right. A long value does not widen its column for all rows.
 func writeTable(out *bufio.Writer, columns []string, each eachRow) error {
-	const maxWidth = 80
+	const maxWidth, maxMeasured = 80, 1000
 	widths, hasText := make([]int, len(columns)), make([]bool, len(columns))
 	measure := func(row []cell.Cell) {
 		for i, c := range row {
+			c.Text = readable.Prefix(c.Text, maxMeasured)
 			widths[i] = max(widths[i], min(cli.DisplayWidth(cli.Escape(c.String())), maxWidth))
 		}
 	}
 	write := func(row []cell.Cell) {
 		for i, c := range row {
 			text := cli.Escape(c.String())
-			padding := strings.Repeat(" ", max(widths[i]-cli.DisplayWidth(text), 0))
+			padding := strings.Repeat(" ", max(widths[i]-cli.DisplayWidth(text[:min(len(text), maxMeasured)]), 0))
 			if !hasText[i] {
 				text, padding = padding+text, ""
 			}

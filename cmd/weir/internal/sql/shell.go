@@ -81,7 +81,7 @@ func (s *session) shell(parent context.Context) error {
 			pending = ""
 			continue
 		case errors.Is(err, io.EOF) || ctx.Err() != nil || pending == "" && (word == "exit" || word == "quit" || word == "q"):
-			return nil //nolint:nilerr // these are the ways to leave
+			return nil
 		case err != nil:
 			return err
 		case pending == "" && (word == "help" || word == "?"):
@@ -90,6 +90,7 @@ func (s *session) shell(parent context.Context) error {
 		}
 		var statements []string
 		statements, pending = query.Split(pending + line + "\n")
+		editor.history.remember(statements)
 		s.runInterruptibly(ctx, statements)
 	}
 	return nil
@@ -110,12 +111,31 @@ func (s *session) runInterruptibly(ctx context.Context, statements []string) {
 
 var errInterrupted = errors.New("interrupted")
 
+// history implements [term.History] with whole statements, each on one line.
+type history []string
+
+func (h *history) remember(statements []string) {
+	for _, statement := range statements {
+		*h = append(*h, query.OneLine(statement)+";")
+	}
+}
+
+// Add ignores a line, which may be a part of a statement.
+func (h *history) Add(string) {}
+
+// Len returns the number of statements.
+func (h *history) Len() int { return len(*h) }
+
+// At returns a statement, counted from the last.
+func (h *history) At(i int) string { return (*h)[len(*h)-1-i] }
+
 // editor edits lines, with a history.
 type editor struct {
 	in       *bufio.Reader
 	fd       int
 	terminal *term.Terminal
 	io.Writer
+	history     history
 	interrupted bool
 }
 
@@ -125,6 +145,7 @@ func newEditor(s cli.Streams) *editor {
 		e.fd = int(file.Fd())
 	}
 	e.terminal = term.NewTerminal(e, "")
+	e.terminal.History = &e.history
 	return e
 }
 
@@ -157,6 +178,9 @@ func (e *editor) readLine(ctx context.Context, continues bool) (line string, err
 	}
 	e.terminal.SetPrompt(map[bool]string{false: "sql> ", true: "...> "}[continues])
 	line, err = unlessDone(ctx, e.terminal.ReadLine)
+	if errors.Is(err, term.ErrPasteIndicator) {
+		err = nil
+	}
 	if err == nil && e.interrupted {
 		e.interrupted, err = false, errInterrupted
 	}

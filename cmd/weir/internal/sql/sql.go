@@ -63,6 +63,12 @@ double quotes. SHOW TABLES lists them, and DESCRIBE TABLE their columns.`,
 			})
 		},
 	}
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if strings.HasPrefix(err.Error(), "unknown flag: -- ") {
+			return cli.Usagef("a statement that begins with a comment looks like a flag; pass it as standard input, or after --")
+		}
+		return cmd.Root().FlagErrorFunc()(cmd, err)
+	})
 	f.add(c, cmd, 5*time.Minute)
 	cmd.Flags().StringVarP(&c.Output, "output", "o", "text", "output format: text, json or csv")
 	return cmd

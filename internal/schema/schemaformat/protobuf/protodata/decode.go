@@ -306,7 +306,7 @@ func (b *planner) value(f protoreflect.FieldDescriptor, params map[string]string
 	switch m := f.Message(); {
 	case m != nil && isWrapper(m) && b.WrapperForNullable:
 		inner := m.Fields().Get(0)
-		s, convert := scalar(inner, params)
+		s, convert := b.scalar(inner, params)
 		return s, func(v protoreflect.Value) (any, error) { return convert(v.Message().Get(inner)) }, nil
 	case m != nil:
 		s, get, err := b.message(m, params)
@@ -315,7 +315,7 @@ func (b *planner) value(f protoreflect.FieldDescriptor, params map[string]string
 		s, convert := b.enum(f.Enum())
 		return s, convert, nil
 	}
-	s, convert := scalar(f, params)
+	s, convert := b.scalar(f, params)
 	return s, convert, nil
 }
 
@@ -357,7 +357,7 @@ func kindOf(f protoreflect.FieldDescriptor) data.Kind {
 	}
 }
 
-func scalar(f protoreflect.FieldDescriptor, params map[string]string) (*data.Schema, converter) {
+func (o Options) scalar(f protoreflect.FieldDescriptor, params map[string]string) (*data.Schema, converter) {
 	s := &data.Schema{Kind: kindOf(f)}
 	for _, narrow := range []data.Kind{data.Int8, data.Int16} {
 		if s.Kind == data.Int32 && params[typeMeta] == narrow.String() {
@@ -370,7 +370,9 @@ func scalar(f protoreflect.FieldDescriptor, params map[string]string) (*data.Sch
 		case uint32:
 			return int64(x), nil
 		case uint64:
-			if x > math.MaxInt64 { // Confluent's converter returns a negative number
+			if x > math.MaxInt64 && o.KeepUint64 {
+				return x, nil
+			} else if x > math.MaxInt64 { // Confluent's converter returns a negative number
 				return nil, fmt.Errorf("%d is out of range for int64: read the topic with the serde for generated types, or as bytes", x)
 			}
 			return int64(x), nil

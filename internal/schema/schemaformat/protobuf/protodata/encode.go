@@ -222,7 +222,7 @@ func meaningOf(f protoreflect.FieldDescriptor) *data.Schema {
 		f, m = m.Fields().Get(0), nil
 	}
 	if m == nil {
-		s, _ := scalar(f, params)
+		s, _ := Options{}.scalar(f, params)
 		return s
 	}
 	name, kind := logicalName(m)

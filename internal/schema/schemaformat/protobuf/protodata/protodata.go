@@ -31,6 +31,7 @@ type Options struct {
 	NoUnionIndex        bool // the opposite of generate.index.for.unions
 	KeepDefaults        bool // put the defaults of fields in their params, since proto3 has none
 	MarkNulls           bool // tell a null array or map from an empty one; see [markNull]
+	KeepUint64          bool // return one beyond int64 as a uint64, which only those who print it can use
 	Strict              bool // refuse to guess the message of a file
 }
 

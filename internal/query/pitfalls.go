@@ -1,0 +1,91 @@
+package query
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/query/cell"
+	"github.com/weirstream/weir/internal/query/table"
+)
+
+// SQLite answers some statements of other dialects without an error, and with another meaning. These checks find the usual ones.
+
+func (s *statement) checkCasts() error {
+	for i := range s.tokens {
+		if s.mentions("cast") && s.word(i) == "as" && isOneOf(s.word(i+1), "date time timestamp timestamptz datetime") && s.word(i+2) == ")" {
+			return errors.New("SQLite would cast a time to its year; write date_trunc('day', x) or to_time(x)")
+		}
+	}
+	return nil
+}
+
+// neighbors returns, for each place at which a column is named, the tokens before and after it. They are outside of a call such as max(x).
+func (s *statement) neighbors(column string) (places [][2]int) {
+	for i, t := range s.tokens {
+		if !strings.EqualFold(t.name(), column) {
+			continue
+		}
+		before, after := i-1, i+1
+		if s.word(before) == "." {
+			before -= 2
+		}
+		if s.word(before) == "(" && s.word(after) == ")" && isOneOf(s.word(before-1), "min max") {
+			before, after = before-2, after+1
+		}
+		places = append(places, [2]int{before, after})
+	}
+	return places
+}
+
+// isInArithmetic reports whether a column is next to a plus or a minus.
+func (s *statement) isInArithmetic(column string) bool {
+	return slices.ContainsFunc(s.neighbors(column), func(at [2]int) bool { return isOneOf(s.word(at[0]), "+ -") || isOneOf(s.word(at[1]), "+ -") })
+}
+
+// isComparedWithTime reports whether a comparison has a column on one side, and a time right on the other.
+func (s *statement) isComparedWithTime(column string) bool {
+	isTime := func(i, step int) bool {
+		start := i
+		for isOneOf(s.word(i), "< > = ! between") {
+			i += step
+		}
+		return i != start && (s.isTimeLiteral(i) || isOneOf(s.word(i), "timestamp _timestamp") || isOneOf(s.word(i), timeFunctions) && s.word(i+1) == "(")
+	}
+	return slices.ContainsFunc(s.neighbors(column), func(at [2]int) bool { return isTime(at[0], -1) || isTime(at[1], 1) })
+}
+
+// pitfall returns a warning if the statement's use of a column may not mean what the user thinks, or "".
+func (s *statement) pitfall(t *table.Table, column int, name string, isUsed bool) string {
+	switch c, typ := t.Columns()[column], t.Type(column); {
+	case column >= table.FirstField && s.mentions(c.Name) && !strings.EqualFold(name, c.Name) && !s.mentions(name):
+		return fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, name)
+	case !isUsed || !s.mentions(name):
+	case c.HasNumberText && column != table.Key && !s.mentions("decimal") && !s.mentions("cast"):
+		return fmt.Sprintf("%s of %s has numbers in strings, which compare and sort as text; decimal(%[1]s) is their value", name, t)
+	case typ == cell.TimeType && s.isInArithmetic(name):
+		return fmt.Sprintf("%s of %s is a time, of which + and - take only the year; unixepoch(%[1]s, 'subsec') is its seconds", name, t)
+	case typ == cell.IntegerType && s.isComparedWithTime(name):
+		return fmt.Sprintf("%s of %s is a number, which is less than every time; if it is milliseconds, write to_time(%[1]s)", name, t)
+	}
+	return ""
+}
+
+// columnWarnings returns the pitfalls of all columns.
+func (r *runner) columnWarnings(a *attempt) (warnings []string) {
+	for i, declared := range a.tables {
+		t := r.tables[i]
+		for j, column := range declared.Columns {
+			for _, name := range column.Names {
+				if warning := r.statement.pitfall(t, j, name, declared.Used[j]); warning != "" {
+					warnings = append(warnings, warning)
+				}
+			}
+		}
+		if t.HasMoreFields() && usesAll(declared) {
+			warnings = append(warnings, fmt.Sprintf("%s has more than %d fields; * has the others only in the column value", t, table.MaxFields))
+		}
+	}
+	return warnings
+}
