@@ -145,16 +145,7 @@ func (c *column) chooseType(t *table.Table, e *extent) (why string) {
 	case kinds.Has(cell.Bytes):
 		c.node = parquet.Leaf(parquet.ByteArrayType)
 	case kinds.Only(cell.Text) && source.Schema != nil && !e.isNotClock:
-		if counts, unit := retype.TimeType(source.Schema); counts == "time" {
-			node, unit := timeUnit(e, unit)
-			c.node, c.convert = parquet.TimeAdjusted(node, false), func(v cell.Cell) parquet.Value {
-				d, _ := parseClock(v.Text)
-				if unit == time.Millisecond {
-					return parquet.Int32Value(int32(d / unit))
-				}
-				return parquet.Int64Value(int64(d / unit))
-			}
-		}
+		c.chooseTimeOfDay(source.Schema, e)
 	case t.Type(c.index) == cell.TextOrTimeType && source.Schema == nil && c.index >= table.FirstField:
 		return "only some of its values are times"
 	case t.Type(c.index) == cell.AnyType && kinds&^cell.Set(cell.Null, cell.Unknown) != 0:
@@ -212,6 +203,22 @@ func timeUnit(e *extent, declared time.Duration) (parquet.TimeUnit, time.Duratio
 		return parquet.Microsecond, time.Microsecond
 	}
 	return parquet.Millisecond, time.Millisecond
+}
+
+// chooseTimeOfDay leaves a column of other text as it is.
+func (c *column) chooseTimeOfDay(s *data.Schema, e *extent) {
+	counts, declared := retype.TimeType(s)
+	if counts != "time" {
+		return
+	}
+	node, unit := timeUnit(e, declared)
+	c.node, c.convert = parquet.TimeAdjusted(node, false), func(v cell.Cell) parquet.Value {
+		d, _ := parseClock(v.Text)
+		if unit == time.Millisecond {
+			return parquet.Int32Value(int32(d / unit))
+		}
+		return parquet.Int64Value(int64(d / unit))
+	}
 }
 
 func (c *column) chooseTime(source table.Column, e *extent) (why string) {
