@@ -188,11 +188,3 @@ func (e *Event) MovedKey(from *plugin.Record) plugin.Value {
 	}
 	return plugin.Value{}
 }
-
-// Columns returns the number of columns that the source sends of the row's table, or 0 if the row has no schema.
-func (e *Event) Columns() int {
-	if e.Row.Schema == nil {
-		return 0
-	}
-	return len(e.Row.Schema.Fields)
-}

@@ -22,17 +22,20 @@ type batch struct {
 	tables  []*table // the descriptions that the values were checked against
 	omitted map[tableColumn]*omissions
 
-	run       run          // that the last record belongs to
-	index     int          // of the record that is being planned
-	captured  bool         // it has a change from change capture
-	waits     bool         // an earlier attempt has found that its only row must wait; see waiting.go
-	overtaken map[int]bool // the records that earlier attempts have found to be obsolete
-	orders    map[database.Table]*tableOrder
-	unmixed   map[*tableOrder]bool   // a truncation removes their rows of unknown sources
-	positions []*change              // of [positionsTable]
-	resolved  []plugin.TaskCondition // by its truncations; they return if it fails
-	rejected  []database.Table       // those with a captured change that has failed before it was written
-	began     time.Time
+	run      run  // that the last record belongs to
+	index    int  // of the record that is being planned
+	captured bool // it has a change from change capture
+	waits    bool // an earlier attempt has found that its only row must wait; see waiting.go
+	// It updates a key to keep the row's own columns. That can violate a constraint on the key and a column that changes with it. The next
+	// attempt then reinserts the row.
+	keepsColumns, reinserts bool
+	overtaken               map[int]bool // the records that earlier attempts have found to be obsolete
+	orders                  map[database.Table]*tableOrder
+	unmixed                 map[*tableOrder]bool   // a truncation removes their rows of unknown sources
+	positions               []*change              // of [positionsTable]
+	resolved                []plugin.TaskCondition // by its truncations; they return if it fails
+	rejected                []database.Table       // those with a captured change that has failed before it was written
+	began                   time.Time
 }
 
 // recordError is an error that a record causes before it reaches a table.
@@ -70,10 +73,10 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 	if err := s.forgetWaiting(ctx); err != nil {
 		return err
 	}
-	overtaken, waits := map[int]bool{}, false
+	overtaken, waits, reinserts := map[int]bool{}, false, false
 	defer s.releaseValues()
 	for range maxAttempts {
-		b := batch{waits: waits, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
+		b := batch{waits: waits, reinserts: reinserts, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
 		err := s.plan(ctx, &b, records)
 		if err == nil {
 			err = s.orderRows(ctx, &b)
@@ -98,8 +101,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 		switch stale := s.verify(ctx, s.db, b.tables); {
 		case errors.Is(stale, errAltered):
-		case stale == nil && s.mayWait(&b, len(records), err):
-			waits = true
+		case stale == nil && s.findOtherWay(&b, len(records), err):
+			waits, reinserts = b.waits, b.reinserts
 		case stale != nil && plugin.BadRecords(err) != nil:
 			return stale
 		default:
@@ -107,6 +110,17 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 	}
 	return errAltered
+}
+
+// findOtherWay reports whether a batch that has violated a constraint can be written in another way, which it notes in the batch.
+func (s *sink) findOtherWay(b *batch, records int, err error) bool {
+	if b.keepsColumns && records == 1 && plugin.BadRecords(err) != nil {
+		s.warnOnce(b.tables[0], "", "a constraint forbids updating only the key of a row, so that is inserted again, without the columns that are not copied")
+		b.reinserts = true
+		return true
+	}
+	b.waits = s.mayWait(b, records, err)
+	return b.waits
 }
 
 // releaseValues lets the next batch reuse the memory for parameters.

@@ -89,7 +89,7 @@ func (s *sink) checkTriggers(ctx context.Context) error {
 // addKeyChange plans to update the key of a row, if the deletion of the old key would delete its children, or values that the records lack.
 // The delete and the create event may come in either order, so both do that unless the new key exists.
 func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) error {
-	if !s.movesKey(t, r) {
+	if !s.movesKey(b, t, r) {
 		return nil
 	}
 	oldKey, newKey := s.keyParams(t, r)
@@ -121,11 +121,16 @@ func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) 
 }
 
 // movesKey reports whether a record is to update the key of its row.
-func (s *sink) movesKey(t *table, r *record) bool {
+func (s *sink) movesKey(b *batch, t *table, r *record) bool {
 	if r.movedKey.IsNull() || t.effects == nil || s.keys.mode != sinkkeys.RecordKey || s.mode == insert || !s.deletes {
 		return false
 	}
-	return s.cascadesKey(t, r) || s.asReplica && r.sourceColumns > 0 && r.sourceColumns < len(t.columns)
+	isOwn := func(c database.Column) bool {
+		return !c.Generated && !slices.ContainsFunc(r.sent, func(name string) bool { return s.column(t, name) == database.Find(t.columns, c.Name) })
+	}
+	keeps := s.asReplica && !b.reinserts && slices.ContainsFunc(t.columns, isOwn)
+	b.keepsColumns = b.keepsColumns || keeps
+	return keeps || s.cascadesKey(t, r)
 }
 
 // cascadesKey reports whether the children of a row follow an update of its key. As a replica, only MySQL can cascade without running

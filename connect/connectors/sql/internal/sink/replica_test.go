@@ -113,3 +113,19 @@ func TestTriggerIsNoticedBetweenWrites(t *testing.T) {
 		e.resume(l)
 	}
 }
+
+func TestChangedKeyKeepsTheColumnsOfTheCopy(t *testing.T) {
+	t.Parallel()
+	for columns, want := range map[string]string{
+		"own TEXT":                              "db_a(id,v,own): 7 y mine",
+		"own TEXT, CHECK (id <> 7 OR v <> 'x')": "db_a(id,v,own): 7 y -",
+	} {
+		l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT, "+columns+"); INSERT INTO db_a VALUES (1, 'x', 'mine')")
+		left, arrived := l.add("a", 0, "d", 1, "x"), l.add("a", 0, "c", 7, "y")
+		left.Headers, arrived.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: arrived.Key}}, []plugin.Header{{Name: "__debezium.oldkey", Value: left.Key}}
+		e.resume(l, sinkkeys.Replica+"=true")
+		if e.bisect([]*plugin.Record{left, arrived}); e.dump() != want {
+			t.Errorf("%s: got %s", columns, e.dump())
+		}
+	}
+}

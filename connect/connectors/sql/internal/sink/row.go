@@ -43,8 +43,7 @@ type record struct {
 	shape      int64 // see [rowPosition]
 	fromBinlog bool
 	movedKey   plugin.Value // the old or new key of a row whose key has changed
-
-	sourceColumns int // how many a captured change has, or 0 if that is unknown
+	sent       []string     // if movedKey is set, the fields that the sink writes of such rows
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -89,7 +88,11 @@ func (s *sink) isOutdated(
 	ctx context.Context, b *batch, t database.Table, from *plugin.Record, e *changeevent.Event, r *record,
 ) (bool, error) {
 	if r.captured {
-		r.fromBinlog, r.movedKey, r.sourceColumns = e.IsFromBinlog(), e.MovedKey(from), e.Columns()
+		r.fromBinlog, r.movedKey = e.IsFromBinlog(), e.MovedKey(from)
+	}
+	if !r.movedKey.IsNull() {
+		s.eachField(e.Row, func(name string, _ plugin.Value) { r.sent = append(r.sent, name) })
+		r.sent = append(slices.DeleteFunc(r.sent, func(name string) bool { return !s.fields.Passes(from.Topic, name) }), r.key...)
 	}
 	if truncated, err := s.place(ctx, b, t, from, e, r); truncated || err != nil || b.overtaken[b.index] {
 		return true, err
