@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/query"
 	"github.com/weirstream/weir/internal/query/table"
@@ -21,6 +19,8 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 type order struct {

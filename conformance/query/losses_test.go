@@ -12,8 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/query"
@@ -21,6 +19,8 @@ import (
 	"github.com/weirstream/weir/internal/query/committed"
 	"github.com/weirstream/weir/internal/query/table"
 	"github.com/weirstream/weir/internal/schema/readable"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // These tests change a topic after a query has fixed its ends, so they take the steps of a query one by one.

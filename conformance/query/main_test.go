@@ -19,10 +19,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 var (

@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/kafka"
 
 	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 func TestAnswersEqualDuckDBs(t *testing.T) { runSeeds(t, startSite(t, true), *seeds) }

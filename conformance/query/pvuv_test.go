@@ -8,8 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 func TestGuideGivesTheFiguresOfPVUV(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestSpeed logs the figures for bench/performance.md. It asserts only that the answers are right.

@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -285,12 +286,17 @@ func TestLatestRowsBeyondTheirMemory(t *testing.T) {
 func TestQueryOfAnApp(t *testing.T) {
 	q := newQuerier(t)
 	snapshot := topology.Snapshot{Entries: []topology.Entry{
-		{Name: "hours", Kind: topology.Window, Window: "1h0m0s", Sources: []string{"in", "quiet"}}, {Name: "visits", Kind: topology.Session},
-		{Name: "rates", Kind: topology.Versioned}, {Name: "held", Kind: topology.Suppression}, {Name: "regroup-repartition", Repartition: true},
+		{Name: "hours", Kind: topology.Window, Window: "1h0m0s every 1m0s", Sources: []string{"in", "quiet"}},
+		{Name: "visits", Kind: topology.Session},
+		{Name: "days", Kind: topology.Window, Window: "a day in Europe/Berlin"},
+		{Name: "rates", Kind: topology.Versioned},
+		{Name: "held", Kind: topology.Suppression},
+		{Name: "regroup-repartition", Repartition: true},
 	}}
 	q.fill("my-app-weir-topology", pairs("topology="+string(snapshot.Encode()))...)
 	at := func(ms uint64) string { return string(binary.BigEndian.AppendUint64(nil, ms)) }
 	q.fill("my-app-hours-changelog", pairs("a"+at(0)+"\x00\x00\x00\x00=1", "a"+at(0)+"\x00\x00\x00\x00=2", "__streams.probe"+at(0)+at(0)+"=")...)
+	q.fill("my-app-days-changelog", pairs("a"+at(1_792_879_200_000)+"\x00\x00\x00\x00=1")...)
 	q.fill("my-app-visits-changelog", pairs("a"+at(2000)+at(1000)+"=3")...)
 	q.fill("my-app-held-changelog", pairs("\x00\x00\x00\x00\x01a=\x00\x00\x00\x00\x01b")...)
 	rates := pairs("a=new", "a=old", "1/a=other")
@@ -304,6 +310,7 @@ func TestQueryOfAnApp(t *testing.T) {
 	q.expect(
 		`select key, window_start, window_end, value from "my-app".hours`, "a 1970-01-01T00:00:00.000Z 1970-01-01T01:00:00.000Z 2",
 		`select key, window_start, window_end, value from "my-app".visits`, "a 1970-01-01T00:00:01.000Z 1970-01-01T00:00:02.000Z 3",
+		`select window_start, window_end from "my-app".days`, "2026-10-24T22:00:00.000Z 2026-10-25T23:00:00.000Z",
 		`select value from "my-app".rates`, "new; other",
 		`select key, value from "my-app".held`, "0x000000000161 0x000000000162",
 		`select value from "my-app".lost`, "1; warning: the topic my-app-weir-topology does not describe…",
@@ -318,6 +325,10 @@ func TestQueryOfAnApp(t *testing.T) {
 		`select count(*) from unread."my-app-regroup-repartition"`, "1",
 		"select * from unread.out", "error: …no offsets in that topic",
 	)
+	const sorting = "\x02" + "time...." + "\x00\x00\x00\x01" + "\x00\x00\x00\x01m" + "value..." + "\xff\xff\xff\xfe\x00\x01p" + "\xff\xff\xff\xfd\x00\x01c"
+	q.must(kafka.ResetOffsets(t.Context(), kadm.NewClient(q.Client), "my-app",
+		kadm.Offsets{"in": {0: {Topic: "in", At: 2, Metadata: base64.StdEncoding.EncodeToString([]byte(sorting))}}}))
+	q.expect(`select count(*) from "in"`, "2; warning: my-app sorts in by time…")
 }
 
 func TestQueryFunctions(t *testing.T) {
@@ -334,6 +345,15 @@ func TestQueryFunctions(t *testing.T) {
 		"select max(at) < to_time('2026-10-25T01:31Z'), min(at) = '2026-10-25 02:30+02', count(*) filter (where at <> '') from t", "1 1 2",
 		"select count(*) from (select date_trunc('minute', at) as m from t) x join t on x.m = t.at", "1",
 		"with max(a) as (select 1) select max(a) over (), max(a) as '2026-01-01', max('b' collate nocase) = 'B' from max", "1 1 1",
+		"select rtrim(100.0, '0'), replace(12.0, '.', ','), count(*) from t where timestamp < coalesce(null, 99000000000000)", "100. 12,0 2",
+		"select '9999-12-31T23:59:59-05:00' > ago('1h')", "1",
+		`select max(a) filter (where 1) > max(b) filter (where 1), max(a) over () > max(b) over (), iif(1, a, 0) > iif(1, b, 0),
+			(select a) > (select b), o ->> 'a' > o ->> 'b', o ->> 'a' in ('2026-01-01 10:00', 'x'), (a, 1) = (select a, 1)
+			from (select o, json_extract(o, '$.a') || '' as a, substr(o, 34, 25) as b from (select '{"a":"2026-01-01T10:00:00Z","b":"2026-01-01T11:00:00+02:00"}' as o))`,
+		"1 1 1 1 1 1 1",
+		"select case when at > '2020-01-01' then 'Ada' end = 'ada' collate nocase from t", "1; 1; warning: in a statement with COLLATE…",
+		`select "max(ms)" '2026-01-01', x.current_date from (select max(ms), 1 as current_date from t) x`, "1700000000000 1",
+		"select count(window_end) from t", "0; warning: no record of t has window_end…",
 		"select count(*) from t where ms > ago('1h')", "0; warning: ms of t is a number…to_time(ms)",
 		"select count(*) from t where to_time(ms) > '2023-11-14'", "1",
 		"select max(t.at) - min(at) from t", "0; warning: at of t is a time…",

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/query/cell"
+	"github.com/weirstream/weir/internal/query/sqlite"
 	"github.com/weirstream/weir/internal/query/table"
 )
 
@@ -48,7 +49,7 @@ func (s *statement) isInArithmetic(column string) bool {
 func (s *statement) isComparedWithTime(column string) bool {
 	isTime := func(i, step int) bool {
 		start := i
-		for isOneOf(s.word(i), "< > = ! between") {
+		for isOneOf(s.word(i), comparisons) {
 			i += step
 		}
 		return i != start && (s.isTimeLiteral(i) || isOneOf(s.word(i), "timestamp _timestamp") || isOneOf(s.word(i), timeFunctions) && s.word(i+1) == "(")
@@ -58,10 +59,19 @@ func (s *statement) isComparedWithTime(column string) bool {
 
 // pitfall returns a warning if the statement's use of a column may not mean what the user thinks, or "".
 func (s *statement) pitfall(t *table.Table, column int, name string, isUsed bool) string {
+	switch field := t.Columns()[column].Name; {
+	case s.mentions(name) && isUsed:
+		return s.typePitfall(t, column, name)
+	case column >= table.FirstField && s.mentions(field) && !s.mentions(name):
+		return fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, field, name)
+	}
+	return ""
+}
+
+func (s *statement) typePitfall(t *table.Table, column int, name string) string {
 	switch c, typ := t.Columns()[column], t.Type(column); {
-	case column >= table.FirstField && s.mentions(c.Name) && !strings.EqualFold(name, c.Name) && !s.mentions(name):
-		return fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, name)
-	case !isUsed || !s.mentions(name):
+	case slices.Contains([]int{table.WindowStart, table.WindowEnd, table.Operation}, column) && c.Kinds == 0 && t.HasRecords():
+		return fmt.Sprintf("no record of %s has %s, so it is null", t, name)
 	case c.HasNumberText && column != table.Key && !s.mentions("decimal") && !s.mentions("cast"):
 		return fmt.Sprintf("%s of %s has numbers in strings, which compare and sort as text; decimal(%[1]s) is their value", name, t)
 	case typ == cell.TimeType && s.isInArithmetic(name):
@@ -72,8 +82,20 @@ func (s *statement) pitfall(t *table.Table, column int, name string, isUsed bool
 	return ""
 }
 
+func usesTimes(t *sqlite.Table) bool {
+	for i, column := range t.Columns {
+		if t.Used[i] && column.Type == cell.TimeType {
+			return true
+		}
+	}
+	return false
+}
+
 // columnWarnings returns the pitfalls of all columns.
 func (r *runner) columnWarnings(a *attempt) (warnings []string) {
+	if s := r.statement; s.mentions("collate") && !s.mentions("time") && len(s.timeEnds()) > 0 && slices.ContainsFunc(a.tables, usesTimes) {
+		warnings = append(warnings, "in a statement with COLLATE, only columns compare as times; add COLLATE time to other times")
+	}
 	for i, declared := range a.tables {
 		t := r.tables[i]
 		for j, column := range declared.Columns {

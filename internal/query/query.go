@@ -106,8 +106,10 @@ func Within(ctx context.Context, o Options, mentions func(name string) bool, f f
 	}
 	switch memory := "the query needs more than its " + humanize.IBytes(uint64(o.Limits.Memory)) + " of memory"; {
 	case err == nil:
-	case ctx.Err() != nil:
+	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)):
 		return context.Cause(ctx)
+	case ctx.Err() != nil: // it was retrying
+		return fmt.Errorf("%v: %w", context.Cause(ctx), err) //nolint:errorlint // a higher limit would not help
 	case errors.Is(err, sqlite.ErrMemory):
 		return &LimitError{"memory", memory}
 	case errors.Is(err, exact.ErrTooMany):

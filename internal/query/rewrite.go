@@ -2,7 +2,6 @@ package query
 
 import (
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -17,51 +16,93 @@ import (
 // text, in which the two are written differently. For other text the collation changes nothing.
 const comparesAsTime = " COLLATE " + sqlite.TextOrTimeCollation + " "
 
-// timeFunctions return times, and passingFunctions one of their arguments.
+// timeFunctions return times, and selectingFunctions one of their arguments.
 const (
-	timeFunctions    = "ago date_trunc strptime to_time date datetime"
-	passingFunctions = "min max coalesce ifnull"
+	timeFunctions      = "ago date_trunc strptime to_time date datetime"
+	selectingFunctions = "min max coalesce ifnull nullif iif lag lead first_value last_value json_extract"
+	comparisons        = "< > = ! between"
 )
 
-func isOneOf(word, list string) bool { return slices.Contains(strings.Fields(list), word) }
+func isOneOf(word, list string) bool {
+	return word != "" && strings.Contains(" "+list+" ", " "+word+" ")
+}
 
-// isTimeLiteral reports whether a token is a string with a time.
+// isTimeLiteral reports whether a token is a time. SQLite also takes a string for the name of a column.
 func (s *statement) isTimeLiteral(i int) bool {
 	text := []byte(strings.Trim(strings.ToUpper(s.word(i)), "'"))
 	_, _, isTime := cell.ParseTime(text)
-	return isTime && cell.LooksLikeTime(text) && s.word(i-1) != "as"
+	return (isTime && cell.LooksLikeTime(text) || isOneOf(s.word(i), "current_date current_timestamp")) &&
+		isOneOf(s.word(i-1), comparisons+" ( , and is not from when then else select")
+}
+
+// timeEnds returns the tokens after which [comparesAsTime] belongs. A collation passes from an argument to its call.
+func (s *statement) timeEnds() map[int]bool {
+	ends, open := map[int]bool{}, []int{}
+	for i, t := range s.tokens {
+		isField := t.text[0] == '\'' && s.word(i-1) == ">" && s.word(i-2) == ">" && s.word(i-3) == "-"
+		switch n := len(open) - 1; {
+		case isField || s.isTimeLiteral(i):
+			ends[i] = true
+		case t.text == "(":
+			open = append(open, i)
+		case t.text == ")" && n >= 0:
+			if end, found := s.timeEndOf(open[n], i); found {
+				ends[end] = true
+			}
+			open = open[:n]
+		}
+	}
+	return ends
+}
+
+// timeEndOf takes a pair of parentheses.
+func (s *statement) timeEndOf(first, last int) (end int, found bool) {
+	name := s.word(first - 1)
+	if isTable := s.word(last+1) == "as" && isOneOf(s.word(last+2), "( not materialized"); isTable {
+		return 0, false
+	}
+	switch isCompared := isOneOf(name, comparisons) || isOneOf(s.word(last+1), comparisons); {
+	case s.word(first+1) == "select":
+		return last, isCompared && !isOneOf(name, "in exists") && !s.isRowValue(first)
+	case name == "" || s.mentions(s.text[s.tokens[first-1].start:s.tokens[last].start+1]): // the call's text is the name of a column
+		return 0, false
+	case isOneOf(name, selectingFunctions):
+		return last - 1, true
+	}
+	return last, isOneOf(name, timeFunctions)
+}
+
+// isRowValue reports whether the subquery in a parenthesis may have several columns, which takes no collation.
+func (s *statement) isRowValue(first int) bool {
+	for i, depth := first+1, 0; depth >= 0 && i < len(s.tokens) && (depth > 0 || s.word(i) != "from"); i++ {
+		switch word := s.word(i); {
+		case word == "(":
+			depth++
+		case word == ")":
+			depth--
+		case depth == 0 && (word == "," || word == "*"):
+			return true
+		}
+	}
+	return false
 }
 
 // rewrite returns the text that SQLite runs. hasDecimals says whether a table has numbers that are exact by their schema.
 func (s *statement) rewrite(numbers *exact.Numbers, hasDecimals bool) (string, error) {
 	var out strings.Builder
-	var calls []string // for each open parenthesis, the word before it
-	copied := 0
+	copied, ends := 0, s.timeEnds()
 	for i, t := range s.tokens {
 		text, err := exactLiteral(t.text, numbers, hasDecimals)
 		if err != nil {
 			return "", err
 		}
-		mayBeTime := s.isTimeLiteral(i) || isOneOf(s.word(i), "current_date current_timestamp")
-		if t.text == "(" {
-			calls = append(calls, s.word(i-1))
-		} else if n := len(calls) - 1; t.text == ")" && n >= 0 {
-			mayBeTime, calls = s.mayReturnTime(calls[n], i), calls[:n]
-		}
-		if mayBeTime {
+		if ends[i] && !s.mentions("collate") { // the user's own collation might lose against this one
 			text += comparesAsTime
 		}
 		out.WriteString(s.text[copied:t.start] + text)
 		copied = t.start + len(t.text)
 	}
 	return out.String(), nil
-}
-
-// mayReturnTime takes the word before a parenthesis, and the token that closes it.
-func (s *statement) mayReturnTime(name string, end int) bool {
-	goesOn, isTable := isOneOf(s.word(end+1), "over filter"), s.word(end+1) == "as" && isOneOf(s.word(end+2), "( not materialized")
-	// The user's own collation might lose against this one.
-	return !goesOn && !isTable && (isOneOf(name, timeFunctions) || isOneOf(name, passingFunctions) && !s.mentions("collate"))
 }
 
 var plainNumber = regexp.MustCompile(`^\d*\.?\d+$`)

@@ -120,12 +120,15 @@ func parseISO(text []byte) (t time.Time, hasOffset, ok bool) {
 }
 
 // CompareText compares the texts that are times as those, and others by their bytes. To be consistent, it compares a time with other text as
-// if it were written in UTC with a space.
+// if it were written in UTC with a space. Digits are milliseconds only beside a time.
 func CompareText(a, b []byte) int {
 	if AreAlike(a, b) {
 		return bytes.Compare(a, b)
 	}
 	var bufferA, bufferB [40]byte
+	if !LooksLikeTime(a) && !LooksLikeTime(b) {
+		return bytes.Compare(a, b)
+	}
 	return bytes.Compare(normalize(bufferA[:0], a), normalize(bufferB[:0], b))
 }
 
@@ -146,12 +149,12 @@ func AreAlike(a, b []byte) bool {
 }
 
 func normalize(buffer, text []byte) []byte {
-	if !LooksLikeTime(text) {
+	t, _, ok := ParseTime(text)
+	switch {
+	case !ok || string(text) == Infinity || string(text) == NegativeInfinity: // their bytes are in order too
 		return text
-	}
-	t, _, ok := parseISO(text)
-	if !ok {
-		return text
+	case t.Year() > 9999:
+		buffer = append(buffer, ':') // it follows the digits
 	}
 	return t.AppendFormat(buffer, time.DateTime+".000000000")
 }

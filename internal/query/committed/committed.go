@@ -71,7 +71,7 @@ func (r *Reader) fetch(ctx context.Context, at, to int64, committed bool, maxByt
 			gone = r.findLeader(ctx)
 		}
 		if gone != nil {
-			return nil
+			err = nil
 		}
 		return err
 	})

@@ -50,6 +50,9 @@ func Write(ctx context.Context, w io.Writer, t *table.Table, only []string) (rep
 			report.Warnings = append(report.Warnings, fmt.Sprintf("%s of %s is written as text, because %s", c.name, t, why))
 		}
 	}
+	if !t.HasRecords() {
+		report.Warnings = append(report.Warnings, fmt.Sprintf("%s has no values, so its file lacks the columns of their fields", t))
+	}
 	if t.HasMoreFields() && len(only) == 0 {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("%s has more than %d fields; the others are only in the column value", t, table.MaxFields))
 	}

@@ -17,6 +17,7 @@ const MaxArguments = 3
 type Function struct {
 	Name                       string
 	MinArguments, MaxArguments int
+	TakesText                  bool // a float comes as SQLite writes it, such as 10.0
 	Call                       func(arguments []cell.Cell) (cell.Cell, error)
 }
 
@@ -34,19 +35,19 @@ type state struct {
 func All(now time.Time, maxBytes int64) []Function {
 	s := &state{now: now, maxBytes: maxBytes, zones: map[string]*time.Location{}, patterns: map[string]pattern{}, layouts: map[string]string{}}
 	return []Function{
-		{"ago", 1, 1, s.ago},
-		{"date_trunc", 2, 3, s.truncate},
-		{"decimal", 1, 1, func(arguments []cell.Cell) (cell.Cell, error) { return Decimal(arguments[0].Text) }},
-		{"regexp", 2, 2, s.matches},
-		{"regexp_extract", 2, 3, s.extract},
-		{"strptime", 2, 2, s.parseTime},
-		{"to_time", 1, 1, s.toTime},
+		{"ago", 1, 1, false, s.ago},
+		{"date_trunc", 2, 3, false, s.truncate},
+		{"decimal", 1, 1, false, func(arguments []cell.Cell) (cell.Cell, error) { return Decimal(arguments[0].Text) }},
+		{"regexp", 2, 2, true, s.matches},
+		{"regexp_extract", 2, 3, true, s.extract},
+		{"strptime", 2, 2, false, s.parseTime},
+		{"to_time", 1, 1, false, s.toTime},
 
-		{"instr", 2, 2, s.find},
-		{"replace", 3, 3, s.replace},
-		{"trim", 2, 2, trimmer(bytes.Trim)},
-		{"ltrim", 2, 2, trimmer(bytes.TrimLeft)},
-		{"rtrim", 2, 2, trimmer(bytes.TrimRight)},
+		{"instr", 2, 2, true, s.find},
+		{"replace", 3, 3, true, s.replace},
+		{"trim", 2, 2, true, trimmer(bytes.Trim)},
+		{"ltrim", 2, 2, true, trimmer(bytes.TrimLeft)},
+		{"rtrim", 2, 2, true, trimmer(bytes.TrimRight)},
 	}
 }
 

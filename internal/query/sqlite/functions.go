@@ -53,9 +53,13 @@ func callFunction(tls *libc.TLS, call uintptr, count int32, values uintptr) {
 	f, state := &c.Functions[lib.Xsqlite3_user_data(tls, call)], &c.functions
 	state.arguments = state.arguments[:0]
 	for i, value := range unsafe.Slice(at[uintptr](values), count) {
-		if state.arguments = append(state.arguments, c.cellOf(value, state.digits[i][:0])); state.arguments[i].Kind == cell.Null {
+		argument := c.cellOf(value, state.digits[i][:0])
+		if argument.Kind == cell.Null {
 			return // the result is null
+		} else if argument.Kind == cell.Float && f.TakesText {
+			argument.Text = c.textOf(value)
 		}
+		state.arguments = append(state.arguments, argument)
 	}
 	result, err := f.Call(state.arguments)
 	if err != nil {

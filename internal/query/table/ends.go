@@ -107,7 +107,12 @@ func (t *Table) endAt(offsets logcopy.Offsets, isSource bool, app string) error 
 	}
 	for i := range t.spans {
 		s := &t.spans[i]
-		next := min(max(offsets[logcopy.TopicPartition{Topic: s.log.Topic, Index: s.log.Index}].Offset, s.from), s.to)
+		committed := offsets[logcopy.TopicPartition{Topic: s.log.Topic, Index: s.log.Index}]
+		if hasCursor(committed.Metadata) {
+			t.catalog.warn("cursor "+t.topic.Name, "%s sorts %s by time, and its results already have some records after its offsets; "+
+				"to compare them, let it catch up", app, t.topic.Name)
+		}
+		next := min(max(committed.Offset, s.from), s.to)
 		if t.isUnread {
 			s.from = next
 		} else if s.to = next; s.from > 0 && !t.IsLatest {

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"encoding/binary"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -26,9 +27,9 @@ const (
 // store says how the changelog of a store is read. The methods accept nil.
 type store struct {
 	tail        int
-	size        time.Duration // of a window, or 0 if that varies
-	isVersioned bool          // its current value is the one with the highest timestamp
-	isOpaque    bool          // only its operator can read it
+	end         func(start time.Time) time.Time // of a window; nil if it is unknown
+	isVersioned bool                            // its current value is the one with the highest timestamp
+	isOpaque    bool                            // only its operator can read it
 }
 
 func storeOf(e *topology.Entry) *store {
@@ -37,7 +38,7 @@ func storeOf(e *topology.Entry) *store {
 	switch kind {
 	case topology.Window, topology.Sliding:
 		s.tail = windowTail
-		s.size, _ = time.ParseDuration(e.Window)
+		s.end = windowEnd(e.Window)
 	case topology.Join:
 		s.tail = windowTail
 	case topology.Session:
@@ -45,6 +46,33 @@ func storeOf(e *topology.Entry) *store {
 	}
 	s.isOpaque = hasContent || s.tail == 0 && kind != topology.KeyValue && !s.isVersioned
 	return s
+}
+
+var calendarWindow = regexp.MustCompile(`^a (day|week|month) (?:from \w+ )?in (\S+)$`)
+
+// windowEnd reads the description of windows in a saved topology.
+func windowEnd(description string) func(start time.Time) time.Time {
+	first, _, _ := strings.Cut(description, " ")
+	if size, err := time.ParseDuration(first); err == nil {
+		return func(start time.Time) time.Time { return start.Add(size) }
+	}
+	m := calendarWindow.FindStringSubmatch(description)
+	if m == nil {
+		return nil
+	}
+	zone, err := time.LoadLocation(m[2])
+	if err != nil {
+		return nil
+	}
+	months, days := map[string]time.Month{"month": 1}[m[1]], map[string]int{"day": 1, "week": 7}[m[1]]
+	return func(start time.Time) time.Time {
+		year, month, day := start.In(zone).Date()
+		end := time.Date(year, month+months, day+days, 0, 0, 0, 0, zone)
+		if end.Hour() == 23 { // the zone skips this midnight
+			_, end = end.ZoneBounds()
+		}
+		return end
+	}
 }
 
 // cutWindow removes the window from the end of a key, and returns it, or nil if the store has none.
@@ -66,8 +94,8 @@ func (s *store) endOf(w *readable.Window) (ms int64, known bool) {
 	switch {
 	case w.End != nil:
 		return *w.End, true
-	case s != nil && s.size > 0:
-		return w.Start + s.size.Milliseconds(), true
+	case s != nil && s.end != nil:
+		return s.end(time.UnixMilli(w.Start)).UnixMilli(), true
 	}
 	return 0, false
 }

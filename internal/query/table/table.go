@@ -48,14 +48,18 @@ type span struct {
 // String returns the name for messages.
 func (t *Table) String() string { return strings.TrimPrefix(t.Schema+"."+t.Name, MainSchema+".") }
 
-// IsLarge reports whether a user would notice the time that a scan takes.
-func (t *Table) IsLarge() bool {
-	offsets := int64(0)
+func (t *Table) offsets() (n int64) {
 	for _, s := range t.spans {
-		offsets += s.to - s.from
+		n += s.to - s.from
 	}
-	return offsets > 100_000
+	return n
 }
+
+// IsLarge reports whether a user would notice the time that a scan takes.
+func (t *Table) IsLarge() bool { return t.offsets() > 100_000 }
+
+// HasRecords reports whether a record with a value has been read.
+func (t *Table) HasRecords() bool { return t.shape.columns[Value].Kinds != 0 }
 
 // sample reads the first and the last records of a few partitions.
 func (t *Table) sample(ctx context.Context) error {

@@ -41,6 +41,9 @@ each key; and APP.STORE. All end at the same moment. No file is replaced until a
 			if len(args) > 1 && strings.HasSuffix(f.to, extension) {
 				return cli.Usagef("--to %s: several tables need a directory", f.to)
 			}
+			if other := filepath.Ext(f.to); other == ".csv" || other == ".json" {
+				return cli.Usagef("--to %s: an export is Parquet; for other formats, use weir sql -o %s", f.to, other[1:])
+			}
 			return f.connect(cmd, c, func(s *session) error { return f.run(cmd.Context(), s, args) })
 		},
 	}
@@ -84,7 +87,7 @@ func (f *exportFlags) run(ctx context.Context, s *session, names []string) error
 		return err
 	})
 	if progress.stop(); err != nil {
-		return explain(ctx, err)
+		return explain(ctx, err, "")
 	}
 	var rows [][]string
 	for _, file := range files {

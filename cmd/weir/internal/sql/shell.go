@@ -8,8 +8,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -24,7 +26,7 @@ const maxScriptBytes = 16 << 20
 func (s *session) runScript(ctx context.Context, in io.Reader) error {
 	script, err := unlessDone(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, maxScriptBytes+1)) })
 	if err != nil {
-		return explain(ctx, err)
+		return explain(ctx, err, "")
 	} else if len(script) > maxScriptBytes {
 		return fmt.Errorf("the statements have more than %d MiB", maxScriptBytes>>20)
 	}
@@ -77,14 +79,17 @@ func (s *session) shell(parent context.Context) error {
 	for ctx.Err() == nil {
 		line, err := editor.readLine(ctx, pending != "")
 		switch word := strings.ToLower(strings.Trim(line, " ;.\\")); {
+		case errors.Is(err, errTooLong):
+			s.Noticef("error: %v\n", err)
+			fallthrough
 		case errors.Is(err, errInterrupted):
 			pending = ""
 			continue
-		case errors.Is(err, io.EOF) || ctx.Err() != nil || pending == "" && (word == "exit" || word == "quit" || word == "q"):
+		case errors.Is(err, io.EOF) || ctx.Err() != nil || pending == "" && slices.Contains([]string{"exit", "quit", "q"}, word):
 			return nil
 		case err != nil:
 			return err
-		case pending == "" && (word == "help" || word == "?"):
+		case pending == "" && (word == "help" || strings.IndexAny(line, `?.\`) == 0):
 			s.Noticef(shellHelp)
 			continue
 		}
@@ -109,7 +114,13 @@ func (s *session) runInterruptibly(ctx context.Context, statements []string) {
 	}
 }
 
-var errInterrupted = errors.New("interrupted")
+// maxLineLength is that of package term, which ignores further characters.
+const maxLineLength = 4096
+
+var (
+	errInterrupted = errors.New("interrupted")
+	errTooLong     = fmt.Errorf("a line has at most %d characters; break it, or pass the statement as standard input", maxLineLength-1)
+)
 
 // history implements [term.History] with whole statements, each on one line.
 type history []string
@@ -177,12 +188,19 @@ func (e *editor) readLine(ctx context.Context, continues bool) (line string, err
 		_ = e.terminal.SetSize(width, height) // a failure to write shows again below
 	}
 	e.terminal.SetPrompt(map[bool]string{false: "sql> ", true: "...> "}[continues])
-	line, err = unlessDone(ctx, e.terminal.ReadLine)
-	if errors.Is(err, term.ErrPasteIndicator) {
-		err = nil
+	return e.nextLine(ctx)
+}
+
+func (e *editor) nextLine(ctx context.Context) (string, error) {
+	line, err := unlessDone(ctx, e.terminal.ReadLine)
+	switch {
+	case err != nil && !errors.Is(err, term.ErrPasteIndicator):
+		return "", err
+	case e.interrupted:
+		e.interrupted = false
+		return "", errInterrupted
+	case utf8.RuneCountInString(line) >= maxLineLength:
+		return "", errTooLong
 	}
-	if err == nil && e.interrupted {
-		e.interrupted, err = false, errInterrupted
-	}
-	return line, err
+	return line, nil
 }

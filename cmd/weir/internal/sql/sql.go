@@ -144,11 +144,11 @@ func (f *queryFlags) connect(cmd *cobra.Command, c *cli.CLI, run func(*session) 
 
 var errStopped = errors.New("the query was stopped")
 
-// explain adds the flag that lifts a limit.
-func explain(ctx context.Context, err error) error {
+// explain adds the flag that lifts a limit, and other remedies.
+func explain(ctx context.Context, err error, remedies string) error {
 	if limit, ok := errors.AsType[*query.LimitError](err); ok {
 		flag := map[string]string{"time": "--timeout", "memory": "--max-memory", "disk": "--max-disk"}[limit.Limit]
-		return fmt.Errorf("%w; check the conditions of its joins and recursions, raise %s, or use weir export and DuckDB", err, flag)
+		return fmt.Errorf("%w; raise %s%s", err, flag, remedies)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errStopped
@@ -166,10 +166,10 @@ func (s *session) run(ctx context.Context, statement string) error {
 	progress := s.startProgress()
 	result, err := query.Run(ctx, progress.options, statement)
 	if progress.stop(); err != nil {
-		return explain(ctx, err)
+		return explain(ctx, err, ", check the conditions of its joins and recursions, or use weir export and DuckDB")
 	}
 	defer result.Close()
 	err = s.print(ctx, result)
 	s.warn(result.Warnings)
-	return explain(ctx, err)
+	return explain(ctx, err, "")
 }
