@@ -89,6 +89,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
 			s.commitOrders(&b)
+			s.warnOfReinsertion(&b)
 			s.checkOmissions(ctx, &b)
 			s.noteEmptied(ctx, b.tables)
 			return nil
@@ -115,12 +116,17 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 // findOtherWay reports whether a batch that has violated a constraint can be written in another way, which it notes in the batch.
 func (s *sink) findOtherWay(b *batch, records int, err error) bool {
 	if b.keepsColumns && records == 1 && plugin.BadRecords(err) != nil {
-		s.warnOnce(b.tables[0], "", "a constraint forbids updating only the key of a row, so that is inserted again, without the columns that are not copied")
 		b.reinserts = true
 		return true
 	}
 	b.waits = s.mayWait(b, records, err)
 	return b.waits
+}
+
+func (s *sink) warnOfReinsertion(b *batch) {
+	if b.reinserts && len(b.tables) > 0 {
+		s.warnOnce(b.tables[0], "", "a constraint forbids updating only the key of a row, so that was inserted again, without the columns that are not copied")
+	}
 }
 
 // releaseValues lets the next batch reuse the memory for parameters.
