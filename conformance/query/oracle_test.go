@@ -315,7 +315,7 @@ func randomQuery(random *rand.Rand) string {
 	case 0:
 		return "select " + all + " from " + left + where
 	case 1:
-		return "select " + all + " from " + left + where + " order by " + pick(random, "l.wide", "l.seen", "l.n", "l.amount desc") + ` nulls last, 1, 2 limit 7`
+		return "select " + all + " from " + left + where + " order by " + pick(random, "l.wide", "l.seen", "case when l.flag then l.seen end", "l.n", "l.amount desc") + ` nulls last, 1, 2 limit 7`
 	case 2:
 		return "select " + randomAggregates(random, "l") + " from " + left + where
 	case 3:

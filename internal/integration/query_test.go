@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,8 +22,10 @@ import (
 	"github.com/weirstream/weir/internal/query/cell"
 	querytable "github.com/weirstream/weir/internal/query/table"
 	"github.com/weirstream/weir/internal/schema/readable"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/schema/data"
 )
 
 // The random statements, and the losses to retention and compaction, are in conformance/query.
@@ -207,7 +210,11 @@ func TestQueryOfUndecodableRecords(t *testing.T) {
 		"select sum(n) from latest.t", "7",
 		"select n from avro", "error: no such column: n; …--registry…",
 	)
-	q.OnError = querytable.Skip
+	q.Reader = &readable.Reader{Decode: func(context.Context, schemajson.Part) (data.Value, error) {
+		return data.Value{Data: json.RawMessage(`{"n":"9"}`)}, nil
+	}}
+	q.expect("select n from avro", "9; warning: the schema of avro is recursive…")
+	q.Reader, q.OnError = &readable.Reader{}, querytable.Skip
 	q.expect("select count(*), sum(n) from t", "5 7; warning: …left out: 3; the first is t-0, offset 1…")
 	q.OnError = querytable.Keep
 	q.expect("select n, value from t where offset in (1, 2)", `NULL {"n":; NULL 0x7b226e223a22e4227d; warning: …`)
@@ -335,6 +342,8 @@ func TestQueryFunctions(t *testing.T) {
 	q := newQuerier(t)
 	q.fill("t", pairs(`={"at":"2026-10-25T00:30:00Z","big":12345678901234567890.01}`, `={"at":"2026-10-25T02:30:00.5+01:00","big":12345678901234567890.02,"ms":1700000000000}`)...)
 	q.fill("exact", pairs(`={"whole":12345678901234567.00}`, `={"whole":0.5}`)...)
+	const clock = `={"schema":{"type":"struct","fields":[{"field":"t","type":"int32","name":"org.apache.kafka.connect.data.Time"}]},"payload":{"t":%d}}`
+	q.fill("clocks", pairs(fmt.Sprintf(clock, 36_000_000), fmt.Sprintf(clock, 36_000_500))...)
 	q.fill("floats", pairs(`={"x":0.10000000000000001}`)...)
 	q.expect(
 		"select date_trunc('hour', at, 'Europe/Berlin') from t", "2026-10-25 02:00:00+02:00; 2026-10-25 02:00:00+01:00",
@@ -354,6 +363,15 @@ func TestQueryFunctions(t *testing.T) {
 		"select case when at > '2020-01-01' then 'Ada' end = 'ada' collate nocase from t", "1; 1; warning: in a statement with COLLATE…",
 		`select "max(ms)" '2026-01-01', x.current_date from (select max(ms), 1 as current_date from t) x`, "1700000000000 1",
 		"select count(window_end) from t", "0; warning: no record of t has window_end…",
+		`select count(*) from t where json_object('a', at) ->> 'a' between '2026-10-25T00' and '2026-10-25T23'`, "2",
+		"select max(timestamp) < 9900000000000 from t", "0; warning: a time that is computed from timestamp…",
+		`with x(a, end) as (values ('2026-01-01T10:00Z' || '', '2026-01-01T11:00+02' || '')), y(a, b) as (select substr(a, 1), substr(end, 1) from x),
+			z as (select 1, (select a from y) as a, (select b from y) as b)
+			select (select a > b from z), case when end = end then a else end end > case 1 when 1 then end end from x, (select 1), (t, (select 2)) limit 1`, "1 1",
+		"select count(*) from t, json_each(json_array(at)) j where '2026-10-25 01:00' < j.value", "1",
+		"select count(*) from t natural join floats", "0; warning: a NATURAL JOIN…",
+		"select count(big || '') from t", "2; warning: some numbers have more digits…",
+		"select t from clocks where t <= '10:00:00'", "10:00:00",
 		"select count(*) from t where ms > ago('1h')", "0; warning: ms of t is a number…to_time(ms)",
 		"select count(*) from t where to_time(ms) > '2023-11-14'", "1",
 		"select max(t.at) - min(at) from t", "0; warning: at of t is a time…",

@@ -19,7 +19,7 @@ const comparesAsTime = " COLLATE " + sqlite.TextOrTimeCollation + " "
 // timeFunctions return times, and selectingFunctions one of their arguments.
 const (
 	timeFunctions      = "ago date_trunc strptime to_time date datetime"
-	selectingFunctions = "min max coalesce ifnull nullif iif lag lead first_value last_value json_extract"
+	selectingFunctions = "min max coalesce ifnull nullif iif lag lead first_value last_value nth_value json_extract"
 	comparisons        = "< > = ! between"
 )
 
@@ -32,17 +32,25 @@ func (s *statement) isTimeLiteral(i int) bool {
 	text := []byte(strings.Trim(strings.ToUpper(s.word(i)), "'"))
 	_, _, isTime := cell.ParseTime(text)
 	return (isTime && cell.LooksLikeTime(text) || isOneOf(s.word(i), "current_date current_timestamp")) &&
-		isOneOf(s.word(i-1), comparisons+" ( , and is not from when then else select")
+		isOneOf(s.word(i-1), comparisons+" ( , and or is not from when then else select where having on")
+}
+
+// isField reports whether a token is the string after ->>.
+func (s *statement) isField(i int) bool {
+	return s.tokens[i].text[0] == '\'' && s.word(i-3)+s.word(i-2)+s.word(i-1) == "->>"
 }
 
 // timeEnds returns the tokens after which [comparesAsTime] belongs. A collation passes from an argument to its call.
 func (s *statement) timeEnds() map[int]bool {
-	ends, open := map[int]bool{}, []int{}
+	ends, open, cases := map[int]bool{}, []int{}, 0
 	for i, t := range s.tokens {
-		isField := t.text[0] == '\'' && s.word(i-1) == ">" && s.word(i-2) == ">" && s.word(i-3) == "-"
 		switch n := len(open) - 1; {
-		case isField || s.isTimeLiteral(i):
+		case s.isField(i) || s.isTimeLiteral(i):
 			ends[i] = true
+		case s.word(i) == "case":
+			cases++
+		case s.word(i) == "end" && cases > 0 && !isOneOf(s.word(i-1), comparisons+" case when then else . ( , and or not + -"): // or it is a column
+			ends[i], cases = true, cases-1
 		case t.text == "(":
 			open = append(open, i)
 		case t.text == ")" && n >= 0:
@@ -61,9 +69,9 @@ func (s *statement) timeEndOf(first, last int) (end int, found bool) {
 	if isTable := s.word(last+1) == "as" && isOneOf(s.word(last+2), "( not materialized"); isTable {
 		return 0, false
 	}
-	switch isCompared := isOneOf(name, comparisons) || isOneOf(s.word(last+1), comparisons); {
+	switch {
 	case s.word(first+1) == "select":
-		return last, isCompared && !isOneOf(name, "in exists") && !s.isRowValue(first)
+		return last, s.isScalar(first)
 	case name == "" || s.mentions(s.text[s.tokens[first-1].start:s.tokens[last].start+1]): // the call's text is the name of a column
 		return 0, false
 	case isOneOf(name, selectingFunctions):
@@ -72,7 +80,27 @@ func (s *statement) timeEndOf(first, last int) (end int, found bool) {
 	return last, isOneOf(name, timeFunctions)
 }
 
-// isRowValue reports whether the subquery in a parenthesis may have several columns, which takes no collation.
+// isScalar reports whether the subquery in a parenthesis is one value, and not a table or a row.
+func (s *statement) isScalar(first int) bool {
+	before := s.word(first - 1)
+	return !s.isRowValue(first) && (isOneOf(before, comparisons+" select distinct by when then else where having on and or is") ||
+		before == "," && s.clauseAt(first) != "from")
+}
+
+// clauseAt returns the keyword that begins the list which a token is in.
+func (s *statement) clauseAt(i int) string {
+	for depth := 0; i > 0 && (depth > 0 || !isOneOf(s.word(i), "select from by values")); {
+		if i--; s.word(i) == ")" {
+			depth++
+		} else if s.word(i) == "(" {
+			if depth--; depth < 0 {
+				return "from" // the parenthesis may be around a join
+			}
+		}
+	}
+	return s.word(i)
+}
+
 func (s *statement) isRowValue(first int) bool {
 	for i, depth := first+1, 0; depth >= 0 && i < len(s.tokens) && (depth > 0 || s.word(i) != "from"); i++ {
 		switch word := s.word(i); {

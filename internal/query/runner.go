@@ -154,7 +154,7 @@ func (r *runner) run(ctx context.Context, a *attempt) (*Result, error) {
 		result.Close()
 		return nil, err
 	}
-	result.Warnings = slices.Concat(r.warnings, r.columnWarnings(a), r.catalog.Warnings())
+	result.Warnings = slices.Concat(r.warnings, r.statementWarnings(a), r.columnWarnings(a), r.catalog.Warnings())
 	return result, nil
 }
 

@@ -13,12 +13,14 @@ const (
 	NegativeInfinity = "-infinity"
 )
 
+const dateLength = len(time.DateOnly)
+
 // farSeconds is beyond any time that a record can have.
 const farSeconds = 1 << 56
 
 // LooksLikeTime reports whether text begins like a date. It is cheap, and spares most text [ParseTime].
 func LooksLikeTime(text []byte) bool {
-	return len(text) >= len(time.DateOnly) && text[4] == '-' && text[7] == '-' && text[0] <= '9'
+	return len(text) >= dateLength && text[4] == '-' && text[7] == '-' && text[0] <= '9'
 }
 
 var milliseconds = regexp.MustCompile(`^\d{11,15}$`)
@@ -134,12 +136,11 @@ func CompareText(a, b []byte) int {
 
 // AreAlike reports whether two times are written in the same way and with the same offset, so that their bytes are in their order.
 func AreAlike(a, b []byte) bool {
-	const date = len(time.DateOnly)
 	if len(a) != len(b) || !LooksLikeTime(a) || !LooksLikeTime(b) {
 		return false
 	}
 	inOffset := false
-	for i := date; i < len(a); i++ {
+	for i := dateLength; i < len(a); i++ {
 		isDigit := a[i]-'0' <= 9 && b[i]-'0' <= 9
 		if inOffset = inOffset || a[i] == '+' || a[i] == '-'; a[i] != b[i] && (inOffset || !isDigit) {
 			return false
@@ -151,6 +152,8 @@ func AreAlike(a, b []byte) bool {
 func normalize(buffer, text []byte) []byte {
 	t, _, ok := ParseTime(text)
 	switch {
+	case !ok && LooksLikeTime(text) && len(text) > dateLength && text[dateLength] == 'T': // the beginning of a time, as in 2026-05-17T08
+		return append(append(append(buffer, text[:dateLength]...), ' '), text[dateLength+1:]...)
 	case !ok || string(text) == Infinity || string(text) == NegativeInfinity: // their bytes are in order too
 		return text
 	case t.Year() > 9999:

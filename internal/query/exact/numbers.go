@@ -149,6 +149,9 @@ func (n *Numbers) Separate() bool {
 	return true
 }
 
+// Any reports whether there has been a long number.
+func (n *Numbers) Any() bool { return len(n.floats) > 0 }
+
 // Digits returns the long number that a float stands for.
 func (n *Numbers) Digits(f float64) (string, bool) {
 	digits, found := n.texts[math.Abs(f)]

@@ -53,9 +53,7 @@ func Write(ctx context.Context, w io.Writer, t *table.Table, only []string) (rep
 	if !t.HasRecords() {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("%s has no values, so its file lacks the columns of their fields", t))
 	}
-	if t.HasMoreFields() && len(only) == 0 {
-		report.Warnings = append(report.Warnings, fmt.Sprintf("%s has more than %d fields; the others are only in the column value", t, table.MaxFields))
-	}
+	report.Warnings = append(report.Warnings, t.Warnings(len(only) == 0)...)
 	scanner := t.NewScanner(used, false)
 	defer scanner.Close()
 	rows := scanner.Scan(ctx, table.Everything())

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -155,6 +156,14 @@ func jsonCell(text []byte, s *data.Schema) cell.Cell {
 
 func isFloat(s *data.Schema) bool { return s.Kind == data.Float32 || s.Kind == data.Float64 }
 
+func isTimeOfDay(text []byte, s *data.Schema) bool {
+	if len(text) <= len(time.TimeOnly) || text[len(time.TimeOnly)] != '.' {
+		return false
+	}
+	counts, _ := retype.TimeType(s)
+	return counts == "time"
+}
+
 func stringCell(quoted []byte, s *data.Schema) cell.Cell {
 	text := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(text, '\\') >= 0 {
@@ -168,6 +177,8 @@ func stringCell(quoted []byte, s *data.Schema) cell.Cell {
 		if decoded, err := base64.StdEncoding.AppendDecode([]byte{}, text); err == nil { // a UUID is not Base64
 			return cell.Cell{Kind: cell.Bytes, Text: decoded}
 		}
+	case isTimeOfDay(text, s): // without its last zeros it compares as text with any literal
+		return cell.Cell{Kind: cell.Text, Text: bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))}
 	case s.Name != "" && (string(text) == cell.Infinity || string(text) == cell.NegativeInfinity):
 		return cell.Cell{Kind: cell.Time, Text: text}
 	}

@@ -43,9 +43,10 @@ type Column struct {
 
 // shape has the columns of a table.
 type shape struct {
-	columns   []Column
-	byName    map[string]int // of the fields
-	overflown bool           // there are more than MaxFields
+	columns    []Column
+	byName     map[string]int // of the fields
+	overflown  bool           // there are more than MaxFields
+	lacksTypes bool           // a value has had a schema that Connect's data model cannot express
 }
 
 func newShape() shape {
@@ -58,7 +59,7 @@ func newShape() shape {
 }
 
 func (s *shape) clone() shape {
-	return shape{slices.Clone(s.columns), maps.Clone(s.byName), s.overflown}
+	return shape{slices.Clone(s.columns), maps.Clone(s.byName), s.overflown, s.lacksTypes}
 }
 
 func (s *shape) addField(name string) int {
@@ -68,7 +69,7 @@ func (s *shape) addField(name string) int {
 
 // merge adds what a scan has learned in a clone.
 func (s *shape) merge(other *shape) {
-	s.overflown = s.overflown || other.overflown
+	s.overflown, s.lacksTypes = s.overflown || other.overflown, s.lacksTypes || other.lacksTypes
 	for i, theirs := range other.columns {
 		if known, found := s.byName[theirs.Name]; i >= FirstField && found {
 			i = known
@@ -100,8 +101,17 @@ func (c *Column) observe(value cell.Cell, schema *data.Schema) {
 // Columns returns all columns that are known so far.
 func (t *Table) Columns() []Column { return t.shape.columns }
 
-// HasMoreFields reports whether the records have more than [MaxFields].
-func (t *Table) HasMoreFields() bool { return t.shape.overflown }
+// Warnings says where the columns fall short of the records. takesAll is set if all columns are asked for.
+func (t *Table) Warnings(takesAll bool) (warnings []string) {
+	if t.shape.overflown && takesAll {
+		warnings = append(warnings, fmt.Sprintf("%s has more than %d fields; the others are only in the column value", t, MaxFields))
+	}
+	if t.shape.lacksTypes {
+		warnings = append(warnings, fmt.Sprintf("the schema of %s is recursive, so its fields have the JSON form of their format: "+
+			"Protobuf's 64-bit integers are text, which decimal(x) converts, and Avro's dates and times are numbers", t))
+	}
+	return warnings
+}
 
 // AddField adds a column for a field that no record has had.
 func (t *Table) AddField(name string) { t.shape.addField(name) }

@@ -160,6 +160,7 @@ func (d *decoder) decodeValue(ctx context.Context, r *kgo.Record) error {
 
 func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	row := v.Row()
+	d.shape.lacksTypes = d.shape.lacksTypes || v.Origin == "schema" && v.Schema() == nil && row.Text != nil
 	if d.isDeleted = v.Origin == "envelope" && string(v.Text) == "null"; row.Operation != "" {
 		d.operation, d.isDeleted, d.eventTime = row.Operation, row.Operation == "delete", eventTime(v.Text)
 		d.add(Operation, cell.Cell{Kind: cell.Text, Text: append(d.text[:0], row.Operation...)}, nil)
