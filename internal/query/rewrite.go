@@ -84,21 +84,27 @@ func (s *statement) timeEndOf(first, last int) (end int, found bool) {
 func (s *statement) isScalar(first int) bool {
 	before := s.word(first - 1)
 	return !s.isRowValue(first) && (isOneOf(before, comparisons+" select distinct by when then else where having on and or is") ||
-		before == "," && s.clauseAt(first) != "from")
+		before == "," && s.inExpressionList[first])
 }
 
-// clauseAt returns the keyword that begins the list which a token is in.
-func (s *statement) clauseAt(i int) string {
-	for depth := 0; i > 0 && (depth > 0 || !isOneOf(s.word(i), "select from by values")); {
-		if i--; s.word(i) == ")" {
-			depth++
-		} else if s.word(i) == "(" {
-			if depth--; depth < 0 {
-				return "from" // the parenthesis may be around a join
+// findExpressionLists reports for each token whether a comma there separates expressions, and not tables.
+func (s *statement) findExpressionLists() []bool {
+	lists, enclosing, isList := make([]bool, len(s.tokens)), []bool{}, false
+	for i := range lists {
+		switch lists[i] = isList; s.word(i) {
+		case "select", "by", "values":
+			isList = true
+		case "from":
+			isList = false
+		case "(": // it may be around a join
+			enclosing, isList = append(enclosing, isList), false
+		case ")":
+			if n := len(enclosing) - 1; n >= 0 {
+				enclosing, isList = enclosing[:n], enclosing[n]
 			}
 		}
 	}
-	return s.word(i)
+	return lists
 }
 
 func (s *statement) isRowValue(first int) bool {

@@ -78,10 +78,6 @@ func (a *attempt) close() {
 }
 
 func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
-	text, err := r.statement.rewrite(r.numbers, slices.ContainsFunc(r.tables, hasDecimals))
-	if err != nil {
-		return nil, err
-	}
 	a, memory := &attempt{}, r.Limits.Memory/sqliteShare
 	a.conn, err = sqlite.Open(sqlite.Options{
 		Memory: memory, Disk: r.catalog.Disk, Numbers: r.numbers, Functions: function.All(r.now, sqlite.MaxValueBytes(memory)), Interrupted: ctx.Err,
@@ -95,17 +91,27 @@ func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
 			err = a.conn.AddTable(declared)
 		}
 	}
-	if err == nil { // as it was written, for the place of a mistake and the names of the result's columns
-		a.columns, err = a.conn.Check(r.statement.text)
-	}
 	if err == nil {
-		a.statement, err = a.conn.Prepare(text)
+		err = r.compile(a)
 	}
 	if err != nil {
 		a.close()
 		return nil, err
 	}
 	return a, nil
+}
+
+// compile first checks the statement as it was written. That gives the place of a mistake and the names of the result's columns, and refuses
+// one that is nested too deeply to rewrite.
+func (r *runner) compile(a *attempt) (err error) {
+	if a.columns, err = a.conn.Check(r.statement.text); err != nil {
+		return err
+	}
+	text, err := r.statement.rewrite(r.numbers, slices.ContainsFunc(r.tables, hasDecimals))
+	if err == nil {
+		a.statement, err = a.conn.Prepare(text)
+	}
+	return err
 }
 
 func hasDecimals(t *table.Table) bool {

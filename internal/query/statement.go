@@ -81,6 +81,8 @@ type statement struct {
 	text   string
 	tokens []token
 	names  map[string]bool // in lower case
+
+	inExpressionList []bool // by token
 }
 
 func parse(text string) (*statement, error) {
@@ -99,6 +101,7 @@ func parse(text string) (*statement, error) {
 	}
 	s := &statement{text: strings.TrimSpace(all[0]), names: map[string]bool{}}
 	s.tokens = tokenize(s.text)
+	s.inExpressionList = s.findExpressionLists()
 	for _, t := range s.tokens {
 		s.names[strings.ToLower(t.name())] = true
 	}
