@@ -72,13 +72,12 @@ func (s *site) compact(t *testing.T, topic string, offset int64) {
 	rig.Wait(t, "compaction", func() bool {
 		s.put(t, topic, "filler=-")
 		log, err := rig.ReadLog(t.Context(), s.client, topic, 0, false)
-		must(t, err)
 		for _, r := range log.Records {
 			if r.Offset == offset {
 				return false
 			}
 		}
-		return true
+		return err == nil // Kafka drops the connection if its cleaner replaces a segment that is being sent
 	})
 	s.configure(t, topic, "segment.ms", "604800000")
 	rig.Wait(t, "the config", func() bool {

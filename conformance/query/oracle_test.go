@@ -245,11 +245,16 @@ func (tp *topic) remaining(t *testing.T, s *site) []written {
 	}
 	left := map[[2]int64]bool{}
 	for p := range tp.partitions {
-		log, err := rig.ReadLog(t.Context(), s.client, tp.name, p, false)
-		must(t, err)
-		for _, r := range log.Records {
-			left[[2]int64{int64(p), r.Offset}] = true
-		}
+		rig.Eventually(t, "the compacted log", func(ctx context.Context) error {
+			log, err := rig.ReadLog(ctx, s.client, tp.name, p, false)
+			if err != nil {
+				return err // Kafka drops the connection if its cleaner replaces a segment that is being sent
+			}
+			for _, r := range log.Records {
+				left[[2]int64{int64(p), r.Offset}] = true
+			}
+			return nil
+		})
 	}
 	return slices.DeleteFunc(slices.Clone(tp.history), func(w written) bool { return !left[[2]int64{int64(w.Partition), w.Offset}] })
 }

@@ -28,7 +28,7 @@ func TestGuideGivesTheFiguresOfPVUV(t *testing.T) {
 	must(t, err)
 	got := s.sql(t, string(regexp.MustCompile(`(?s)with views as.*?order by minute, page`).Find(guide)))[0]
 
-	lines, err := exec.CommandContext(t.Context(), rig.Program(t, "examples/pv-uv"), "-input", name, "-once", "-json", "-data", testkit.Dir(t)).Output()
+	lines, err := exec.CommandContext(t.Context(), rig.Program(t, "./examples/pv-uv"), "-input", name, "-once", "-json", "-data", testkit.Dir(t)).Output()
 	must(t, err)
 	var rows []json.RawMessage
 	for line := range strings.Lines(string(lines)) {

@@ -148,6 +148,24 @@ func TestQueryFindsColumnsBeyondItsSample(t *testing.T) {
 	)
 }
 
+func TestQueryFindsFormatsBeyondItsSample(t *testing.T) {
+	q := newQuerier(t)
+	seven := "k=\x00\x00\x00\x00\x00\x00\x00\x07"
+	q.fill("deletions", padded("gone=", seven)...)
+	q.expect("select sum(value), max(value) from deletions", "7 7")
+
+	q.fill("young")
+	q.must(query.Within(q.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, c *querytable.Catalog) error {
+		young, err := c.Open(ctx, "young", nil)
+		q.must(err)
+		q.fill("young", pairs(seven)...)
+		if q.must(c.FixEnds(ctx, []*querytable.Table{young}, querytable.Ends{})); young.Type(querytable.Value) != cell.Set(cell.Int).Type() {
+			t.Errorf("the records that came after the sample have the type %v", young.Type(querytable.Value))
+		}
+		return nil
+	}))
+}
+
 func TestQueryNamesItsTables(t *testing.T) {
 	q := newQuerier(t)
 	q.fill("shop.orders", pairs("a=1", "a=2")...)

@@ -30,6 +30,16 @@ type Ends struct {
 
 // FixEnds chooses the offsets that the tables have from now on.
 func (c *Catalog) FixEnds(ctx context.Context, tables []*Table, e Ends) error {
+	err := c.chooseEnds(ctx, tables, e)
+	for _, t := range tables {
+		if err == nil && !t.HasRecords() {
+			err = t.sampleValues(ctx)
+		}
+	}
+	return err
+}
+
+func (c *Catalog) chooseEnds(ctx context.Context, tables []*Table, e Ends) error {
 	if i := slices.IndexFunc(tables, func(t *Table) bool { return t.isUnread }); i >= 0 && e.App == "" {
 		return fmt.Errorf("%s has the records that an app has yet to commit; name it with --app", tables[i])
 	}

@@ -81,6 +81,30 @@ func (t *Table) sample(ctx context.Context) error {
 			}
 		}
 	}
+	return t.learnFrom(ctx, records)
+}
+
+// sampleValues reads as far as the first values of a table whose sample had none. Its topic may have been empty a moment ago.
+func (t *Table) sampleValues(ctx context.Context) error {
+	const maxRecords, maxBytes = 200, 1 << 20
+	var records []*kgo.Record
+	size := 0
+	err := t.read(ctx, Everything(), false, func(r *kgo.Record) error {
+		if len(records) == maxRecords || size > maxBytes {
+			return committed.ErrStop
+		} else if r.Value != nil {
+			records, size = append(records, cloneRecord(r)), size+len(r.Key)+len(r.Value)
+		}
+		return nil
+	})
+	if err != nil || len(records) == 0 {
+		return err
+	}
+	t.shape.columns[Key].Kinds = 0 // the keys of tombstones were read without their format
+	return t.learnFrom(ctx, records)
+}
+
+func (t *Table) learnFrom(ctx context.Context, records []*kgo.Record) error {
 	t.chooseFormats(ctx, records)
 	d := t.newDecoder(nil)
 	defer t.shape.merge(&d.shape)
