@@ -33,6 +33,7 @@ type store struct {
 	last  lastKey
 
 	observer observer // nil if the changelog does not implement observer
+	watcher  watcher  // nil outside of a trial
 
 	now, flushed, applied progress
 	limit                 func(newest int64) int64 // see LimitExpiry; may be nil
@@ -202,6 +203,9 @@ func (s *store) flushNext() error {
 	}
 	if s.listener == nil || shortLived && !s.replaying() {
 		return nil
+	}
+	if s.watcher != nil {
+		s.watcher.Flushing(s.watchedRow(e.key, now))
 	}
 	if err := s.notify(e.key, rowChange{old, now, decoded}, e.origin); err != nil {
 		return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
@@ -402,9 +406,17 @@ func (s *store) versionAt(key []byte, e *entry) (version, error) {
 // getFlushed is get without the changes since the last flush, if the store is cached.
 func (s *store) getFlushed(key []byte) (version, error) {
 	if e := s.pending.byKey.find(key); e != nil && e.dirty && s.spec.Cached {
+		s.noteRead(key, e.old, true)
 		return e.old, nil
 	}
-	return s.get(key)
+	return s.getNoted(key)
+}
+
+// getNoted is get for a row that the caller of a typed view receives.
+func (s *store) getNoted(key []byte) (version, error) {
+	v, err := s.get(key)
+	s.noteRead(key, v, false)
+	return v, err
 }
 
 // read is like get but ignores pending changes. It caches the last row read, because a put after a get needs it as the
@@ -457,6 +469,9 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err := s.pending.set(key, row, live, at, isNew, s.spec.Cached && !s.skipOld, s.read); err != nil {
 		s.byKey.clear()
 		return err
+	}
+	if s.watcher != nil && s.spec.Kind != KindVersioned {
+		s.watcher.Wrote(s.watchedRow(key, version{row: row, live: live, time: at}))
 	}
 	e := s.pending.last
 	if e.origin = origin; !live && e.isNew && !s.replaying() {

@@ -28,7 +28,7 @@ const maxExpansion = 6
 // copierOf returns the copier of a store's codec, or nil if the rows of the store are always encoded.
 func (s *store) copierOf(codec any) any {
 	c, ok := codec.(copyingCodec)
-	if !ok || s.spec.TTLMs > 0 || s.spec.RetainDuplicates || s.spec.Kind == KindVersioned {
+	if !ok || s.watcher != nil || s.spec.TTLMs > 0 || s.spec.RetainDuplicates || s.spec.Kind == KindVersioned {
 		return nil
 	}
 	return c.Copier()

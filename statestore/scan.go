@@ -92,6 +92,7 @@ func (sc *scanner) visit(row []byte, v version) (bool, error) {
 		at.start = v.time
 	}
 	r := sc.store.rawRow(key, at, v)
+	sc.store.noteScanned(r)
 	return sc.f(row[idLen:], &Row[[]byte, []byte]{Key: r.key, Value: r.value, Start: r.start, End: r.end, Timestamp: r.time}), nil
 }
 

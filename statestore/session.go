@@ -33,7 +33,7 @@ func (s *session[K, V]) Get(key K, start, end int64) (value V, ok bool, err erro
 	if s.h.store.expired(end) {
 		return value, false, nil
 	}
-	return s.get(key, start, end, (*store).get)
+	return s.get(key, start, end, (*store).getNoted)
 }
 
 // GetFlushed implements Session.

@@ -85,6 +85,7 @@ func (h *handle[K, V]) read() (value V, at int64, ok bool, err error) {
 	}
 	v, err := h.store.versionAt(h.row, e)
 	v.live = v.live && !h.store.ttl.hides(v)
+	h.store.noteRead(h.row, v, false)
 	return h.decodeRow(v, err)
 }
 
@@ -132,6 +133,7 @@ func (w *typedIter[K, V]) each(yield func(Row[K, V], error) bool) {
 			if r.Value, err = w.h.decode(f.value); err != nil {
 				return false, err
 			}
+			w.h.store.noteScanned(f)
 			return yield(r, nil), nil
 		})
 	}

@@ -41,6 +41,7 @@ func (s *versioned[K, V]) GetAsOf(key K, at int64) (row Row[K, V], ok bool, err 
 	if !ok || err != nil {
 		return row, false, err
 	}
+	s.h.store.noteScanned(rawRow{key: s.h.plain, value: value, start: when.start, time: when.start})
 	row = Row[K, V]{Key: key, Start: when.start, End: when.end, Timestamp: when.start}
 	row.Value, err = s.h.decode(value)
 	return row, err == nil, err
@@ -112,6 +113,9 @@ func (s *store) putLogged(key, cell []byte, kind OpKind, at int64) (until int64,
 	until, stored, err = s.putVersion(key, cell, kind == OpPut, at, s.set)
 	if stored && err == nil && s.spec.Logged {
 		s.puts.add(kind, key, cell)
+	}
+	if stored && err == nil && s.watcher != nil {
+		s.noteVersion(key, cell, kind, at)
 	}
 	return until, stored, err
 }

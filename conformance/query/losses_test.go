@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/query"
 	"github.com/weirstream/weir/internal/query/cell"
-	"github.com/weirstream/weir/internal/query/committed"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/query/table"
 	"github.com/weirstream/weir/internal/schema/readable"
 

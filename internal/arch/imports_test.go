@@ -65,6 +65,7 @@ func repositoryRules() Rules {
 
 			// Programs combine components.
 			"internal/testing/apporacle": list("schema/rows streams internal/kafka internal/testing/testkit"),
+			"streams/trial":              list("broker internal/admin/extension internal/backup internal/cut internal/logcopy internal/streamsmeta statestore streams " + clients),
 
 			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams weirenv internal/admin internal/backup internal/dbcopy internal/logcopy internal/mirror internal/query internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),

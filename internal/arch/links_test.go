@@ -68,8 +68,8 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 		"broker":                        light + "streams connect registry",
 		"github.com/cockroachdb/pebble": light + "broker connect registry",
 		"modernc.org/sqlite":            light + "broker streams registry connect/connectors/mysql",
-		"internal/query":                light + "broker streams connect registry weirtest",
-		"github.com/minio/minio-go":     light + "broker streams connect",
+		"internal/query":                light + "broker streams streams/trial connect registry weirtest",
+		"github.com/minio/minio-go":     light + "broker streams streams/trial connect",
 	} {
 		packages, _ := linking(t, heavy)
 		for path := range strings.FieldsSeq(notIn) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/backup/format"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/logcopy/batch"
@@ -86,22 +85,15 @@ func (a *appender) convert(l *restoredLog, data []byte) {
 			continue
 		}
 		if visible {
-			bridge(&out, b.Base())
+			logcopy.Bridge(&out, b.Base())
 			a.bytes += int64(len(b))
 		} else {
-			bridge(&out, b.End()-1)
+			logcopy.Bridge(&out, b.End()-1)
 		}
 		out.Add(b, visible)
 	}
 	a.records += int64(out.Records)
 	l.queue(out)
-}
-
-// bridge adds placeholders until a broker accepts the gap before an offset.
-func bridge(out *batch.Builder, offset int64) {
-	for out.End > 0 && offset-out.End > extension.MaxGap {
-		out.SkipTo(out.End+extension.MaxGap, -1, -1)
-	}
 }
 
 // queue adds batches that continue the log to its next append.
@@ -119,7 +111,7 @@ func (a *appender) finish(ctx context.Context, all []*restoredLog) error {
 	for _, l := range all {
 		if end := l.source.End; l.converted < end {
 			out := batch.NewBuilder(nil, l.converted)
-			bridge(&out, end-1)
+			logcopy.Bridge(&out, end-1)
 			out.SkipTo(end, -1, -1)
 			l.queue(out)
 		}

@@ -27,6 +27,13 @@ type Write struct {
 	Err        error       // OFFSET_OUT_OF_RANGE if the log does not end at From; after others, the outcome may be unknown
 }
 
+// Bridge adds placeholders until a broker accepts the gap before an offset.
+func Bridge(out *batch.Builder, offset int64) {
+	for out.End > 0 && offset-out.End > extension.MaxGap {
+		out.SkipTo(out.End+extension.MaxGap, -1, -1)
+	}
+}
+
 // writeTimeout is how long a broker waits for its followers.
 const writeTimeout = 10 * time.Second
 

@@ -17,7 +17,7 @@ import (
 // writes records as that converter does. The serde still reads JSON. For keys, add [schema.ForKey].
 func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
-	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option {
+	return rowcodec.Keyed((*schemaclient.Client)(client), o.Key, func(key bool) rowcodec.Option {
 		f := rowFormat{client: (*schemaclient.Client)(client), options: o.WithKey(key)}
 		return rowcodec.Identified(f, rowcodec.WithFormat(rowcodec.Format{NewReader: f.newReader, NewWriter: f.newWriter}))
 	})

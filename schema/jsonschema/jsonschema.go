@@ -156,3 +156,6 @@ func headerValue(header func(key string) []byte, key string) []byte {
 	}
 	return header(key)
 }
+
+// RegistryClient is for package streams, whose trials must not register schemas.
+func (c *Codec[T]) RegistryClient() any { return c.writer.Client() }

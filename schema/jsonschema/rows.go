@@ -14,7 +14,7 @@ import (
 // writes allow no other properties, so adding a field is backward compatible. For keys, add [schema.ForKey].
 func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
-	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option {
+	return rowcodec.Keyed((*schemaclient.Client)(client), o.Key, func(key bool) rowcodec.Option {
 		o := o.WithKey(key)
 		return rowcodec.Identified([...]any{schemaformat.JSON, client, o}, rowsOption((*schemaclient.Client)(client), o))
 	})

@@ -170,3 +170,6 @@ func typeFor[T proto.Message](written protoreflect.MessageDescriptor) (messageTy
 	}
 	return messageType, nil
 }
+
+// RegistryClient is for package streams, whose trials must not register schemas.
+func (c *Codec[T]) RegistryClient() any { return c.client }

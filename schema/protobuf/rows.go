@@ -15,7 +15,7 @@ import (
 // Protobuf has no null list or map, so a nil slice or map is read back as an empty one. For keys, add [schema.ForKey].
 func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
-	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option {
+	return rowcodec.Keyed((*schemaclient.Client)(client), o.Key, func(key bool) rowcodec.Option {
 		o := o.WithKey(key)
 		return rowcodec.Identified([...]any{schemaformat.Protobuf, client, o}, rowsOption((*schemaclient.Client)(client), o))
 	})

@@ -146,3 +146,6 @@ func (c Codec[T]) Lossless() any {
 	c.lossless = true
 	return c
 }
+
+// RegistryClient is for package streams, whose trials must not register schemas.
+func (c Codec[T]) RegistryClient() any { return c.codec.RegistryClient() }

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/query/cell"
-	"github.com/weirstream/weir/internal/query/committed"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 )
 
 // Bounds say which records a scan needs. It may return more.

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
-	"github.com/weirstream/weir/internal/query/committed"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/query/committed"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"

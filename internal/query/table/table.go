@@ -19,7 +19,7 @@ import (
 
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/query/cell"
-	"github.com/weirstream/weir/internal/query/committed"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
@@ -193,7 +193,9 @@ func (t *Table) read(ctx context.Context, b Bounds, verifies bool, visit func(*k
 		if progress.add(count, to-at); err == nil && verifies && reader.HasGaps() {
 			err = t.checkCompaction(ctx, reader, offsets[i][0], s.to, t.catalog.Clock.Now().Sub(began))
 		}
-		if err != nil {
+		if errors.Is(err, committed.ErrDeleted) {
+			return fmt.Errorf("%w; run it again, or leave out the oldest with a condition on timestamp", err)
+		} else if err != nil {
 			return err
 		}
 	}

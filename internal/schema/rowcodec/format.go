@@ -27,16 +27,20 @@ type Settings struct {
 	Ignored     []string // columns of a key that need no field
 
 	keyed    []func(key bool) Option
+	client   any // of the format's registry
 	formatID any // see Identified
 }
 
 // Option changes the settings of a serde.
 type Option func(*Settings)
 
-// Keyed returns an option that is made once all others are applied, since any of them may say that the serde is for keys.
-func Keyed(key bool, option func(key bool) Option) Option {
-	return func(s *Settings) { s.Key, s.keyed = s.Key || key, append(s.keyed, option) }
+// Keyed returns the option for a format of a registry. It is made once all others are applied, since any of them may say that the serde is for keys.
+func Keyed(client any, key bool, option func(key bool) Option) Option {
+	return func(s *Settings) { s.client, s.Key, s.keyed = client, s.Key || key, append(s.keyed, option) }
 }
+
+// RegistryClient returns the client that was passed to [Keyed], or nil.
+func (c *Codec) RegistryClient() any { return c.settings.client }
 
 // WithFormat returns the option for a format.
 func WithFormat(f Format) Option { return func(s *Settings) { s.Formats = append(s.Formats, f) } }

@@ -70,6 +70,14 @@ func NewWriter[C any](c *Client, local Local, o Options, compile func(s *Schema,
 	return &Writer[C]{client: c, local: local, options: o, compile: compile, own: own}
 }
 
+// Client returns the client of a writer, which may be nil.
+func (w *Writer[C]) Client() *Client {
+	if w == nil {
+		return nil
+	}
+	return w.client
+}
+
 // Append appends the prefix of a record of a topic to dst, and returns the encoder for its payload. The caller appends
 // Protobuf's message indexes.
 func (w *Writer[C]) Append(dst []byte, topic string) ([]byte, C, error) {
@@ -285,6 +293,12 @@ func (w *Writer[C]) submit(ctx context.Context, subject, text string, register b
 }
 
 func (w *Writer[C]) post(ctx context.Context, subject, text string, refs []reference, register bool) (s stored, err error) {
+	if refused := w.client.refusing.Load(); register && refused != nil {
+		if s, err = w.post(ctx, subject, text, refs, false); hasCode(err, codeNoSubject, codeNoSchema) {
+			(*refused)(subject)
+		}
+		return s, err
+	}
 	path, action := subjectPath(subject), "look up"
 	if register {
 		path, action = path+"/versions", "register"

@@ -58,11 +58,16 @@ func New(properties map[string]string, read func(name string) ([]byte, error), l
 	if err != nil {
 		return nil, err
 	}
+	return WithClient(client), nil
+}
+
+// WithClient returns a codec for the registry of a client.
+func WithClient(client *schemaclient.Client) *Codec {
 	return &Codec{
 		client: client,
 		keys:   schemaclient.NewReader(client, "", schemaclient.Options{Key: true}, parse),
 		values: schemaclient.NewReader(client, "", schemaclient.Options{}, parse),
-	}, nil
+	}
 }
 
 // kafkaUser is a transport with the credential of a Kafka client.

@@ -93,6 +93,8 @@ type App struct {
 	plan *watermark.Plan
 	id   uint32 // see runtime.TimeOptions.Run
 
+	replay *runtime.Replay // nil unless it is a trial
+
 	outputs        []runtime.Topic  // created if they are missing
 	missingSources latest[[]string] // while the state is Waiting
 
@@ -193,7 +195,7 @@ func (a *App) run(ctx context.Context) (err error) {
 		Plan: a.plan, Observer: admin.Observer(h.process, a.mode.get().readCommitted()), IdleTime: a.config.IdleTime, Run: a.id, Logger: a.log,
 		QuietTasksFollow: a.mode.get().rules.Has(saved.QuietTasksFollow),
 		KeepOpen:         a.config.KeepWindowsOpen, SessionTimeout: a.config.SessionTimeout, Filling: a.guard.FillingTopics,
-		Group: a.config.ApplicationID, App: commit.Describe(a.config.ApplicationID, a.topology.Graph(), time.Now().UnixMilli()),
+		Group: a.config.ApplicationID, App: commit.Describe(a.config.ApplicationID, a.topology.Graph(), time.Now().UnixMilli()), Replay: a.replay,
 	}, setup, a.config.StopAtEnd)
 	if err != nil {
 		return err

@@ -9,6 +9,8 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // endCheckInterval is how often a bounded run checks whether it is complete.
@@ -25,6 +27,9 @@ func checkBounded(g *graph.Topology) error {
 	}
 	return nil
 }
+
+// SetTrial makes a bounded run a trial, before it starts. p must run the app's own topology.
+func SetTrial(a *App, p task.Program, r *runtime.Replay) { a.topology, a.replay = p, r }
 
 // awaitEnd returns nil when all instances have committed the end of a bounded run, or ctx is done.
 func (a *App) awaitEnd(ctx context.Context) error {

@@ -36,6 +36,8 @@ type Builder struct {
 
 	rows map[*untyped.Type]*untyped.Serde // the lossless serdes of the sources, by value type
 	uses []serdeUse
+
+	registries []any
 }
 
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
@@ -93,7 +95,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		}
 	}
 	g := b.Graph.Build()
-	g.Warnings = warnings
+	g.Warnings, g.Registries = warnings, b.registries
 	return g, sources, nil
 }
 

@@ -3,7 +3,9 @@ package build
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
@@ -52,6 +54,15 @@ func RecordSerdes(b *Builder, store string, key, value *untyped.Serde) {
 	b.Codecs[store] = untyped.Serdes{Key: key, Value: value}
 	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key.Typed)})
 	b.useSerdes(func() (string, bool) { return b.Graph.StoreOperator(store) }, key, value)
+}
+
+// NoteRegistries records the schema registries of serdes.
+func (b *Builder) NoteRegistries(serdes ...*untyped.Serde) {
+	for _, s := range serdes {
+		if client := capability.RegistryOf(s.Typed); client != nil && !slices.Contains(b.registries, client) {
+			b.registries = append(b.registries, client)
+		}
+	}
 }
 
 // IsLossless reports whether [PickValue] returns a serde that is not known to lose data.

@@ -55,6 +55,23 @@ type LosslessVariant interface {
 	Lossless() any
 }
 
+// Registering is a serde that may use a schema registry.
+type Registering interface {
+	// RegistryClient returns a *schemaclient.Client, which may be nil.
+	RegistryClient() any
+}
+
+// RegistryOf returns the registry client of a serde or of the one that it wraps, or nil.
+func RegistryOf(serde any) any {
+	switch s := serde.(type) {
+	case Registering:
+		return s.RegistryClient()
+	case Wrapping:
+		return RegistryOf(s.PartitionSerde())
+	}
+	return nil
+}
+
 // Keyless is a value that may concern no single row, such as the event of a dropped collection. MongoDB's connector gives such
 // a record a key all the same, which is not of the type of the other keys.
 type Keyless interface {

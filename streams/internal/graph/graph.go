@@ -231,6 +231,7 @@ type Copartition struct {
 type Topology struct {
 	Subtopologies []Subtopology
 	Warnings      []error // problems that do not prevent it from running
+	Registries    []any   // the clients of schema registries that its serdes use
 }
 
 // TopicPartition is one partition of a topic.

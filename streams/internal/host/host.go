@@ -86,6 +86,22 @@ type History interface {
 	EmittedElsewhere(store string) func(key []byte) int64
 }
 
+// Cause identifies a step in the history that a trial records. 0 means none.
+type Cause uint64
+
+// Causes is a [Task] that records where its results come from. Only a trial's task implements it. It learns what the operators read and write
+// from their stores, so they need to call it only if they keep records in memory.
+type Causes interface {
+	// Forward calls f, in which a node passes a record to a child. child may be empty.
+	Forward(node, child string, f func() error) error
+	// Hold returns the cause of what a node has been given, together with an earlier one, for a result that it keeps.
+	Hold(node string, earlier Cause) Cause
+	// TakeRow returns the cause of the row that was read last, which then has no part in the record in progress.
+	TakeRow() Cause
+	// Emit begins a result that does not stem from the record in progress. Without a cause it stems from the row that was read last.
+	Emit(c Cause) (end func())
+}
+
 // GlobalHeaders is a [processor.GlobalRows] that has headers for the row that was last read.
 type GlobalHeaders interface {
 	Headers() ([]processor.Header, error)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -97,6 +98,7 @@ type Deferred struct {
 type deferredRecord struct {
 	record Record
 	origin uint64
+	cause  host.Cause
 	replay bool
 }
 
@@ -111,7 +113,8 @@ func NewDeferred(e *Env, s State, awaited *Backlog, next Next) *Deferred {
 
 // Add appends a record.
 func (d *Deferred) Add(r Record) {
-	Extend(&d.records).replay = false
+	own := Extend(&d.records)
+	own.replay, own.cause = false, 0
 	*d.count++
 	d.set(len(d.records)-1, r)
 }
@@ -120,6 +123,7 @@ func (d *Deferred) set(i int, r Record) {
 	own := &d.records[i]
 	own.record.Assign(r)
 	own.origin, own.replay = d.e.Origin(), own.replay || d.e.Replaying()
+	own.cause = d.e.HoldCause(d.result.Operator, own.cause)
 	d.hold.Lower(r.Timestamp)
 }
 
@@ -130,7 +134,7 @@ func (d *Deferred) release() error {
 	for *d.count > 0 {
 		r := &d.records[d.first()]
 		*d.count--
-		d.result.Record, d.result.Origin = r.record, r.origin
+		d.result.Record, d.result.Origin, d.result.Cause = r.record, r.origin, r.cause
 		if err := d.e.AsReplay(r.replay, d.emit); err != nil {
 			return err
 		}

@@ -26,6 +26,8 @@ type Env struct {
 	Values *untyped.Arena
 	// Flushes is set if the host calls [Env.Flush] before each commit.
 	Flushes bool
+	// Causes is nil unless a trial explains rows.
+	Causes host.Causes
 
 	current         string  // the operator that is running, for error messages
 	emitting        *Result // the deferred result that is being forwarded, or nil
@@ -55,6 +57,7 @@ func NewEnv(h processor.Host) *Env {
 		Task: task, Values: new(untyped.Arena), Flushes: isTask,
 		timeline: cmp.Or(task.Timeline(), new(watermark.Timeline)), router: task.Router(), shared: map[any]any{},
 	}
+	e.Causes, _ = h.(host.Causes)
 	task.TrackResults(func() (*processor.Message, string, uint64) {
 		if e.emitting == nil {
 			return nil, "", 0
@@ -99,6 +102,22 @@ func (e *Env) AsReplay(replayed bool, f func() error) error {
 	defer func(was bool) { e.replaying = was }(e.replaying)
 	e.replaying = e.replaying || replayed
 	return f()
+}
+
+// HoldCause calls [host.Causes.Hold], or returns 0.
+func (e *Env) HoldCause(node string, earlier host.Cause) host.Cause {
+	if e.Causes == nil {
+		return 0
+	}
+	return e.Causes.Hold(node, earlier)
+}
+
+// TakeRowCause calls [host.Causes.TakeRow], or returns 0.
+func (e *Env) TakeRowCause() host.Cause {
+	if e.Causes == nil {
+		return 0
+	}
+	return e.Causes.TakeRow()
 }
 
 // Enter records which operator is about to call user code or a store, so that a panic can be attributed to it.

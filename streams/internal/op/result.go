@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/streams/internal/capability"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -21,7 +22,8 @@ type Result struct {
 	Record     Record
 	start, end int64 // window bounds, if windowed
 	windowed   bool
-	Origin     uint64 // if 0, the task decides
+	Origin     uint64     // if 0, the task decides
+	Cause      host.Cause // see [host.Causes.Emit]
 
 	// If one of these has failed, Emit reports that in place of forwarding the result.
 	BadKey, BadValue Undecoded
@@ -55,6 +57,9 @@ func (r *Result) Emit(e *Env, forward func() error) (err error) {
 	e.Enter(operator)
 	if err := cmp.Or(r.BadKey.err, r.BadValue.err); err != nil {
 		return err
+	}
+	if e.Causes != nil {
+		defer e.Causes.Emit(r.Cause)()
 	}
 	return forward()
 }

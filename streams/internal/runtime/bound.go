@@ -40,6 +40,11 @@ func newBound(ctx context.Context, o *TimeOptions, setup *Setup) (*bound, error)
 		if b.own, err = o.Observer.Readable(ctx, sources); err != nil {
 			return err
 		}
+		if o.Replay != nil {
+			for tp, end := range b.own {
+				b.own[tp] = min(end, o.Replay.Stops[tp])
+			}
+		}
 		offsets, err := o.Observer.LastCommits(ctx, sources)
 		if err != nil {
 			return err

@@ -49,6 +49,14 @@ type TimeOptions struct {
 	Group   string
 	App     *commit.App     // may be nil
 	Filling func() []string // see [watermark.Round.Filling]; may be nil
+
+	Replay *Replay // nil unless the run is a trial
+}
+
+// Replay is what a bounded run on a copy of the input needs to know of the cluster that it was copied from.
+type Replay struct {
+	Stops   map[TopicPartition]int64 // lower than the end offsets, since whole batches are copied
+	Writers upstream.Cluster         // has the applications that wrote the input
 }
 
 // need is how soon the tasks of a worker need new frontiers.
@@ -95,7 +103,11 @@ type Timekeeper struct {
 func NewTimekeeper(ctx context.Context, o TimeOptions, setup *Setup, bounded bool) (*Timekeeper, error) {
 	k := &Timekeeper{o: o, wake: make(chan struct{}, 1), needs: map[int]need{}, unsortable: map[int]unsortable{}}
 	k.tracker = watermark.NewTracker(o.Plan, watermark.Options{Idle: o.IdleTime, Bounded: bounded, KeepOpen: o.KeepOpen, Follow: o.QuietTasksFollow})
-	k.writers.all = upstream.New(o.Observer, o.Group, o.App, o.Logger)
+	var cluster upstream.Cluster = o.Observer
+	if o.Replay != nil {
+		cluster = o.Replay.Writers
+	}
+	k.writers.all = upstream.New(cluster, o.Group, o.App, o.Logger)
 	if k.Adopt(setup); bounded {
 		k.writers.startersUntil = time.Now().Add(starterPatience)
 	}
@@ -103,7 +115,7 @@ func NewTimekeeper(ctx context.Context, o TimeOptions, setup *Setup, bounded boo
 	if err == nil && bounded {
 		err = k.awaitStarters(ctx)
 	}
-	if err == nil && bounded {
+	if err == nil && bounded && o.Replay == nil {
 		err = k.awaitWriters(ctx)
 	}
 	if err == nil && bounded {

@@ -19,6 +19,15 @@ func counted(a *Assembly, node string, next op.Next) op.Next {
 	}
 }
 
+// explained tells a trial of each record that a node passes to a child.
+func explained(a *Assembly, node, child string, next op.Next) op.Next {
+	causes := a.Env.Causes
+	if causes == nil {
+		return next
+	}
+	return func(r op.Record) error { return causes.Forward(node, child, func() error { return next(r) }) }
+}
+
 // NextWindows calls f for each operator that has an open window. See [op.Env.NextWindows].
 func (t *task) NextWindows(f func(operator string, now, closes int64, holds bool)) {
 	t.env.NextWindows(f)

@@ -62,7 +62,7 @@ func (f *Flow) Build(a *Assembly) (op.Next, error) {
 			if err != nil {
 				return nil, err
 			}
-			if a.ahead.nodes[f.Name] && !a.ahead.nodes[c.node] {
+			if n = explained(a, f.Name, c.node, n); a.ahead.nodes[f.Name] && !a.ahead.nodes[c.node] {
 				n = async.Postponed(a.ahead.preparer, n)
 			}
 			next = append(next, op.Gate(a.Env, f.Name, c.node, f.track(a, i, n)))

@@ -46,18 +46,25 @@ func (r Rules) Metadata() string {
 }
 
 // FindRules returns the rules in the topology topic and in the metadata of offsets.
-func FindRules(records Records, offsets kadm.OffsetResponses) (rules Rules) {
+func FindRules(records Records, offsets kadm.OffsetResponses) Rules {
+	var metadata []string
+	offsets.Each(func(o kadm.OffsetResponse) { metadata = append(metadata, o.Metadata) })
+	return RulesIn(records, metadata)
+}
+
+// RulesIn is [FindRules] for the metadata alone.
+func RulesIn(records Records, metadata []string) (rules Rules) {
 	records.Get(RulesKey, &rules)
 	name := append(binary.BigEndian.AppendUint32(nil, uint32(len(RulesMark))), RulesMark...)
-	offsets.Each(func(o kadm.OffsetResponse) {
-		if text, ok := strings.CutPrefix(o.Metadata, resetPrefix); ok {
+	for _, m := range metadata {
+		if text, ok := strings.CutPrefix(m, resetPrefix); ok {
 			n, _ := strconv.ParseInt(text, 10, 64) // 0 if it is invalid
 			rules |= Rules(n)
 		}
-		marks, _ := base64.StdEncoding.DecodeString(o.Metadata) // other metadata has no mark
+		marks, _ := base64.StdEncoding.DecodeString(m) // other metadata has no mark
 		if _, value, _ := bytes.Cut(marks, name); len(value) >= 8 {
 			rules |= Rules(binary.BigEndian.Uint64(value))
 		}
-	})
+	}
 	return rules
 }

@@ -66,9 +66,17 @@ func (a *App) load(ctx context.Context, checkReset bool) (s topology.Snapshot, i
 
 func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
 	records, err := a.Records(ctx)
-	last := records[snapshotKey]
-	if err != nil || last == nil {
+	if err != nil {
 		return topology.Snapshot{}, err
+	}
+	return records.Snapshot()
+}
+
+// Snapshot returns the saved topology. Its revision is 0 if there is none.
+func (r Records) Snapshot() (topology.Snapshot, error) {
+	last := r[snapshotKey]
+	if last == nil {
+		return topology.Snapshot{}, nil
 	}
 	s, err := topology.Decode(last)
 	if err != nil {

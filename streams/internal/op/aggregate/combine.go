@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -95,7 +96,8 @@ type combiner struct {
 type partial struct {
 	op.Row
 
-	key op.Value
+	key   op.Value
+	cause host.Cause
 }
 
 // Combiner returns the operator that merges the records of each key and pane in memory, and forwards the partial aggregates before each
@@ -151,8 +153,9 @@ func (c *combiner) add(r *op.Record, thenFlush bool) error {
 	}
 	c.e.NoteEffect()
 	if !p.OK { // the record that has added it may have failed
-		p.At = r.Timestamp
+		p.At, p.cause = r.Timestamp, 0
 	}
+	p.cause = c.e.HoldCause(c.operator, p.cause)
 	p.Value, p.OK, p.At = untyped.Assign(p.Value, value), ok, max(p.At, r.Timestamp)
 	if !thenFlush || len(c.partials) > 1 { // a record that passes on its own must find the time that it would without a combiner
 		c.hold.Lower(r.Timestamp)
@@ -225,7 +228,7 @@ func (c *combiner) flush() (held bool, _ error) {
 			continue
 		}
 		c.result.Set(p.key, p.Row, nil)
-		p.OK = false
+		p.OK, c.result.Cause = false, p.cause
 		err := c.result.Emit(c.e, emit)
 		if p.Value.Clear(); err != nil { // after an error, later records are added to the same partial aggregates
 			return true, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -45,6 +46,7 @@ type closedRow struct {
 	key        op.Value // without the window
 	encodedKey []byte
 	start, end int64
+	cause      host.Cause
 
 	badKey, badValue op.Undecoded
 }
@@ -104,7 +106,7 @@ func (c *closeEmitter) emit(limit int64) error {
 		c.sent++
 		c.result.Set(r.key, r.Row, nil)
 		c.result.SetWindow(r.start, r.end)
-		c.result.BadKey, c.result.BadValue = r.badKey, r.badValue
+		c.result.BadKey, c.result.BadValue, c.result.Cause = r.badKey, r.badValue, r.cause
 		err := c.result.Emit(c.e, func() error {
 			return op.Forward(c.next, c.windowed(c.e.Values, r.key, r.start, r.end), r.Row, op.Row{}, nil)
 		})
@@ -132,7 +134,7 @@ func (c *closeEmitter) collect(from, closeTime int64) (watermark.Due, error) {
 	before, values := len(c.rows), c.e.Values.Len()
 	rows, due, segment := c.rows, watermark.NotDue, int64(0)
 	for r, err := range c.store.FetchAll(from, c.rule.openFrom(closeTime)-1, statestore.Ascending) {
-		at, badKey, badValue := r.Start, c.key.Take(), c.value.Take()
+		at, badKey, badValue, cause := r.Start, c.key.Take(), c.value.Take(), c.e.TakeRowCause()
 		if c.sessions {
 			at, r.Timestamp = r.End, r.End
 		}
@@ -142,7 +144,7 @@ func (c *closeEmitter) collect(from, closeTime int64) (watermark.Due, error) {
 			break
 		}
 		own := op.Extend(&rows)
-		own.badKey, own.badValue = badKey, badValue
+		own.badKey, own.badValue, own.cause = badKey, badValue, cause
 		if err == nil {
 			own.encodedKey, err = c.key.Append(own.encodedKey[:0], r.Key)
 		}

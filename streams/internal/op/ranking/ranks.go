@@ -44,6 +44,7 @@ func (x *expander) process(r op.Record) error {
 	if err := cmp.Or(nowErr, oldErr); err != nil {
 		return op.Fail(x.Operator, processor.Deserialize, err)
 	}
+	x.result.Cause = x.e.HoldCause(x.Operator, 0)
 	replaying, n := x.e.Replaying(), max(len(x.now), len(x.old))
 	if replaying && x.Shrinks {
 		n = x.N

@@ -57,12 +57,16 @@ func (d *deployment) endNumbering(j *fill.Job) {
 	delete(d.Commit.Marks, j.Mark+fill.SentSuffix)
 }
 
-// Number gives a record the next number, if records are being numbered. The rows of a fill have no other headers.
+// Number gives a record the next number, if records are being numbered. The rows of a fill have other headers only in a trial.
 func (n *Numbering) Number(o *processor.Outgoing) {
 	if n.header[0].Value != nil {
 		n.sent++
 		binary.BigEndian.PutUint64(n.header[0].Value, uint64(n.sent))
-		o.Headers = n.header[:]
+		if len(o.Headers) == 0 {
+			o.Headers = n.header[:]
+		} else {
+			o.Headers = append(slices.Clip(o.Headers), n.header[0])
+		}
 	}
 }
 

@@ -57,7 +57,7 @@ type Reader struct {
 	gapsEnd int64 // the offset after the last one that compaction has removed, or 0
 	atGap   int64 // what records was then
 
-	decoder decoder
+	decoder Decoder
 }
 
 // fetch returns the batches at an offset. There are none only if the log has none from there up to to.
@@ -66,7 +66,7 @@ func (r *Reader) fetch(ctx context.Context, at, to int64, committed bool, maxByt
 	err = kafka.Retry(ctx, retryTimeout, func() error {
 		switch result, err = r.fetchOnce(ctx, at, to, committed, maxBytes); {
 		case errors.Is(err, kerr.OffsetOutOfRange):
-			gone = fmt.Errorf("%w at offset %d since the query began; run it again, or leave out the oldest with a condition on timestamp", ErrDeleted, at)
+			gone = fmt.Errorf("%w at offset %d since the read began", ErrDeleted, at)
 		case err != nil:
 			gone = r.findLeader(ctx)
 		}
@@ -188,8 +188,22 @@ type marker struct {
 
 // Read calls visit for each committed record in [from, to). The record is valid until visit returns.
 func (r *Reader) Read(ctx context.Context, from, to int64, visit func(*kgo.Record) error) error {
+	err := r.ReadBatches(ctx, from, to, func(b batch.Batch, isVisible bool) error {
+		if !isVisible {
+			return nil
+		}
+		return r.decoder.Each(r.Log.Partition, b, from, to, visit)
+	})
+	if errors.Is(err, ErrStop) {
+		return nil
+	}
+	return err
+}
+
+// ReadBatches calls visit for each batch with offsets in [from, to), and tells it whether that has committed records.
+func (r *Reader) ReadBatches(ctx context.Context, from, to int64, visit func(b batch.Batch, isVisible bool) error) error {
 	var markers map[int64][]marker // by producer
-	err := r.eachBatch(ctx, from, to, func(b batch.Batch, isVisible bool) (err error) {
+	return r.eachBatch(ctx, from, to, func(b batch.Batch, isVisible bool) (err error) {
 		if b.Base() >= r.Log.Stable && b.IsTransactional() && !b.IsControl() {
 			if markers == nil {
 				if markers, err = r.readMarkers(ctx, b.End()); err != nil {
@@ -200,15 +214,8 @@ func (r *Reader) Read(ctx context.Context, from, to int64, visit func(*kgo.Recor
 			i, _ := slices.BinarySearchFunc(own, b.Base(), func(m marker, offset int64) int { return cmp.Compare(m.offset, offset) })
 			isVisible = i < len(own) && own[i].committed
 		}
-		if !isVisible {
-			return nil
-		}
-		return r.decoder.each(r.Log.Partition, b, from, to, visit)
+		return visit(b, isVisible)
 	})
-	if errors.Is(err, ErrStop) {
-		return nil
-	}
-	return err
 }
 
 func (r *Reader) readMarkers(ctx context.Context, from int64) (map[int64][]marker, error) {

@@ -20,14 +20,14 @@ const (
 	logAppendTime    = 0x08
 )
 
-// decoder decodes all records into the same variable. The client's own would allocate each.
-type decoder struct {
+// Decoder decodes all records into the same variable. The client's own would allocate each.
+type Decoder struct {
 	decompressor kgo.Decompressor
 	record       kgo.Record
 }
 
-// each calls visit for the records of a checked batch with offsets in [from, to).
-func (d *decoder) each(p logcopy.Partition, b batch.Batch, from, to int64, visit func(*kgo.Record) error) (err error) {
+// Each calls visit for the records of a checked batch with offsets in [from, to).
+func (d *Decoder) Each(p logcopy.Partition, b batch.Batch, from, to int64, visit func(*kgo.Record) error) (err error) {
 	attributes, records := binary.BigEndian.Uint16(b[attributesAt:]), []byte(b[batch.HeaderSize:])
 	if codec := kgo.CompressionCodecType(attributes & codecMask); codec != kgo.CodecNone && b.Count() > 0 {
 		if d.decompressor == nil {
@@ -59,7 +59,7 @@ func (d *decoder) each(p logcopy.Partition, b batch.Batch, from, to int64, visit
 	return nil
 }
 
-func (d *decoder) readHeaders(in *kbin.Reader) {
+func (d *Decoder) readHeaders(in *kbin.Reader) {
 	earlier := d.record.Headers
 	d.record.Headers = earlier[:0]
 	for i := range int(in.VarintArrayLen()) {

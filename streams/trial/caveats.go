@@ -1,0 +1,122 @@
+package trial
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/cut"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// caveats collects the reasons why rows can differ without a change.
+type caveats []string
+
+func (c *caveats) add(applies bool, text string) {
+	if applies && !slices.Contains(*c, text) {
+		*c = append(*c, text)
+	}
+}
+
+// addFor adds a caveat that begins with some names, unless there are none.
+func (c *caveats) addFor(names []string, text string) {
+	c.add(len(names) > 0, strings.Join(names, ", ")+": "+text)
+}
+
+func where(names []string, match func(string) bool) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(name) })
+}
+
+func (t *trial) caveats() (c caveats) {
+	t.addPointCaveats(&c)
+	t.addTopicCaveats(&c)
+	t.addTopologyCaveats(&c)
+	for _, w := range t.main.warnings {
+		c.add(true, "the app warns: "+w.Message)
+	}
+	return c
+}
+
+func (t *trial) addPointCaveats(c *caveats) {
+	c.add(t.main.input == 0, "production has committed no input in this span, so only the deploy itself was tried")
+	c.add(!t.end.Consistent || t.from != nil && !t.from.Consistent, "commits were not held while production's offsets were read, so a transaction may be "+
+		"split; stop the app meanwhile, or on Weir use the permission that backups have")
+	c.add(!t.end.rules.Has(saved.Transactions) || t.cfg.DisableTransactions, "production runs at least once, so it may have repeated results after a crash, "+
+		"and may have written results that it has not committed yet")
+	c.add(t.end.snapshot.Revision > 1 && (t.from == nil || t.from.snapshot.Revision < t.end.snapshot.Revision),
+		"production has been deployed with another topology meanwhile, so some of its results are those of an earlier version")
+	c.add(t.cfg.IdleTime > 0, "with IdleTime, production closes windows by the wall clock, and drops the records that come later")
+	if t.rest != nil {
+		c.addFor(where(t.topology.Graph().Sinks(), func(topic string) bool { return !t.isFinished(topic) && (t.isWritten(t.end, topic) || t.closesAll()) }),
+			"production was still working on some records, or had open windows, and this version cannot continue from its state; those rows show as differences")
+	}
+}
+
+func (t *trial) addTopicCaveats(c *caveats) {
+	sources, globals, _ := t.inputs(t.end) // the copy has returned the error
+	hasLost := func(topic string) bool {
+		return slices.ContainsFunc(t.end.Topics[topic].Bounds, func(b cut.Bounds) bool { return b.Start > 0 }) && !t.end.Topics[topic].IsCompacted()
+	}
+	outputs := where(slices.Sorted(maps.Keys(t.outputs)), func(topic string) bool { return t.isWritten(t.end, topic) })
+	c.addFor(globals, "a global table has its last rows here, and in production had those of each moment")
+	c.addFor(where(sources, func(topic string) bool { return t.end.Topics[topic].IsCompacted() }), "compaction may have removed records that production has read")
+	c.addFor(where(sources, func(topic string) bool { return len(t.end.Topics[topic].Configs) == 0 }),
+		"this user may not describe the configs, so it is not known whether compaction has removed records")
+	c.addFor(where(sources, func(topic string) bool { return !t.end.reads(topic) }), "production does not read this, so it was read to its end")
+	c.addFor(where(outputs, t.hasOtherWriter), "another app writes this too, so its records show as missing")
+	if t.from == nil {
+		c.addFor(where(sources, hasLost), "retention has deleted records that production has read; start from a state instead")
+		c.addFor(where(sources, t.startsAtEnd), "production has skipped the records from before its first run, and the trial has not")
+	}
+	c.addFor(where(outputs, func(topic string) bool {
+		before := t.outputs[topic].before
+		if before == nil {
+			return hasLost(topic)
+		}
+		for i, b := range t.end.Topics[topic].Bounds {
+			if i < len(before.Ends) && b.Start > before.Ends[i] {
+				return hasLost(topic)
+			}
+		}
+		return false
+	}), "retention has deleted some of production's results, so they show as added")
+}
+
+func (t *trial) hasOtherWriter(topic string) bool {
+	for group, offsets := range t.end.Groups {
+		if w := writerOf(offsets); group != t.cfg.ApplicationID && w != nil && w.Bit(topic) != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *trial) addTopologyCaveats(c *caveats) {
+	g := t.topology.Graph()
+	x := g.Index()
+	hasStore := func(match func(*graph.Store) bool) func(*graph.Node) bool {
+		return func(n *graph.Node) bool {
+			return slices.ContainsFunc(n.Stores, func(name string) bool { return x.Stores[name] != nil && match(x.Stores[name]) })
+		}
+	}
+	hasTimers := hasStore(func(s *graph.Store) bool { return s.Keys.Layout == graph.TimerKeys && !s.Timed })
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.WallClock || hasTimers(n) || n.Custom && t.main.usesWallClock.Load() }),
+		"the wall clock has another time here than it had in production")
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.Async }), "the other system may give other answers now")
+	if t.from != nil {
+		c.addFor(calls(g, hasStore(func(s *graph.Store) bool { return !s.Logged })), "a store without a changelog starts empty")
+	}
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Changes && !isFinal(x, n) && feedsState(x, n) }),
+		"the changes of a table are aggregated or joined as records, and their number depends on when commits fall")
+	c.add(len(x.Writers) > 0 || len(g.Sources()) > 1 || g.HasPatterns(),
+		"records of different partitions can meet in another order than in production, which matters if a function keeps the last value or a list")
+}
+
+func feedsState(x *graph.Index, from *graph.Node) (feeds bool) {
+	x.Walk(from.Name, x.Downstream, func(n *graph.Node) bool {
+		feeds = feeds || len(n.Stores) > 0 && n.Role != graph.TableInput && n.Role != graph.TableLookup && n != from
+		return n.Role != graph.TableInput
+	})
+	return feeds
+}

@@ -1,0 +1,73 @@
+package trial
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/schema/readable"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+const consent = "allow that with -trial.allow-effects or Options.AllowEffects"
+
+// calls returns the labels of the nodes that match.
+func calls(g *graph.Topology, match func(*graph.Node) bool) (labels []string) {
+	for _, n := range g.Index().Nodes {
+		if match(n) {
+			labels = append(labels, label(n))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(labels)))
+}
+
+// label returns the call that has added a node.
+func label(n *graph.Node) string {
+	if n.Call == "" {
+		return n.Name
+	}
+	return n.Call + " at " + n.Pos
+}
+
+func refuseEffects(g *graph.Topology) error {
+	found := calls(g, func(n *graph.Node) bool { return n.Async || n.Function == "Peek" || n.Function == "ForEach" })
+	if len(found) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: these operators would be called for each record, and may reach other systems:\n  %s\nmake sure that they do no harm, and %s",
+		ErrEffects, strings.Join(found, "\n  "), consent)
+}
+
+func registries(g *graph.Topology) (clients []*schemaclient.Client) {
+	for _, r := range g.Registries {
+		if client, _ := r.(*schemaclient.Client); client != nil {
+			clients = append(clients, client)
+		}
+	}
+	return clients
+}
+
+// guardRegistries ends the trial where a serde would register a schema. An error handler could otherwise hide that.
+func guardRegistries(g *graph.Topology, refuse func(error)) (end func()) {
+	var ends []func()
+	for _, client := range registries(g) {
+		ends = append(ends, client.RefuseRegistrations(func(subject string) {
+			refuse(fmt.Errorf("%w: the topology would register a new schema under the subject %s; give it a copy of the registry, or %s", ErrEffects, subject, consent))
+		}))
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}
+}
+
+// newReader returns a reader that knows the schemas which the topology does.
+func newReader(g *graph.Topology) *readable.Reader {
+	if clients := registries(g); len(clients) > 0 {
+		return readable.NewReader(schemajson.WithClient(clients[0]))
+	}
+	return &readable.Reader{}
+}

@@ -1,0 +1,258 @@
+// Package compare counts the rows in which two versions of an output differ, in bounded memory.
+package compare
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+// Side says where a record is from.
+type Side int
+
+// The sides.
+const (
+	Production Side = iota
+	Trial
+	// Unfinished has the results of the records that production had consumed, and was still working on.
+	Unfinished
+	Sides
+)
+
+// Position identifies a record. The zero value is none.
+type Position uint64
+
+const offsetBits, partitionBits = 44, 18
+
+// Side returns the record's side.
+func (p Position) Side() Side { return Side(p>>(offsetBits+partitionBits)) - 1 }
+
+// Partition returns the record's partition.
+func (p Position) Partition() int32 { return int32(p >> offsetBits & (1<<partitionBits - 1)) }
+
+// Offset returns the record's offset.
+func (p Position) Offset() int64 { return int64(p & (1<<offsetBits - 1)) }
+
+// Kind is the result for a row.
+type Kind int
+
+// The kinds.
+const (
+	Equal Kind = iota
+	Changed
+	Added
+	Missing
+	Pending // production had not finished it
+	Kinds
+)
+
+// Example is a row that is not equal. A deleted row has the position of its tombstone.
+type Example struct{ Production, Trial Position }
+
+// Result has the rows of each kind.
+type Result struct {
+	Counts   [Kinds]int64
+	Examples [Kinds][]Example
+}
+
+// Options say how an output is compared.
+type Options struct {
+	ByKey bool // only the last record of a key counts
+	// SharedKeys is set if several rows of a table may have one key in the output. The order of their records means nothing.
+	SharedKeys bool
+	Examples   int      // of each kind
+	File       env.File // for the hashes that do not fit into memory
+	Memory     int      // bytes for those that do
+}
+
+// Comparison compares the records that are added to it.
+type Comparison struct {
+	o      Options
+	sorter sorter
+	result Result
+
+	// The current key, and its current value.
+	key, value uint64
+	last       [Sides]entry
+	same       [Sides]records
+	unmatched  [Sides]records
+	matched    [Sides]records // with one of the trial
+}
+
+// records counts records, and has the earliest.
+type records struct {
+	count int64
+	first []entry
+}
+
+// New returns an empty comparison.
+func New(o Options) *Comparison {
+	return &Comparison{o: o, sorter: sorter{file: o.File, limit: max(1, o.Memory/2/entrySize)}}
+}
+
+// keyless is set in the key of a record without one. Its value takes the place of its key.
+const keyless = 1
+
+// Add adds a record.
+func (c *Comparison) Add(side Side, r *kgo.Record) error {
+	e := entry{time: r.Timestamp.UnixMilli(), at: Position(side+1)<<(offsetBits+partitionBits) | Position(r.Partition)<<offsetBits | Position(r.Offset)}
+	if r.Value != nil {
+		e.value = xxhash.Sum64(r.Value) | 1
+	}
+	if e.key = e.value | keyless; r.Key != nil {
+		e.key = xxhash.Sum64(r.Key) &^ keyless
+	}
+	return c.sorter.add(e)
+}
+
+// Finish returns the result.
+func (c *Comparison) Finish(ctx context.Context) (Result, error) {
+	n := 0
+	err := c.sorter.each(func(e entry) error {
+		if n > 0 && (e.key != c.key || e.value != c.value) {
+			if c.endValue(); e.key != c.key {
+				c.endKey()
+			}
+		}
+		side := e.at.Side()
+		if c.key, c.value = e.key, e.value; isLater(e, c.last[side]) {
+			c.last[side] = e
+		}
+		c.same[side].add(1, c.o.Examples, e)
+		if n++; n%(1<<16) == 0 {
+			return ctx.Err()
+		}
+		return nil
+	})
+	c.endValue()
+	c.endKey()
+	return c.result, err
+}
+
+// isLater reports whether e replaces last. A key is in several partitions if their number has changed.
+func isLater(e, last entry) bool {
+	if last.at == 0 || e.at.Partition() == last.at.Partition() || e.time == last.time {
+		return e.at > last.at
+	}
+	return e.time > last.time
+}
+
+func (r *records) add(count int64, limit int, entries ...entry) {
+	if r.count, r.first = r.count+count, append(r.first, entries...); len(r.first) > 2*limit+16 {
+		r.trim(limit)
+	}
+}
+
+func (r *records) trim(limit int) {
+	if len(r.first) > 1 {
+		slices.SortFunc(r.first, func(a, b entry) int { return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.at, b.at)) })
+	}
+	r.first = r.first[:min(len(r.first), limit)]
+}
+
+func (r *records) reset() { r.count, r.first = 0, r.first[:0] }
+
+// take removes the first n records, and returns those of them that it has. It keeps the last as an example of the others.
+func (r *records) take(n int64) []entry {
+	taken := r.first[:min(n, int64(len(r.first)))]
+	if r.count -= n; n > 0 && r.count > 0 {
+		r.first = r.first[min(len(taken), max(len(r.first)-1, 0)):]
+	} else if r.count == 0 {
+		r.first = r.first[:0]
+	}
+	return taken
+}
+
+// endValue matches the records that have the same key and value.
+func (c *Comparison) endValue() {
+	trial := &c.same[Trial]
+	for _, side := range [...]Side{Production, Unfinished} {
+		n := min(trial.count, c.same[side].count)
+		if n > 0 {
+			c.same[side].take(n)
+			c.matched[side].add(n, c.o.Examples, trial.take(n)...)
+		}
+	}
+	for side := range c.same {
+		if left := &c.same[side]; left.count > 0 {
+			c.unmatched[side].add(left.count, c.o.Examples, left.first...)
+			left.reset()
+		}
+	}
+}
+
+func (c *Comparison) endKey() {
+	if c.o.ByKey && c.key&keyless == 0 {
+		c.endRow()
+	} else {
+		c.endRecords()
+	}
+	for side := range Sides {
+		c.last[side] = entry{}
+		c.unmatched[side].reset()
+		c.matched[side].reset()
+	}
+}
+
+// endRow compares the last records of a key.
+func (c *Comparison) endRow() {
+	was, is, finished := c.last[Production], c.last[Trial], c.last[Unfinished]
+	sameRecords := c.o.SharedKeys && c.unmatched[Production].count+c.unmatched[Trial].count+c.unmatched[Unfinished].count == 0
+	if finished.at != 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
+		c.note(Pending, cmp.Or(was, finished), is)
+		return
+	}
+	switch was = cmp.Or(finished, was); {
+	case was.value == 0 && is.value == 0:
+	case was.value == is.value || sameRecords:
+		c.result.Counts[Equal]++
+	case was.value == 0:
+		c.note(Added, was, is)
+	case is.value == 0:
+		c.note(Missing, was, is)
+	default:
+		c.note(Changed, was, is)
+	}
+}
+
+func (c *Comparison) note(kind Kind, was, is entry) { c.noteAll(kind, 1, []entry{was}, []entry{is}) }
+
+// endRecords pairs the records of a key that have found no equal, in the order of their times.
+func (c *Comparison) endRecords() {
+	c.result.Counts[Equal] += c.matched[Production].count
+	c.noteAll(Pending, c.matched[Unfinished].count, nil, c.matched[Unfinished].first)
+	was, is, unfinished := &c.unmatched[Production], &c.unmatched[Trial], &c.unmatched[Unfinished]
+	if was.count+is.count+unfinished.count == 0 {
+		return
+	}
+	for side := range Sides {
+		c.unmatched[side].trim(2 * c.o.Examples)
+	}
+	changed := min(was.count, is.count)
+	c.noteAll(Changed, changed, was.take(changed), is.take(changed))
+	pending := unfinished.count
+	c.noteAll(Pending, pending, unfinished.take(pending), is.take(min(pending, is.count)))
+	c.noteAll(Missing, was.count, was.first, nil)
+	c.noteAll(Added, is.count, nil, is.first)
+}
+
+func (c *Comparison) noteAll(kind Kind, count int64, was, is []entry) {
+	c.result.Counts[kind] += count
+	for i := 0; i < int(min(count, int64(max(len(was), len(is))))) && len(c.result.Examples[kind]) < c.o.Examples; i++ {
+		var e Example
+		if i < len(was) {
+			e.Production = was[i].at
+		}
+		if i < len(is) {
+			e.Trial = is[i].at
+		}
+		if kind != Changed || e.Production != 0 && e.Trial != 0 {
+			c.result.Examples[kind] = append(c.result.Examples[kind], e)
+		}
+	}
+}

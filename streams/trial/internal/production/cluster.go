@@ -1,0 +1,173 @@
+package production
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/cut"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/logcopy/batch"
+	"github.com/weirstream/weir/internal/logcopy/committed"
+)
+
+// Use is what an app does with a topic.
+type Use int
+
+// The uses.
+const (
+	Unused Use = iota
+	Read
+	Written
+)
+
+// Cluster is a running cluster.
+type Cluster struct {
+	Client *kgo.Client
+	App    string
+	// Use says which topics a point needs, given the app's offsets.
+	Use func(topic string, offsets logcopy.Offsets) Use
+}
+
+const (
+	retryTimeout = 30 * time.Second // long enough for the election of a leader
+	holdAfter    = time.Second      // without a moment between two transactions
+	quietTimeout = 10 * time.Second
+)
+
+// attempt is one try to take a point.
+type attempt struct {
+	*cut.Cut
+	cluster string
+	topics  map[string]*logcopy.Topic
+	stable  kadm.ListedOffsets
+	isQuiet bool
+}
+
+// Now returns the present point. It looks for a moment between two transactions of the app, which disturbs nothing and needs no further
+// permission. If there is none, it has the brokers hold commits. If they refuse, the point may not be consistent.
+func (c *Cluster) Now(ctx context.Context) (*Point, error) {
+	_, mayHold, err := logcopy.WeirVersion(ctx, c.Client)
+	var a *attempt
+	for began := time.Now(); err == nil && (a == nil || !a.isQuiet && time.Since(began) < quietTimeout); {
+		hold := mayHold && time.Since(began) >= holdAfter
+		err = kafka.Retry(ctx, retryTimeout, func() (err error) {
+			if a, err = c.try(ctx, hold); errors.Is(err, cut.ErrCannotHold) {
+				hold, mayHold = false, false
+			}
+			return err
+		})
+		if err == nil && !a.isQuiet {
+			env.Sleep(ctx, env.RealClock(), 7*time.Millisecond)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the offsets of production: %w", err)
+	}
+	return c.describe(ctx, a)
+}
+
+func (c *Cluster) offsets(ctx context.Context) (logcopy.Offsets, error) {
+	groups := map[string]*logcopy.Group{c.App: {}}
+	if logcopy.ReadOffsets(ctx, c.Client, groups); groups[c.App].Err != nil {
+		return nil, fmt.Errorf("group %s: %w", c.App, groups[c.App].Err)
+	}
+	return groups[c.App].Offsets, nil
+}
+
+// try reads the app's offsets, the last stable offsets, the end offsets, and the app's offsets again. No transaction is split if the second
+// equal the third, since then all that had committed have their markers, and if the first equal the last, since then no other has committed.
+func (c *Cluster) try(ctx context.Context, hold bool) (*attempt, error) {
+	m, err := logcopy.ReadMetadata(ctx, c.Client)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := c.offsets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(m.Topics, func(name string, _ *logcopy.Topic) bool { return c.Use(name, offsets) == Unused })
+	a := &attempt{cluster: m.Cluster, topics: m.Topics}
+	request := cut.Request{Client: c.Client, Clock: env.RealClock(), Brokers: m.Brokers, Topics: m.Topics, Hold: hold}
+	request.Groups = func(ctx context.Context) (_ map[string]*logcopy.Group, err error) {
+		if offsets, err = c.offsets(ctx); err == nil && len(m.Topics) > 0 {
+			a.stable, err = kafka.Check(kadm.NewClient(c.Client).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(m.Topics))...))
+		}
+		return map[string]*logcopy.Group{c.App: {Offsets: offsets}}, err
+	}
+	if a.Cut, err = request.Take(ctx); err != nil || hold {
+		a.isQuiet = hold
+		return a, err
+	}
+	for tp, b := range a.Bounds {
+		if a.stable[tp.Topic][tp.Index].Offset != b.End && c.Use(tp.Topic, offsets) == Written {
+			return a, nil
+		}
+	}
+	after, err := c.offsets(kadm.RequireStable(ctx))
+	if a.isQuiet = err == nil && maps.Equal(offsets, after); errors.Is(err, kerr.UnstableOffsetCommit) {
+		err = nil
+	}
+	return a, err
+}
+
+func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
+	p := &Point{Name: "the cluster", Time: a.At, Cluster: a.cluster, Consistent: a.isQuiet, Topics: map[string]*Topic{}, Groups: map[string]logcopy.Offsets{}}
+	var groups map[string]*logcopy.Group
+	var configs map[string]kadm.ResourceConfig
+	err := kafka.Retry(ctx, retryTimeout, func() (err error) {
+		if configs, err = logcopy.DescribeConfigs(ctx, c.Client, slices.Collect(maps.Keys(a.topics))); err == nil {
+			groups, err = logcopy.ListGroups(ctx, c.Client)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("describe production: %w", err)
+	}
+	maps.DeleteFunc(groups, func(_ string, g *logcopy.Group) bool { return g.Share })
+	logcopy.ReadOffsets(ctx, c.Client, groups) // they only tell which apps write the input
+	maps.Copy(groups, a.Groups)
+	for name, g := range groups {
+		p.Groups[name] = g.Offsets
+	}
+	for name, t := range a.topics {
+		own := &Topic{ID: t.ID.Topic, Configs: logcopy.ValuesOf(configs[name].Configs)}
+		for i := range t.Leaders {
+			own.Bounds = append(own.Bounds, a.Bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}])
+		}
+		p.Topics[name] = own
+	}
+	p.ReadBatches = func(ctx context.Context, spans []Span, visit Visit) error {
+		for i := range spans {
+			if err := c.read(ctx, a, p, &spans[i], func(b batch.Batch, visible bool) error { return visit(i, b, visible) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return p, nil
+}
+
+func (c *Cluster) read(ctx context.Context, a *attempt, p *Point, s *Span, visit func(batch.Batch, bool) error) error {
+	t, end := a.topics[s.Topic], p.Topics[s.Topic].Bounds[s.Index].End
+	reader := committed.Reader{Client: c.Client, Log: committed.Log{
+		Partition: t.Partition(int(s.Index)), Leader: t.Leaders[s.Index].Broker, Stable: min(a.stable[s.Topic][s.Index].Offset, end), End: end,
+	}}
+	if s.FromOpen {
+		s.From = max(s.From, reader.Log.Stable)
+	}
+	err := reader.ReadBatches(ctx, s.From, s.To, visit)
+	if _, isKnown := p.Topics[s.Topic].Configs["cleanup.policy"]; err == nil && s.IsState && reader.HasGaps() && (p.Topics[s.Topic].IsCompacted() || !isKnown) {
+		err = reader.CheckReplaced(ctx, s.To)
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package trial
+
+import (
+	"slices"
+	"time"
+)
+
+// Report is the result of a trial. It can be encoded as JSON, and String formats it for people.
+type Report struct {
+	App string `json:"app"`
+	// From is the time of the state that the trial has started from, or zero. To is the time at which it has ended.
+	From time.Time `json:"from,omitzero"`
+	To   time.Time `json:"to"`
+	// Outputs are the topics that either version writes, by name.
+	Outputs []Output `json:"outputs"`
+	// Caveats say why rows can differ without a change, and what the app has warned of.
+	Caveats []string `json:"caveats,omitempty"`
+	// Histories are those of [Options.Explain].
+	Histories []History `json:"histories,omitempty"`
+	// Kept is [Options.Keep]. Production's outputs are there too, with "production." before their names.
+	Kept string `json:"kept,omitempty"`
+}
+
+// Differs reports whether any output has a row that is changed, added or missing.
+func (r *Report) Differs() bool {
+	return slices.ContainsFunc(r.Outputs, func(o Output) bool { return o.Changed+o.Added+o.Missing > 0 })
+}
+
+// Output returns the result for a topic, or the zero value.
+func (r *Report) Output(topic string) Output {
+	if i := slices.IndexFunc(r.Outputs, func(o Output) bool { return o.Topic == topic }); i >= 0 {
+		return r.Outputs[i]
+	}
+	return Output{}
+}
+
+// Output compares the keys and values that the two versions have written to a topic. Timestamps and headers do not count.
+type Output struct {
+	Topic string `json:"topic"`
+	// ByKey is set if a row is the last record of a key. Otherwise each record is one, in any order.
+	ByKey   bool  `json:"by_key"`
+	Equal   int64 `json:"equal"`
+	Changed int64 `json:"changed"`
+	Added   int64 `json:"added"`   // only the trial has them
+	Missing int64 `json:"missing"` // only production has them
+	// Pending rows are those that production had not finished, such as the results of the records in its repartition topics.
+	Pending  int64     `json:"pending"`
+	Examples []Example `json:"examples,omitempty"`
+}
+
+// Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.
+type Example struct {
+	Kind       string  `json:"kind"` // changed, added, missing or pending
+	Key        string  `json:"key"`
+	Production string  `json:"production,omitempty"`
+	Trial      string  `json:"trial,omitempty"`
+	Fields     []Field `json:"fields,omitempty"` // those that have changed, if both values are objects
+}
+
+// Field is a field that differs. Its values are JSON, or empty if a version lacks it.
+type Field struct {
+	Name       string `json:"name"` // with dots between the levels
+	Production string `json:"production,omitempty"`
+	Trial      string `json:"trial,omitempty"`
+}
+
+// History says how the trial has computed a row.
+type History struct {
+	Topic string `json:"topic"`
+	Key   string `json:"key"`
+	// Steps has each step after those that it comes from.
+	Steps []Step `json:"steps"`
+	// Ends says where the history ends before the input. It is empty if the steps of the kind "input" are all that is behind the row.
+	Ends []string `json:"ends,omitempty"`
+}
+
+// Step is a step in a [History].
+type Step struct {
+	// Kind is "input" for a record of a source, "change" for a new row in a store, "combine" for an operator that joins its causes, and
+	// "output" for a record of the explained key. A history ends at "state", a row that production had, at "in flight", a record that it
+	// had written to a repartition topic, and at "global", a row of a global table.
+	Kind     string `json:"kind"`
+	Operator string `json:"operator,omitempty"` // the call and its source line
+	// Topic, Partition and Offset are set for records.
+	Topic     string    `json:"topic,omitempty"`
+	Partition int32     `json:"partition"`
+	Offset    int64     `json:"offset"`
+	Time      time.Time `json:"time,omitzero"`
+	// Key and Value are empty if they are in an operator's own format. The Value of a deletion is "null".
+	Key   string `json:"key,omitempty"`
+	Value string `json:"value,omitempty"`
+	// From has the indexes of its causes among the steps, and Through the operators that the record has passed since.
+	From    []int    `json:"from,omitempty"`
+	Through []string `json:"through,omitempty"`
+}

@@ -1,0 +1,197 @@
+package trial
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/internal/backup"
+	"github.com/weirstream/weir/internal/backup/store"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/trial/internal/history"
+	"github.com/weirstream/weir/streams/trial/internal/production"
+	"github.com/weirstream/weir/streams/trial/internal/sandbox"
+)
+
+// trial is one attempt at a trial.
+type trial struct {
+	Options
+	topology *streams.Topology
+	cfg      streams.Config
+	fs       env.FS
+	dir      string // temporary
+	closers  []func() error
+	saidAt   time.Time
+
+	from, end *state // from is nil if it starts from nothing
+	outputs   map[string]*output
+	main      *replay
+	// rest starts from the state at the end, without new input. Its results are those that production was still working on.
+	// It is nil if there were none.
+	rest *replay
+}
+
+func (t *trial) close() (err error) {
+	for _, f := range slices.Backward(t.closers) {
+		err = errors.Join(err, f())
+	}
+	return err
+}
+
+// say reports progress, at most once a second.
+func (t *trial) say(what string, done, total int64) {
+	if t.Progress != nil && time.Since(t.saidAt) >= time.Second {
+		if t.saidAt = time.Now(); total > 0 {
+			what = fmt.Sprintf("%s: %d%%", what, 100*done/total)
+		}
+		t.Progress(what)
+	}
+}
+
+func (t *trial) createFile(name string) (env.File, error) {
+	f, err := t.fs.OpenFile(filepath.Join(t.dir, name), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err == nil {
+		t.closers = append(t.closers, f.Close)
+	}
+	return f, err
+}
+
+func (t *trial) run(ctx context.Context) (*Report, error) {
+	t.outputs, t.saidAt = map[string]*output{}, time.Now()
+	if err := t.copyProduction(ctx); err != nil {
+		return nil, err
+	}
+	if len(t.Explain) > 0 {
+		file, err := t.createFile("history")
+		if err != nil {
+			return nil, err
+		}
+		t.main.journal = history.NewJournal(t.cfg.ApplicationID, t.topology.Graph(), file)
+	}
+	if err := t.main.run(ctx, "running"); err != nil {
+		return nil, err
+	}
+	if t.rest != nil {
+		t.rest.err = t.rest.run(ctx, "finishing production's last records")
+	}
+	return t.report(ctx)
+}
+
+// points returns a function that reads the point at the start, if that is a state, and then the one at the end.
+func (t *trial) points(ctx context.Context) (func(isEnd bool) (*production.Point, error), error) {
+	if t.Backup != "" {
+		catalog, err := backup.ReadCatalog(ctx, store.Dir{FS: t.fs, Path: t.Backup})
+		return func(isEnd bool) (*production.Point, error) {
+			if isEnd {
+				return production.InBackup(ctx, catalog, backup.Choice(t.To))
+			}
+			return production.InBackup(ctx, catalog, backup.Choice(t.From))
+		}, err
+	}
+	cluster, err := kafka.FromProperties(t.cfg.ClientProperties, func(name string) ([]byte, error) { return env.ReadFile(t.fs, name) })
+	if err != nil {
+		return nil, fmt.Errorf("%w: ClientProperties: %w", streams.ErrConfig, err)
+	}
+	cluster.Brokers, cluster.ClientID, cluster.Options = t.cfg.Brokers, t.cfg.ApplicationID+"-trial", append(cluster.Options, t.cfg.ClientOptions...)
+	client, err := logcopy.NewClient(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	t.closers = append(t.closers, func() error { client.Close(); return nil })
+	c := &production.Cluster{Client: client, App: t.cfg.ApplicationID, Use: t.use}
+	return func(isEnd bool) (*production.Point, error) {
+		for isEnd && t.from != nil && ctx.Err() == nil && time.Since(t.from.Time) < t.Follow {
+			t.say("following production", int64(time.Since(t.from.Time)/time.Millisecond), t.Follow.Milliseconds())
+			env.Sleep(ctx, env.RealClock(), min(time.Second, t.Follow-time.Since(t.from.Time)))
+		}
+		return c.Now(ctx)
+	}, nil
+}
+
+// copyProduction reads all that the trial needs from production, each part as soon as its point is known.
+func (t *trial) copyProduction(ctx context.Context) error {
+	point, err := t.points(ctx)
+	if err != nil {
+		return err
+	}
+	read := func(isEnd bool) (*state, error) {
+		p, err := point(isEnd)
+		if err != nil {
+			return nil, err
+		}
+		return readState(ctx, p, t.cfg.ApplicationID)
+	}
+	if t.main, err = t.newReplay(ctx, "main", t.Keep); err != nil {
+		return err
+	}
+	if t.From != (Point{}) || t.Follow > 0 {
+		if t.from, err = read(false); err != nil {
+			return err
+		}
+		t.addOutputs(t.from)
+		if err := t.main.load(ctx, t.from, "copying the state", slices.Concat(t.stateCopies(t.from), t.outputCopies(t.from, true))); err != nil {
+			return err
+		}
+	}
+	if t.end, err = read(true); err != nil {
+		return err
+	}
+	if t.from != nil && t.from.Time.After(t.end.Time) {
+		return fmt.Errorf("%s comes after %s", t.from.Name, t.end.Name)
+	}
+	t.addOutputs(t.end)
+	if err := t.prepareRest(ctx); err != nil {
+		return err
+	}
+	return t.main.prepare(ctx, t.from, t.baselines(t.end))
+}
+
+// closesAll reports whether production may have closed windows without a record. Nothing tells which, so both runs close all. Those that
+// were open in production are then among the results of the second.
+func (t *trial) closesAll() bool { return t.cfg.IdleTime > 0 || t.end.hasEnded() }
+
+func (t *trial) prepareRest(ctx context.Context) (err error) {
+	internal := t.internalTopics(t.end)
+	isRepartition := func(topic string) bool { configs, isOwn := internal[topic]; return isOwn && configs == nil }
+	if !t.closesAll() && t.end.isSettled(watermark.NewPlan(t.cfg.ApplicationID, t.topology.Graph()), isRepartition) {
+		return nil
+	}
+	if t.rest, err = t.newReplay(ctx, "rest", ""); err != nil {
+		return err
+	}
+	if err := t.rest.load(ctx, t.end, "copying production's last state", t.stateCopies(t.end)); err != nil {
+		return err
+	}
+	return t.rest.prepare(ctx, t.end, nil)
+}
+
+// newReplay starts a broker. dir may be empty.
+func (t *trial) newReplay(ctx context.Context, name, dir string) (*replay, error) {
+	dir = cmp.Or(dir, filepath.Join(t.dir, name+"-broker"))
+	if err := t.fs.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	b, err := sandbox.Start(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	t.closers = append(t.closers, b.Close)
+	return &replay{t: t, broker: b, stateDir: filepath.Join(t.dir, name+"-state"), topics: map[string]bool{}}, nil
+}
+
+func (t *trial) sortedOutputs() (outputs []*output) {
+	for _, topic := range slices.Sorted(maps.Keys(t.outputs)) {
+		outputs = append(outputs, t.outputs[topic])
+	}
+	return outputs
+}

@@ -1,0 +1,168 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/internal/runtime/upstream"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/trial/internal/production"
+)
+
+// state is what the app has committed and saved at a point.
+type state struct {
+	*production.Point
+	offsets  logcopy.Offsets
+	metadata map[logcopy.TopicPartition]commit.Metadata
+	snapshot topology.Snapshot
+	rules    saved.Rules
+	writer   *commit.App // nil if an earlier release has committed
+}
+
+func readState(ctx context.Context, p *production.Point, app string) (*state, error) {
+	values, err := p.Latest(ctx, app+topology.TopicSuffix)
+	if err != nil {
+		return nil, err
+	}
+	records := saved.Records(values)
+	s := &state{Point: p, offsets: p.Groups[app], metadata: map[logcopy.TopicPartition]commit.Metadata{}}
+	if len(s.offsets) == 0 {
+		s.offsets = savedOffsets(records, p)
+	}
+	if len(s.offsets) == 0 {
+		return nil, fmt.Errorf("%s has no offsets of the group %s, so there is nothing to compare with; check the application ID, and that this "+
+			"user may describe the group and its topics", p.Name, app)
+	}
+	if s.snapshot, err = records.Snapshot(); err != nil {
+		return nil, err
+	}
+	var texts []string
+	for tp, o := range s.offsets {
+		s.metadata[tp], texts = commit.Decode(o.Metadata), append(texts, o.Metadata)
+	}
+	if attached, ok := topology.Attached(texts...); ok && attached.Revision > s.snapshot.Revision {
+		s.snapshot = attached
+	}
+	s.rules, s.writer = saved.RulesIn(records, texts), writerOf(s.offsets)
+	return s, nil
+}
+
+// savedOffsets returns the copy that a stopped app has made, since its offsets expire.
+func savedOffsets(records saved.Records, p *production.Point) logcopy.Offsets {
+	var position saved.Position
+	offsets := logcopy.Offsets{}
+	records.Get(saved.PositionKey, &position)
+	for name, t := range position.Topics {
+		for index, o := range t.Offsets {
+			if now := p.Topics[name]; now != nil && now.ID == t.ID {
+				offsets[logcopy.TopicPartition{Topic: name, Index: index}] = logcopy.Committed(o)
+			}
+		}
+	}
+	return offsets
+}
+
+// writerOf returns the newest description of an app in its offsets, or nil.
+func writerOf(offsets logcopy.Offsets) (newest *commit.App) {
+	for _, o := range offsets {
+		if w := commit.Decode(o.Metadata).Writer; w != nil && (newest == nil || w.Started > newest.Started) {
+			newest = w.App
+		}
+	}
+	return newest
+}
+
+// writes reports whether production writes a topic. If its commits do not tell, it is taken to write those that the new version does.
+func (s *state) writes(topic string, isSink bool) bool {
+	if s.writer == nil {
+		return isSink && s.Topics[topic] != nil
+	}
+	return s.Topics[topic] != nil && s.writer.Bit(topic) != 0
+}
+
+// reads reports whether production has an offset in a topic.
+func (s *state) reads(topic string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.offsets)), func(tp logcopy.TopicPartition) bool { return tp.Topic == topic })
+}
+
+// position returns the offset from which production would read a partition.
+func (s *state) position(topic string, index int32) int64 {
+	b := s.Topics[topic].Bounds[index]
+	return min(max(s.offsets[logcopy.TopicPartition{Topic: topic, Index: index}].Offset, b.Start), b.End)
+}
+
+// stop returns the offset up to which production has read a partition. A task that sorts has processed some records after its offset.
+func (s *state) stop(topic string, index int32) int64 {
+	end := s.Topics[topic].Bounds[index].End
+	if !s.reads(topic) {
+		return end
+	}
+	return min(end, max(s.position(topic, index), s.metadata[logcopy.TopicPartition{Topic: topic, Index: index}].Cursor.Limit()))
+}
+
+// hasEnded reports whether production's last run was bounded, and has closed all windows.
+func (s *state) hasEnded() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.metadata)), func(m commit.Metadata) bool { return m.Progress != nil && m.Progress.Ended })
+}
+
+// isSettled reports whether production has written all results of the input that it has consumed.
+func (s *state) isSettled(plan *watermark.Plan, isRepartition func(topic string) bool) bool {
+	commits, hasTime, isBehind := map[runtime.TopicPartition]watermark.Commit{}, false, false
+	for tp, m := range s.metadata {
+		commits[runtime.TopicPartition{Topic: tp.Topic, Partition: tp.Index}] = watermark.Commit{Offset: s.offsets[tp].Offset, Progress: m.Progress}
+		hasTime = hasTime || m.Progress != nil
+	}
+	for name, t := range s.Topics {
+		for i, b := range t.Bounds {
+			if s.position(name, int32(i)) < b.End && isRepartition(name) {
+				return false
+			}
+			isBehind = isBehind || s.position(name, int32(i)) < b.End && s.reads(name)
+		}
+	}
+	return !hasTime || !isBehind && watermark.NewTracker(plan, watermark.Options{Follow: s.rules.Has(saved.QuietTasksFollow)}).Settled(commits, nil)
+}
+
+// writers shows an app the groups of a point. Whether another app has written a topic decides how its time advances.
+type writers struct{ *production.Point }
+
+var _ upstream.Cluster = writers{}
+
+// Groups implements upstream.Cluster.
+func (w writers) Groups(context.Context) ([]string, error) {
+	return slices.Sorted(maps.Keys(w.Point.Groups)), nil
+}
+
+// GroupOffsets implements upstream.Cluster.
+func (w writers) GroupOffsets(_ context.Context, groups []string) (map[string]upstream.Offsets, error) {
+	all := map[string]upstream.Offsets{}
+	for _, g := range groups {
+		all[g] = upstream.Offsets{}
+		for at, o := range w.Point.Groups[g] {
+			tp := runtime.TopicPartition{Topic: at.Topic, Partition: at.Index}
+			all[g][tp] = runtime.Offset{TopicPartition: tp, Offset: o.Offset, Metadata: o.Metadata}
+		}
+	}
+	return all, nil
+}
+
+// Starting implements upstream.Cluster.
+func (writers) Starting(context.Context, []string) ([]string, error) { return nil, nil }
+
+// Apps implements upstream.Cluster.
+func (writers) Apps(context.Context) ([]string, error) { return nil, nil }
+
+// SavedOffsets implements upstream.Cluster.
+func (writers) SavedOffsets(context.Context, string) (upstream.Offsets, error) { return upstream.Offsets{}, nil }
+
+// TopicEnds implements upstream.Cluster.
+func (writers) TopicEnds(context.Context, []string) (map[runtime.TopicPartition]int64, error) {
+	return map[runtime.TopicPartition]int64{}, nil
+}

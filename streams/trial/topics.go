@@ -1,0 +1,182 @@
+package trial
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/upgrade"
+	"github.com/weirstream/weir/streams/trial/internal/production"
+	"github.com/weirstream/weir/streams/trial/internal/sandbox"
+)
+
+// This file decides which records of production a run gets.
+
+// use says which topics of a running cluster a point needs.
+func (t *trial) use(topic string, offsets logcopy.Offsets) production.Use {
+	g, writer := t.topology.Graph(), writerOf(offsets)
+	isGlobal := slices.ContainsFunc(g.Globals(), func(table graph.Global) bool { return table.Topic == topic })
+	isSource := slices.ContainsFunc(g.Subtopologies, func(s graph.Subtopology) bool { _, reads := s.Source(topic); return reads })
+	switch {
+	case isGlobal, slices.Contains(g.Sources(), topic), topic == dlqheaders.RetryTopic(t.cfg.ApplicationID):
+		return production.Read
+	case strings.HasPrefix(topic, t.cfg.ApplicationID+"-"), topic == deadLetters(&t.cfg), slices.Contains(g.Sinks(), topic), writer != nil && writer.Bit(topic) != 0:
+		return production.Written
+	case isSource:
+		return production.Read
+	}
+	return production.Unused
+}
+
+// inputs returns the topics that the tasks read at a point, and those of the global tables.
+func (t *trial) inputs(s *state) (sources, globals []string, _ error) {
+	g, err := t.topology.Graph().Bind(t.cfg.ApplicationID, slices.Collect(maps.Keys(s.Topics)))
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, table := range g.Globals() {
+		globals = append(globals, table.Topic)
+	}
+	sources = slices.DeleteFunc(g.Sources(), func(topic string) bool { return slices.Contains(globals, topic) })
+	for _, topic := range slices.Concat(sources, globals) {
+		if s.Topics[topic] == nil {
+			return nil, nil, fmt.Errorf("%s does not have the source topic %s, or this user may not describe it", s.Name, topic)
+		}
+	}
+	if retries := dlqheaders.RetryTopic(t.cfg.ApplicationID); s.Topics[retries] != nil && s.reads(retries) {
+		sources = append(sources, retries)
+	}
+	return sources, globals, nil
+}
+
+// internalTopics returns the topics of both versions that the app has for itself, with the configs that matter if production's are unknown.
+func (t *trial) internalTopics(s *state) map[string]map[string]string {
+	app, compacted := t.cfg.ApplicationID, map[string]string{"cleanup.policy": "compact"}
+	topics := map[string]map[string]string{app + topology.TopicSuffix: compacted, (&saved.App{ID: app}).ResizeTopic(): compacted}
+	for _, e := range s.snapshot.Entries {
+		if topics[e.Topic(app)] = compacted; e.Repartition {
+			topics[e.Topic(app)] = nil
+		}
+	}
+	for _, sub := range t.topology.Graph().Subtopologies {
+		for _, r := range sub.Repartitions {
+			topics[r.Topic(app).Name] = nil
+		}
+		for _, store := range sub.Stores {
+			topics[store.Changelog(app).Name] = store.Changelog(app).Config
+		}
+	}
+	maps.DeleteFunc(topics, func(name string, _ map[string]string) bool { return s.Topics[name] == nil })
+	return topics
+}
+
+// stateCopies returns the app's own topics. The repartition topics come first, since production purges them.
+func (t *trial) stateCopies(s *state) (copies []*sandbox.Copy) {
+	topics := t.internalTopics(s)
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		c := &sandbox.Copy{Name: name, Spans: s.Whole(name), Configs: topics[name]}
+		for i := range c.Spans {
+			if c.Spans[i].IsState = c.Configs != nil; c.Configs == nil {
+				c.Spans[i].From = s.position(name, int32(i))
+			}
+		}
+		copies = append(copies, c)
+	}
+	slices.SortStableFunc(copies, func(a, b *sandbox.Copy) int { return cmp.Compare(min(1, len(a.Configs)), min(1, len(b.Configs))) })
+	return copies
+}
+
+// inputCopies returns the input up to where production has read it at the end. A run from a state needs the earlier records only for
+// tables, which a deploy may read again, and whose first versions a join may look up. from may be nil.
+func (t *trial) inputCopies(from, end *state) (copies []*sandbox.Copy, _ error) {
+	sources, globals, err := t.inputs(end)
+	for _, topic := range globals {
+		copies = append(copies, &sandbox.Copy{Name: topic, Spans: end.Whole(topic)})
+	}
+	for _, topic := range sources {
+		c := &sandbox.Copy{Name: topic, Spans: end.Whole(topic)}
+		for i := range c.Spans {
+			s := &c.Spans[i]
+			if s.To = end.stop(topic, s.Index); from == nil || from.Topics[topic] == nil || i >= len(from.Topics[topic].Bounds) || !from.reads(topic) {
+				continue
+			}
+			switch position := from.position(topic, s.Index); {
+			case from.Topics[topic].ID != end.Topics[topic].ID, position > s.To:
+				return nil, fmt.Errorf("%s was created again between the points, or the app was reset; choose other points", topic)
+			case position < s.From:
+				return nil, fmt.Errorf("retention has deleted records of %s that production has read between the points; choose points that are closer", topic)
+			case !t.buildsTable(topic):
+				s.From = position
+			}
+		}
+		copies = append(copies, c)
+	}
+	return copies, err
+}
+
+func (t *trial) buildsTable(topic string) (builds bool) {
+	g := t.topology.Graph()
+	x := g.Index()
+	for i := range g.Subtopologies {
+		if source, reads := g.Subtopologies[i].Source(topic); reads {
+			x.Walk(source.Name, x.Downstream, func(n *graph.Node) bool {
+				builds = builds || n.Role == graph.TableInput
+				return true
+			})
+		}
+	}
+	return builds
+}
+
+// startOffsets returns the offsets with which a run begins. Without a state they are those of a reset, which pass on production's rules.
+func (t *trial) startOffsets(from, end *state, inputs []*sandbox.Copy) logcopy.Offsets {
+	offsets := logcopy.Offsets{}
+	if from != nil {
+		maps.Copy(offsets, from.offsets)
+	}
+	sources, _, _ := t.inputs(end) // inputCopies has returned the error
+	for _, c := range inputs {
+		for _, s := range c.Spans {
+			tp := logcopy.TopicPartition{Topic: s.Topic, Index: s.Index}
+			switch {
+			case !slices.Contains(sources, s.Topic):
+			case from == nil:
+				offsets[tp] = logcopy.Committed{Offset: s.From, Metadata: end.rules.Metadata()}
+			case t.startsAtEnd(s.Topic) && !from.reads(s.Topic) && from.Topics[s.Topic] != nil && int(s.Index) < len(from.Topics[s.Topic].Bounds):
+				offsets[tp] = logcopy.Committed{Offset: from.Topics[s.Topic].Bounds[s.Index].End}
+			}
+		}
+	}
+	return offsets
+}
+
+func (t *trial) startsAtEnd(topic string) bool {
+	return slices.ContainsFunc(t.topology.Graph().Subtopologies, func(s graph.Subtopology) bool {
+		source, reads := s.Source(topic)
+		return reads && source.StartsAtEnd(t.cfg.ResetToEnd)
+	})
+}
+
+// refilled returns the outputs to which a deploy on a state may write without any input.
+func (t *trial) refilled(s *state) map[string]bool {
+	topics, next := map[string]bool{}, upgrade.Snapshot(t.topology.Graph())
+	for i := range next.Entries {
+		e := &next.Entries[i]
+		if old := s.snapshot.Find(e); s.snapshot.Revision > 0 && (old == nil || old.Removed || old.Shape() != e.Shape() || !slices.Equal(old.Selection, e.Selection)) {
+			for _, topic := range e.Sinks {
+				topics[topic] = true
+			}
+		}
+	}
+	for _, o := range next.Outputs {
+		topics[o.Topic] = topics[o.Topic] || s.snapshot.Tracked && !slices.ContainsFunc(s.snapshot.Outputs, o.Equal)
+	}
+	return topics
+}
