@@ -205,7 +205,9 @@ func (s *store) flushNext() error {
 		return nil
 	}
 	if s.watcher != nil {
-		s.watcher.Flushing(s.watchedRow(e.key, now))
+		if err := s.noteFlush(e.key, old, now, e.origin); err != nil {
+			return err
+		}
 	}
 	if err := s.notify(e.key, rowChange{old, now, decoded}, e.origin); err != nil {
 		return fmt.Errorf("flush store %s: %w", s.spec.Name, err)

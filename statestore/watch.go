@@ -6,8 +6,8 @@ type watcher = interface {
 	// Read gets a row that exists. If flushed is set, it is as of the last flush.
 	Read(r Row[[]byte, []byte], flushed bool)
 	Wrote(r Row[[]byte, []byte])
-	// Flushing gets a change before the flush listener does.
-	Flushing(r Row[[]byte, []byte])
+	// Flushing gets a change before the flush listener does. repeat gives the listener the row as of the last flush again, if it had one.
+	Flushing(r Row[[]byte, []byte], repeat func() error) error
 }
 
 // Watch sets the watcher, before any typed view is opened. The streams runtime finds it by a type assertion.
@@ -24,6 +24,15 @@ func (s *store) watchedRow(row []byte, v version) Row[[]byte, []byte] {
 		r.Value = append([]byte{}, s.valueOf(v.row)...)
 	}
 	return r
+}
+
+func (s *store) noteFlush(row []byte, old, now version, origin uint64) error {
+	return s.watcher.Flushing(s.watchedRow(row, now), func() error {
+		if !old.live {
+			return nil
+		}
+		return s.notify(row, rowChange{old: old, now: old}, origin)
+	})
 }
 
 func (s *store) noteRead(row []byte, v version, flushed bool) {

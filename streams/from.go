@@ -79,7 +79,7 @@ func sourceStream(s *build.Step, src *wiring.Source, key, value *untyped.Serde) 
 	}
 	out := &flow{Name: src.Name}
 	wiring.Feed(src, out, key, value)
-	s.Builder.NoteRegistries(key, value)
+	s.Builder.NoteRegistry(key, value)
 	return &stream{b: s.Builder, out: out, key: key, value: build.SourceValue(s.Builder, value), rekeyed: key.ManyEncodings}
 }
 

@@ -33,7 +33,7 @@ func (s *stream) to(topic string, key, value *untyped.Serde, opts []Option) {
 	if st.Failed {
 		return
 	}
-	if s.b.NoteRegistries(key, value); s.rekeyed {
+	if s.b.NoteRegistry(key, value); s.rekeyed {
 		s.b.Graph.SetRekeyed(st.Name)
 	}
 	s.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {

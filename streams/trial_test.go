@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -115,10 +116,10 @@ func (a *tillApp) catchUp(topology *streams.Topology) {
 	must(a.T, mustValue(streams.NewApp(topology, cfg)).Run(a.Context()))
 }
 
-func (a *tillApp) takePoint() (number int64) {
+func (a *tillApp) takePoint(without ...string) (number int64) {
 	must(a.T, backup.NewRunner(backup.Options{
 		Cluster: kafka.Cluster{Brokers: a.cfg.Brokers}, Store: backupstore.Dir{FS: env.RealFS(), Path: a.backupDir},
-		OnPoint: func(p *format.Point) { number = p.Summary.Number },
+		OnPoint: func(p *format.Point) { number = p.Summary.Number }, Selects: func(topic string) bool { return !slices.Contains(without, topic) },
 	}).Run(a.Context()))
 	return number
 }
@@ -163,9 +164,60 @@ func TestTrialFromAState(t *testing.T) {
 	a.expect(next, from, "totals last of each key 292 8 0 0 0", "changed c299 Cents: 898 -> 897 ", "!Orders:",
 		`state Aggregate at trial_test.go`, `c299 = {"Cents":299,"Orders":1}`, `599 = {"Customer":"c299","Cents":599}`, "through MapValues at trial_test.go",
 		"begins with what production had computed", "no record with this key")
-	a.expect(next, trial.Options{Explain: from.Explain[:1]}, "292 8 0 0 0", `299 = {"Customer":"c299","Cents":299}`, "!ends early")
+	a.expect(next, trial.Options{Explain: from.Explain[:1]}, "292 8 0 0 0", `299 = {"Customer":"c299","Cents":299}`, "!Note:")
 	a.expect(plainTill(), trial.Options{Backup: dir, To: from.From}, "300 0 0 0 0")
 	a.expect(next, trial.Options{Backup: dir, From: trial.Point{At: time.Now()}, To: from.From}, "comes after point")
+}
+
+func TestTrialNeedsAllTopics(t *testing.T) {
+	a := newTill(t)
+	a.sell(10)
+	a.catchUp(plainTill())
+	for topic, want := range map[string][2]string{
+		"totals":                {"does not have the output totals", "does not have the output totals"},
+		"till-totals-changelog": {"till-totals-changelog: the point does not have this", "the state is incomplete"},
+		"till-weir-topology":    {"till-weir-topology: the point does not have this", "the state is incomplete"},
+	} {
+		point := a.takePoint(topic)
+		a.expect(plainTill(), trial.Options{Backup: a.backupDir}, want[0])
+		a.expect(plainTill(), trial.Options{Backup: a.backupDir, From: trial.Point{Number: point}}, want[1])
+	}
+}
+
+func TestTrialOfUnusualTopics(t *testing.T) {
+	a, text := newTill(t), serde.String()
+	a.cfg.ClientOptions = []kgo.Opt{kgo.ProducerBatchMaxBytes(4 << 20)}
+	a.cfg.OutputTopics = map[string]streams.OutputTopic{"orders": {Config: map[string]string{"max.message.bytes": "4194304"}}}
+	for _, topic := range []string{"production.orders", "till.retry"} {
+		mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: topic, Partitions: 1, Replicas: 1}))
+		must(t, a.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(topic[:1])}).FirstErr())
+	}
+	b := streams.NewBuilder()
+	in := streams.From(b, "production.orders", text, text).Merge(streams.From(b, "till.retry", text, text))
+	streams.MapValues(in, func(_, letter string) string { return strings.Repeat(letter, 2<<20) }).To("orders", text, text)
+	large := mustValue(b.Build())
+	a.catchUp(large)
+	a.expect(large, trial.Options{}, "orders all records 2 0 0 0 0", "till.retry: this has the records")
+
+	a.cfg.OutputTopics, b = nil, streams.NewBuilder()
+	streams.MapValues(streams.From(b, "orders", text, text), func(_, v string) string { return v[:1] }).To("letters", text, text)
+	a.takePoint()
+	a.expect(mustValue(b.Build()), trial.Options{Backup: a.backupDir}, "letters all records 0 0 2 0 0", "orders: production does not read this")
+}
+
+func TestTrialExplainsEqualRecords(t *testing.T) {
+	a, text := newTill(t), serde.String()
+	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "payments", Partitions: 3, Replicas: 1}))
+	at := time.Now().Add(-time.Minute)
+	for i, topic := range []string{"purchases", "purchases", "payments"} {
+		must(t, a.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: at.Add(time.Duration(i/2) * time.Second)}).FirstErr())
+	}
+	b := streams.NewBuilder()
+	paid := streams.Join(streams.From(b, "purchases", text, text), streams.From(b, "payments", text, text), func(_, l, _ string) string { return l }, streams.Within(time.Hour))
+	streams.GroupByKey(paid, streams.ValueSerde(text)).Count().ToStream().Filter(func(_ string, n int64) bool { return n > 1 }).To("paid", text, serde.JSON[int64]())
+	counting := mustValue(b.Build())
+	a.catchUp(counting)
+	a.expect(counting, trial.Options{Explain: []string{"paid:k"}}, "offset 0 k = v", "offset 1 k = v", "input payments", "which of them exist depends on when commits fall")
 }
 
 func TestTrialRehearsesTheDeploy(t *testing.T) {
@@ -182,6 +234,13 @@ func TestTrialRehearsesTheDeploy(t *testing.T) {
 	}
 	a.expect(renamed, trial.Options{}, "totals last of each key 0 0 0 300 0")
 
+	a.cfg.IdleTime = time.Hour // the second run must not take the deletions for production's
+	pruning := till(func(in purchases) {
+		writeTotals(sumSpending(in, streams.Migrate(1, serde.JSON[spending](), func(_ string, s spending) (spending, bool) { return s, s.Cents > 10 })))
+	})
+	a.expect(pruning, trial.Options{Follow: now.Follow, Explain: []string{"totals:c7"}}, "290 0 0 10 0", `c7 = {"Cents":7,"Orders":1} 2 output`)
+	a.cfg.IdleTime = 0
+
 	filling := till(func(in purchases) {
 		totals := sumSpending(in)
 		writeTotals(totals)
@@ -196,26 +255,33 @@ func TestTrialRehearsesTheDeploy(t *testing.T) {
 
 func TestTrialFollowsABusyApp(t *testing.T) {
 	a := newTill(t)
-	ctx, stop := context.WithCancel(t.Context())
-	selling := make(chan struct{})
-	go func() {
-		defer close(selling)
-		for ctx.Err() == nil {
-			a.sell(20)
+	var selling sync.WaitGroup
+	var stopped atomic.Bool
+	defer selling.Wait()
+	defer stopped.Store(true)
+	selling.Go(func() {
+		for tick := time.Tick(20 * time.Millisecond); !stopped.Load(); <-tick {
+			a.sell(100)
 		}
-	}()
+	})
 	app := runApp(t, mustValue(streams.NewApp(plainTill(), a.cfg)))
 	awaitCondition(t, "the first commit", func() bool {
 		offsets, _ := kadm.NewClient(a.client).FetchOffsets(t.Context(), "till")
-		return len(offsets) == 2
+		ends, _ := kadm.NewClient(a.client).ListCommittedOffsets(t.Context(), "totals")
+		return len(offsets) == 2 && ends["totals"][0].Offset > 300
 	})
 	for _, follow := range []time.Duration{0, 300 * time.Millisecond} {
 		if report, err := a.expect(plainTill(), trial.Options{Follow: follow}, "!commits were not held"); err != nil || report.Differs() {
 			t.Errorf("%v\n%s", err, report)
 		}
+		inEuros := till(func(in purchases) {
+			streams.MapValues(sumSpending(in).ToStream(), func(_ string, s spending) spending { return spending{s.Cents / 100, s.Orders} }).
+				To("totals", serde.String(), serde.JSON[spending]())
+		})
+		if report, err := a.expect(inEuros, trial.Options{Follow: follow}); err != nil || report.Output("totals").Changed < 300 {
+			t.Errorf("a change after the last store is hidden in the rows that production is working on: %v\n%s", err, report)
+		}
 	}
-	stop()
-	<-selling
 	must(t, app.shutdown())
 }
 
@@ -242,10 +308,16 @@ func TestTrialRegistersNoSchema(t *testing.T) {
 	a, registry := newTill(t), registrytest.New()
 	a.cfg.OnError = func(streams.ErrorEvent) streams.Decision { return streams.Continue }
 	type rounded struct{ Cents int64 }
+	wrap := func(s serde.Serde[rounded], topic string) serde.Serde[rounded] {
+		if topic == "more" {
+			return struct{ serde.Serde[rounded] }{s}
+		}
+		return s
+	}
 	version := func(cents func(purchase) int64, topics ...string) *streams.Topology {
 		return till(func(in purchases) {
 			for _, topic := range topics {
-				streams.MapValues(in, func(_ string, p purchase) rounded { return rounded{cents(p)} }).To(topic, serde.String(), avro.Serde[rounded](registry.Client()))
+				streams.MapValues(in, func(_ string, p purchase) rounded { return rounded{cents(p)} }).To(topic, serde.String(), wrap(avro.Serde[rounded](registry.Client()), topic))
 			}
 		})
 	}
@@ -253,12 +325,13 @@ func TestTrialRegistersNoSchema(t *testing.T) {
 	a.sell(10)
 	a.catchUp(version(same, "prices"))
 	a.expect(version(func(p purchase) int64 { return min(p.Cents, 9) }, "prices"), trial.Options{}, "prices all records 9 1 0 0 0", "changed 10 Cents: 10 -> 9")
+	more := version(same, "prices", "more")
 	for range 2 {
-		if _, err := a.expect(version(same, "prices", "more"), trial.Options{}, "subject more-value"); !errors.Is(err, trial.ErrEffects) {
+		if _, err := a.expect(more, trial.Options{}, "subject more-value"); !errors.Is(err, trial.ErrEffects) {
 			t.Error(err)
 		}
 	}
-	a.expect(version(same, "prices", "more"), trial.Options{AllowEffects: true}, "more all records 0 0 10 0 0")
+	a.expect(more, trial.Options{AllowEffects: true}, "more all records 0 0 10 0 0")
 }
 
 func TestTrialReportsDeadLettersAndCaveats(t *testing.T) {
@@ -269,6 +342,11 @@ func TestTrialReportsDeadLettersAndCaveats(t *testing.T) {
 	a.expect(till(func(in purchases) {
 		writeTotals(sumSpending(in.Filter(func(_ string, p purchase) bool { return 10/(p.Cents-7) < 100 })))
 	}), trial.Options{}, "dlq.till all records 0 0 1 0 0", "totals last of each key 29 0 0 1 0")
+
+	a.cfg.OnError = func(streams.ErrorEvent) streams.Decision { return streams.Delay }
+	a.expect(till(func(in purchases) {
+		writeTotals(sumSpending(in.Filter(func(_ string, p purchase) bool { return 10/(p.Cents-7) < 100 })))
+	}), trial.Options{}, "totals last of each key 29 0 0 1 0", "OnError has delayed records")
 
 	admin := kadm.NewClient(a.client)
 	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "rates", Partitions: 1, Replicas: 1}))
@@ -303,7 +381,9 @@ func TestTrialLeavesTheWindowsOfProduction(t *testing.T) {
 
 	a.cfg.IdleTime = 50 * time.Millisecond // it closes the last window
 	app := runApp(t, mustValue(streams.NewApp(final(time.Minute), a.cfg)))
-	awaitCondition(t, "the last window", func() bool { return mustValue(trial.Run(t.Context(), final(time.Minute), a.cfg, trial.Options{})).Output("counts").Equal == 2 })
+	awaitCondition(t, "the last window", func() bool {
+		return mustValue(trial.Run(t.Context(), final(time.Minute), a.cfg, trial.Options{})).Output("counts").Equal == 2
+	})
 	must(t, app.shutdown())
 	a.expect(final(time.Minute), trial.Options{}, "counts all records 2 0 0 0 0")
 	a.expect(final(century), trial.Options{}, "this version cannot continue from its state")

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/query"
 	"github.com/weirstream/weir/internal/query/cell"
-	"github.com/weirstream/weir/internal/logcopy/committed"
 	"github.com/weirstream/weir/internal/query/table"
 	"github.com/weirstream/weir/internal/schema/readable"
 

@@ -149,7 +149,7 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 // isEffectivelyConstant reports whether a package variable is, by convention, never reassigned:
 // error sentinels, interface assertions, embedded files, compiled patterns, descriptions of Go types, and caches of what is derived from a Go type.
 func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
-	if name == "sqliteConnections" { // the callbacks of SQLite's C code can reach Go's objects in no other way
+	if name == "sqliteConnections" || name == "activeGuards" { // neither SQLite's callbacks nor a user's wrapped serdes can be reached in another way
 		return true
 	}
 	if name == "_" || strings.HasPrefix(name, "err") || strings.HasPrefix(name, "Err") {

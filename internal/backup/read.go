@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/weirstream/weir/internal/backup/format"
@@ -25,6 +26,8 @@ func (c *Catalog) ReadBatches(ctx context.Context, p *format.Point, spans []Span
 	for i, s := range spans {
 		if s.From >= s.To {
 			continue
+		} else if all[s.Partition.Chain] != nil {
+			return fmt.Errorf("%s-%d is to be read twice", s.Topic, s.Index)
 		}
 		s.Partition.Start = s.From // the end stays, since a marker after To may decide a transaction before it
 		all[s.Partition.Chain] = &source{Partition: s.Partition, topic: s.Topic, index: s.Index, next: s.From, open: map[int64]int64{}}

@@ -115,6 +115,11 @@ func otherSuites() []suite {
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
+		{dir: "trial", part: part{components: "broker"}, parts: []part{
+			{name: "oracle", run: "^TestOracleOnWeir$", tests: "streams", seeds: 100, perUnit: 50, fullOnly: true, alone: true},
+			{name: "on-kafka", run: "OnKafka$", tests: "streams", needs: "kafka", fullOnly: true, alone: true},
+			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
+		}},
 		{dir: "scenarios", part: part{needs: "kafka", fullOnly: true}},
 	}
 }

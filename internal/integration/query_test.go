@@ -155,10 +155,11 @@ func TestQueryFindsFormatsBeyondItsSample(t *testing.T) {
 	q.expect("select sum(value), max(value) from deletions", "7 7")
 
 	q.fill("young")
+	write := func() { q.fill("young", pairs(seven)...) }
 	q.must(query.Within(q.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, c *querytable.Catalog) error {
 		young, err := c.Open(ctx, "young", nil)
 		q.must(err)
-		q.fill("young", pairs(seven)...)
+		write()
 		if q.must(c.FixEnds(ctx, []*querytable.Table{young}, querytable.Ends{})); young.Type(querytable.Value) != cell.Set(cell.Int).Type() {
 			t.Errorf("the records that came after the sample have the type %v", young.Type(querytable.Value))
 		}

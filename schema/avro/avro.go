@@ -214,5 +214,5 @@ func (s *Codec[T]) DecodeWithHeaders(topic string, b []byte, header func(key str
 	return zero, fmt.Errorf("read %s: %w", reflect.TypeFor[T](), err)
 }
 
-// RegistryClient is for package streams, whose trials must not register schemas.
-func (c *Codec[T]) RegistryClient() any { return c.writer.Client() }
+// RegistryClient is for package streams, whose trials show records with it.
+func (s *Codec[T]) RegistryClient() any { return s.writer.Client() }

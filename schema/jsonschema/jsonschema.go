@@ -157,5 +157,5 @@ func headerValue(header func(key string) []byte, key string) []byte {
 	return header(key)
 }
 
-// RegistryClient is for package streams, whose trials must not register schemas.
-func (c *Codec[T]) RegistryClient() any { return c.writer.Client() }
+// RegistryClient is for package streams, whose trials show records with it.
+func (s *Codec[T]) RegistryClient() any { return s.writer.Client() }

@@ -171,5 +171,5 @@ func typeFor[T proto.Message](written protoreflect.MessageDescriptor) (messageTy
 	return messageType, nil
 }
 
-// RegistryClient is for package streams, whose trials must not register schemas.
+// RegistryClient is for package streams, whose trials show records with it.
 func (c *Codec[T]) RegistryClient() any { return c.client }

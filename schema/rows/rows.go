@@ -147,5 +147,5 @@ func (c Codec[T]) Lossless() any {
 	return c
 }
 
-// RegistryClient is for package streams, whose trials must not register schemas.
+// RegistryClient is for package streams, whose trials show records with it.
 func (c Codec[T]) RegistryClient() any { return c.codec.RegistryClient() }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/cut"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
@@ -28,7 +29,12 @@ func where(names []string, match func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(name) })
 }
 
-func (t *trial) caveats() (c caveats) {
+func (t *trial) caveats(r *Report) (c caveats) {
+	for _, o := range r.Outputs {
+		c.add(o.Pending > 0 && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending, so none was compared; try it when production is idle, or has more results")
+	}
+	c.add(t.from == nil && r.Differs(), "if production has had other functions before, their results are still in its outputs; a trial of its present version shows that")
+	c.add(t.main.delayed.Load() > 0, "OnError has delayed records, which do not come back in a trial")
 	t.addPointCaveats(&c)
 	t.addTopicCaveats(&c)
 	t.addTopologyCaveats(&c)
@@ -43,10 +49,12 @@ func (t *trial) addPointCaveats(c *caveats) {
 	c.add(!t.end.Consistent || t.from != nil && !t.from.Consistent, "commits were not held while production's offsets were read, so a transaction may be "+
 		"split; stop the app meanwhile, or on Weir use the permission that backups have")
 	c.add(!t.end.rules.Has(saved.Transactions) || t.cfg.DisableTransactions, "production runs at least once, so it may have repeated results after a crash, "+
-		"and may have written results that it has not committed yet")
+		"and a point has the results of records that it has not committed yet")
 	c.add(t.end.snapshot.Revision > 1 && (t.from == nil || t.from.snapshot.Revision < t.end.snapshot.Revision),
 		"production has been deployed with another topology meanwhile, so some of its results are those of an earlier version")
-	c.add(t.cfg.IdleTime > 0, "with IdleTime, production closes windows by the wall clock, and drops the records that come later")
+	c.add(t.cfg.IdleTime > 0, "with IdleTime, production closes windows and expires rows by the wall clock, and drops the records that come later")
+	c.add(t.end.hasEnded(), "production's bounded runs close all windows, so a later run has dropped the records for those")
+	c.addFor(t.end.lacks(t.cfg.ApplicationID), "the point does not have this, or this user may not describe it, so the rows that production was still working on show as differences")
 	if t.rest != nil {
 		c.addFor(where(t.topology.Graph().Sinks(), func(topic string) bool { return !t.isFinished(topic) && (t.isWritten(t.end, topic) || t.closesAll()) }),
 			"production was still working on some records, or had open windows, and this version cannot continue from its state; those rows show as differences")
@@ -56,7 +64,7 @@ func (t *trial) addPointCaveats(c *caveats) {
 func (t *trial) addTopicCaveats(c *caveats) {
 	sources, globals, _ := t.inputs(t.end) // the copy has returned the error
 	hasLost := func(topic string) bool {
-		return slices.ContainsFunc(t.end.Topics[topic].Bounds, func(b cut.Bounds) bool { return b.Start > 0 }) && !t.end.Topics[topic].IsCompacted()
+		return slices.ContainsFunc(t.end.Topics[topic].Bounds, func(b cut.Bounds) bool { return b.Start > 0 }) && t.end.Topics[topic].Configs["cleanup.policy"] != "compact"
 	}
 	outputs := where(slices.Sorted(maps.Keys(t.outputs)), func(topic string) bool { return t.isWritten(t.end, topic) })
 	c.addFor(globals, "a global table has its last rows here, and in production had those of each moment")
@@ -65,6 +73,8 @@ func (t *trial) addTopicCaveats(c *caveats) {
 		"this user may not describe the configs, so it is not known whether compaction has removed records")
 	c.addFor(where(sources, func(topic string) bool { return !t.end.reads(topic) }), "production does not read this, so it was read to its end")
 	c.addFor(where(outputs, t.hasOtherWriter), "another app writes this too, so its records show as missing")
+	c.addFor(where(sources, func(topic string) bool { return topic == dlqheaders.RetryTopic(t.cfg.ApplicationID) }),
+		"this has the records that production has delayed or replayed, and the trial may process them at their first attempt too")
 	if t.from == nil {
 		c.addFor(where(sources, hasLost), "retention has deleted records that production has read; start from a state instead")
 		c.addFor(where(sources, t.startsAtEnd), "production has skipped the records from before its first run, and the trial has not")
@@ -101,22 +111,28 @@ func (t *trial) addTopologyCaveats(c *caveats) {
 		}
 	}
 	hasTimers := hasStore(func(s *graph.Store) bool { return s.Keys.Layout == graph.TimerKeys && !s.Timed })
-	c.addFor(calls(g, func(n *graph.Node) bool { return n.WallClock || hasTimers(n) || n.Custom && t.main.usesWallClock.Load() }),
-		"the wall clock has another time here than it had in production")
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.WallClock || hasTimers(n) }), "the wall clock has another time here than it had in production")
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.Custom && !hasTimers(n) }), "a processor gives other results if it uses the wall clock or its own memory")
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Suppression }), "which changes have passed a time limit depends on when commits fall")
+	c.addFor(where(g.Sinks(), func(topic string) bool {
+		return t.outputs[topic].byKey && len(calls(g, func(n *graph.Node) bool { return n.Kind == graph.Sink && n.Topics[0] == topic })) > 1
+	}), "this has several writers and is compared by key, so a difference in a key's earlier records does not show")
 	c.addFor(calls(g, func(n *graph.Node) bool { return n.Async }), "the other system may give other answers now")
 	if t.from != nil {
 		c.addFor(calls(g, hasStore(func(s *graph.Store) bool { return !s.Logged })), "a store without a changelog starts empty")
 	}
-	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Changes && !isFinal(x, n) && feedsState(x, n) }),
-		"the changes of a table are aggregated or joined as records, and their number depends on when commits fall")
+	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Changes && !isFinal(x, n) && needsEachChange(x, n) }),
+		"the changes of a table are filtered, aggregated or joined as records, and which of them exist depends on when commits fall")
 	c.add(len(x.Writers) > 0 || len(g.Sources()) > 1 || g.HasPatterns(),
 		"records of different partitions can meet in another order than in production, which matters if a function keeps the last value or a list")
 }
 
-func feedsState(x *graph.Index, from *graph.Node) (feeds bool) {
+// needsEachChange reports whether the changes of a table matter downstream even if a later one replaces them.
+func needsEachChange(x *graph.Index, from *graph.Node) (needs bool) {
 	x.Walk(from.Name, x.Downstream, func(n *graph.Node) bool {
-		feeds = feeds || len(n.Stores) > 0 && n.Role != graph.TableInput && n.Role != graph.TableLookup && n != from
+		selects := slices.ContainsFunc([]string{"Filter", "FlatMap", "Split", "Branch"}, func(name string) bool { return strings.Contains(n.Function, name) })
+		needs = needs || n != from && (selects || len(n.Stores) > 0 && n.Role != graph.TableInput && n.Role != graph.TableLookup)
 		return n.Role != graph.TableInput
 	})
-	return feeds
+	return needs
 }

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/weirstream/weir/streams"
@@ -74,6 +76,8 @@ func (c *Command) Requested() (given bool) {
 // Run is [Run] with the options of the flags. It shows its progress on standard error, and prints the report to standard output. It returns
 // [ErrDiffers] if the results differ.
 func (c *Command) Run(ctx context.Context, topology *streams.Topology, cfg streams.Config) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) // the temporary files have production's data
+	defer stop()
 	o := c.options
 	o.Progress = func(text string) { _, _ = fmt.Fprintln(os.Stderr, text) } // progress is not worth a failure
 	report, err := Run(ctx, topology, cfg, o)

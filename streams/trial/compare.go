@@ -42,7 +42,7 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 		}
 		r.Histories = append(r.Histories, h)
 	}
-	r.Caveats = t.caveats()
+	r.Caveats = t.caveats(r)
 	return r, nil
 }
 
@@ -53,7 +53,7 @@ func (t *trial) isFinished(topic string) bool {
 
 // sides returns the records of an output.
 func (t *trial) sides(ctx context.Context, o *output) (logs [compare.Sides]*sandbox.Log, err error) {
-	if logs[compare.Production], err = t.main.broker.Open(ctx, productionPrefix+o.topic); err != nil {
+	if logs[compare.Production], err = t.main.broker.Open(ctx, o.baseline); err != nil {
 		return logs, err
 	}
 	if logs[compare.Trial], err = t.main.broker.Open(ctx, o.topic); err != nil {
@@ -67,6 +67,7 @@ func (t *trial) sides(ctx context.Context, o *output) (logs [compare.Sides]*sand
 	if logs[compare.Unfinished] = new(sandbox.Log); t.isFinished(o.topic) {
 		logs[compare.Unfinished], err = t.rest.broker.Open(ctx, o.topic)
 	}
+	logs[compare.Echo] = logs[compare.Unfinished]
 	return logs, err
 }
 
@@ -76,10 +77,13 @@ func (t *trial) compare(ctx context.Context, o *output, c *compare.Comparison, r
 		return Output{}, err
 	}
 	done, total := int64(0), logs[compare.Production].Offsets()+logs[compare.Trial].Offsets()
-	for side, l := range logs {
+	for side, l := range logs[:compare.Echo] {
 		err := l.Each(ctx, func(r *kgo.Record) error {
 			if done++; done%4096 == 0 {
 				t.say("comparing "+o.topic, min(done, total), total)
+			}
+			if compare.Side(side) == compare.Unfinished && isEcho(r) {
+				return c.Add(compare.Echo, r)
 			}
 			return c.Add(compare.Side(side), r)
 		})
@@ -107,7 +111,7 @@ func describeAll(ctx context.Context, result *compare.Result, byKey bool, logs [
 	for kind, name := range [...]string{compare.Changed: "changed", compare.Added: "added", compare.Missing: "missing", compare.Pending: "pending"} {
 		first := len(all)
 		for _, found := range result.Examples[kind] {
-			e := Example{Kind: name}
+			e := Example{Kind: name, Projected: found.Production != 0 && found.Production.Side() == compare.Unfinished}
 			for text, at := range map[*string]compare.Position{&e.Production: found.Production, &e.Trial: found.Trial} {
 				if at == 0 {
 					continue

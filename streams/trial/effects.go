@@ -40,34 +40,20 @@ func refuseEffects(g *graph.Topology) error {
 		ErrEffects, strings.Join(found, "\n  "), consent)
 }
 
-func registries(g *graph.Topology) (clients []*schemaclient.Client) {
-	for _, r := range g.Registries {
-		if client, _ := r.(*schemaclient.Client); client != nil {
-			clients = append(clients, client)
-		}
-	}
-	return clients
-}
-
 // guardRegistries ends the trial where a serde would register a schema. An error handler could otherwise hide that.
-func guardRegistries(g *graph.Topology, refuse func(error)) (end func()) {
-	var ends []func()
-	for _, client := range registries(g) {
-		ends = append(ends, client.RefuseRegistrations(func(subject string) {
+func guardRegistries(g *graph.Topology, app string, refuse func(error)) *schemaclient.Guard {
+	return &schemaclient.Guard{
+		Covers: func(topic string) bool { return slices.Contains(g.Sinks(), topic) || strings.HasPrefix(topic, app+"-") },
+		Refused: func(subject string) {
 			refuse(fmt.Errorf("%w: the topology would register a new schema under the subject %s; give it a copy of the registry, or %s", ErrEffects, subject, consent))
-		}))
-	}
-	return func() {
-		for _, end := range ends {
-			end()
-		}
+		},
 	}
 }
 
 // newReader returns a reader that knows the schemas which the topology does.
 func newReader(g *graph.Topology) *readable.Reader {
-	if clients := registries(g); len(clients) > 0 {
-		return readable.NewReader(schemajson.WithClient(clients[0]))
+	if client, _ := g.Registry.(*schemaclient.Client); client != nil {
+		return readable.NewReader(schemajson.WithClient(client))
 	}
 	return &readable.Reader{}
 }

@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -34,9 +35,14 @@ func (t *trial) explain(ctx context.Context, row string, reader *readable.Reader
 	positions := map[host.Cause]position{}
 	err = log.Each(ctx, func(r *kgo.Record) error {
 		i := slices.IndexFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == history.Header })
-		if i >= 0 && topic != deadLetters(&t.cfg) && (string(r.Key) == key || show(ctx, reader, schemajson.Key(r)) == key) {
+		if i >= 0 && (string(r.Key) == key || show(ctx, reader, schemajson.Key(r)) == key) {
 			cause := history.CauseOf(r.Headers[i].Value)
 			results, positions[cause] = append(results, cause), position{r.Partition, r.Offset}
+		}
+		if len(results) > 2*maxEvents { // the earlier ones are beyond the limit
+			slices.Sort(results)
+			results = slices.Delete(results, 0, maxEvents-1)
+			maps.DeleteFunc(positions, func(c host.Cause, _ position) bool { return c < results[0] })
 		}
 		return nil
 	})
@@ -53,6 +59,10 @@ func (t *trial) explain(ctx context.Context, row string, reader *readable.Reader
 		h.Steps = append(h.Steps, step)
 	}
 	h.Ends = endsOf(h.Steps, isWhole)
+	isCustom := func(name string) bool { return x.Nodes[name] != nil && x.Nodes[name].Custom }
+	if slices.ContainsFunc(steps, func(s history.Step) bool { return isCustom(s.Node) || slices.ContainsFunc(s.Through, isCustom) }) {
+		h.Ends = append(h.Ends, "the history lacks what a processor keeps in its own memory instead of a store")
+	}
 	return h, err
 }
 
@@ -110,10 +120,12 @@ func endsOf(steps []Step, isWhole bool) (ends []string) {
 	case !isWhole:
 		return []string{fmt.Sprintf("the history has more than %d events, and only the last are shown", maxEvents)}
 	}
-	add("it begins with what production had computed before the start; a trial from nothing goes further back",
+	add("the history begins with what production had computed before the start; a trial from nothing goes further back",
 		func(s Step) bool { return s.Kind == "state" || s.Kind == "in flight" })
 	add("the rows of global tables have no history", func(s Step) bool { return s.Kind == "global" })
-	add("a step without a cause comes from the passing of time, or from a processor's own memory",
-		func(s Step) bool { return len(s.From) == 0 && slices.Contains([]string{"change", "combine", "output"}, s.Kind) })
+	add("a step without a cause comes from the passing of time",
+		func(s Step) bool {
+			return len(s.From) == 0 && slices.Contains([]string{"change", "combine", "output"}, s.Kind)
+		})
 	return ends
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/trial/internal/production"
 	"github.com/weirstream/weir/streams/trial/internal/sandbox"
 )
 
@@ -19,6 +20,7 @@ const productionPrefix = "production."
 // output is a topic that either version writes.
 type output struct {
 	topic      string
+	baseline   string // the name of production's version on the embedded broker
 	byKey      bool
 	sharedKeys bool          // see compare.Options
 	before     *sandbox.Copy // what it had at the start; nil if production did not write it
@@ -28,8 +30,8 @@ func deadLetters(cfg *streams.Config) string {
 	return cmp.Or(cfg.DeadLetterTopic, dlqheaders.Topic(cfg.ApplicationID))
 }
 
-func (o *Options) checkOutputs(topology *streams.Topology, cfg *streams.Config) error {
-	topics, sinks := slices.Clone(o.ByKey), append(topology.Graph().Sinks(), deadLetters(cfg))
+func (o *Options) checkOutputs(topology *streams.Topology) error {
+	topics, sinks := slices.Clone(o.ByKey), topology.Graph().Sinks()
 	for _, row := range o.Explain {
 		topic, _, ok := strings.Cut(row, ":")
 		if topics = append(topics, topic); !ok {
@@ -38,7 +40,7 @@ func (o *Options) checkOutputs(topology *streams.Topology, cfg *streams.Config) 
 	}
 	for _, topic := range topics {
 		if !slices.Contains(sinks, topic) {
-			return fmt.Errorf("%w: the topology does not write %s; its outputs are %s", streams.ErrConfig, topic, strings.Join(sinks[:len(sinks)-1], ", "))
+			return fmt.Errorf("%w: the topology does not write %s; its outputs are %s", streams.ErrConfig, topic, strings.Join(sinks, ", "))
 		}
 	}
 	return nil
@@ -52,7 +54,7 @@ func (t *trial) isWritten(s *state, topic string) bool {
 // addOutputs adds the topics that the topology writes, and those that production does at a point.
 func (t *trial) addOutputs(s *state) {
 	g := t.topology.Graph()
-	topics := slices.DeleteFunc(slices.Collect(maps.Keys(s.Topics)), func(topic string) bool { return !t.isWritten(s, topic) })
+	topics := slices.DeleteFunc(slices.Collect(maps.Keys(s.Topics)), func(topic string) bool { return !t.isWritten(s, topic) || t.use(topic, true) == production.Read })
 	if t.cfg.OnError != nil || g.HasDeadLetters() {
 		topics = append(topics, deadLetters(&t.cfg))
 	}
@@ -60,7 +62,10 @@ func (t *trial) addOutputs(s *state) {
 		if t.outputs[topic] != nil {
 			continue
 		}
-		o := &output{topic: topic}
+		o := &output{topic: topic, baseline: productionPrefix + topic}
+		for s.Topics[o.baseline] != nil || slices.Contains(g.Sinks(), o.baseline) || slices.Contains(g.Sources(), o.baseline) {
+			o.baseline += "_"
+		}
 		o.byKey, o.sharedKeys = hasUpdates(g.Index(), topic)
 		o.byKey = o.byKey || slices.Contains(t.ByKey, topic) || s.Topics[topic] != nil && s.Topics[topic].IsCompacted()
 		o.byKey = o.byKey || !slices.Contains(g.Sinks(), topic) && s.writer != nil && s.writer.Tables&s.writer.Bit(topic) != 0
@@ -120,7 +125,7 @@ func (t *trial) baselines(end *state) (copies []*sandbox.Copy) {
 		if !t.isWritten(end, topic) {
 			continue
 		}
-		o, c := t.outputs[topic], &sandbox.Copy{Name: productionPrefix + topic, Spans: end.Whole(topic)}
+		o, c := t.outputs[topic], &sandbox.Copy{Name: t.outputs[topic].baseline, Spans: end.Whole(topic)}
 		for i := range c.Spans {
 			if c.Spans[i].IsState = true; o.before != nil && !o.byKey && i < len(o.before.Spans) {
 				c.Spans[i].From = min(max(c.Spans[i].From, o.before.Spans[i].From), c.Spans[i].To)

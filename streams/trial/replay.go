@@ -4,14 +4,19 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -30,9 +35,10 @@ type replay struct {
 	input    int64            // offsets to read
 	journal  *history.Journal // nil unless rows are explained
 
-	err           error
-	warnings      []streams.Warning
-	usesWallClock atomic.Bool // a processor has scheduled a function by it
+	err         error
+	warnings    []streams.Warning
+	delayed     atomic.Int64 // records
+	deletedFrom sync.Map     // the stores in which a migration has deleted rows
 }
 
 // load copies those topics that the broker does not have yet.
@@ -82,13 +88,25 @@ func sandboxed(cfg streams.Config, broker, stateDir string) streams.Config {
 	for name, topic := range cfg.OutputTopics {
 		cfg.OutputTopics[name] = streams.OutputTopic{Partitions: topic.Partitions, Config: local(topic.Config)}
 	}
-	cfg.Logger = slog.New(slog.DiscardHandler) // its lines would pass for production's, and the report has the warnings
+	cfg.Logger = slog.New(slog.DiscardHandler) // its lines would pass for production's
 	return cfg
 }
 
 func (r *replay) run(ctx context.Context, what string) error {
 	cfg := sandboxed(r.t.cfg, r.broker.Addr, r.stateDir)
-	cfg.KeepWindowsOpen = !r.t.closesAll()
+	if cfg.KeepWindowsOpen, cfg.ClientOptions = !r.t.closesAll(), producerLimits(r.t.cfg.ClientOptions); r == r.t.main {
+		cfg.Logger = slog.New(slog.NewTextHandler(progressWriter{r.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	}
+	if onError := cfg.OnError; onError != nil {
+		cfg.OnError = func(e streams.ErrorEvent) streams.Decision {
+			decision := onError(e)
+			if decision == streams.Delay { // there is no delay service, and the input has the records that production has got back
+				r.delayed.Add(1)
+				return streams.Continue
+			}
+			return decision
+		}
+	}
 	a, err := streams.NewApp(r.t.topology, cfg)
 	if err != nil {
 		return err
@@ -130,31 +148,51 @@ func (r *replay) Graph() *graph.Topology { return r.t.topology.Graph() }
 // NewTask implements task.Program.
 func (r *replay) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	own, _ := h.(host.Task) // the runtime has no other
-	nodes := r.Graph().Subtopologies[sub].Nodes
-	if slices.ContainsFunc(nodes, func(n graph.Node) bool { return n.Custom }) && !slices.ContainsFunc(nodes, func(n graph.Node) bool { return n.Combines }) {
-		own = clockWatch{own, &r.usesWallClock}
+	switch {
+	case r == r.t.rest:
+		created, err := r.t.topology.NewTask(sub, &echoingTask{Task: own, index: r.Graph().Index(), watched: map[string]bool{}})
+		own.Router().Observe(func(store string, _ *fill.Row, deleted bool) {
+			if deleted {
+				r.deletedFrom.Store(store, nil)
+			}
+		})
+		return created, err
+	case r.journal != nil:
+		return r.journal.Open(own, func(h host.Task) (host.Operators, error) {
+			created, err := r.t.topology.NewTask(sub, h)
+			operators, _ := created.(host.Operators)
+			return operators, err
+		})
 	}
-	open := func(h host.Task) (host.Operators, error) {
-		created, err := r.t.topology.NewTask(sub, h)
-		operators, _ := created.(host.Operators)
-		return operators, err
-	}
-	if r.journal == nil {
-		return open(own)
-	}
-	return r.journal.Open(own, open)
+	return r.t.topology.NewTask(sub, h)
 }
 
-// clockWatch notes whether the operators of a task use the wall clock.
-type clockWatch struct {
-	host.Task
-	used *atomic.Bool
+// producerLimits returns those of some client options that decide which results are too large.
+func producerLimits(options []kgo.Opt) (limits []kgo.Opt) {
+	plain, err := kgo.NewClient()
+	if err != nil {
+		return nil
+	}
+	defer plain.Close()
+	own, err := kgo.NewClient(options...) // it connects only for a request
+	if err != nil {
+		return nil // production's client would not start either
+	}
+	defer own.Close()
+	if n, ok := own.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok && n != plain.OptValue(kgo.ProducerBatchMaxBytes) {
+		limits = append(limits, kgo.ProducerBatchMaxBytes(n))
+	}
+	if codecs, ok := own.OptValue(kgo.ProducerBatchCompression).([]kgo.CompressionCodec); ok && !reflect.DeepEqual(codecs, plain.OptValue(kgo.ProducerBatchCompression)) {
+		limits = append(limits, kgo.ProducerBatchCompression(codecs...))
+	}
+	return limits
 }
 
-// Schedule implements processor.Host.
-func (w clockWatch) Schedule(every time.Duration, clock processor.PunctuationType, f func(now int64) error) (cancel func()) {
-	if clock == processor.WallClock {
-		w.used.Store(true)
-	}
-	return w.Task.Schedule(every, clock, f)
+// progressWriter passes the lines of a log on as progress.
+type progressWriter struct{ t *trial }
+
+// Write implements io.Writer.
+func (w progressWriter) Write(line []byte) (int, error) {
+	w.t.tell(strings.TrimSpace(string(line)))
+	return len(line), nil
 }

@@ -50,11 +50,13 @@ type Output struct {
 
 // Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.
 type Example struct {
-	Kind       string  `json:"kind"` // changed, added, missing or pending
-	Key        string  `json:"key"`
-	Production string  `json:"production,omitempty"`
-	Trial      string  `json:"trial,omitempty"`
-	Fields     []Field `json:"fields,omitempty"` // those that have changed, if both values are objects
+	Kind       string `json:"kind"` // changed, added, missing or pending
+	Key        string `json:"key"`
+	Production string `json:"production,omitempty"`
+	// Projected is set if production was still working on the row. Its value is then what the new version makes of its state and those records.
+	Projected bool    `json:"projected,omitempty"`
+	Trial     string  `json:"trial,omitempty"`
+	Fields    []Field `json:"fields,omitempty"` // those that have changed, if both values are objects
 }
 
 // Field is a field that differs. Its values are JSON, or empty if a version lacks it.
@@ -70,7 +72,7 @@ type History struct {
 	Key   string `json:"key"`
 	// Steps has each step after those that it comes from.
 	Steps []Step `json:"steps"`
-	// Ends says where the history ends before the input. It is empty if the steps of the kind "input" are all that is behind the row.
+	// Ends says where the history ends, or may end, before the input. It is empty if the steps of the kind "input" are all that is behind the row.
 	Ends []string `json:"ends,omitempty"`
 }
 

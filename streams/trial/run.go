@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/weirstream/weir/internal/backup"
@@ -32,6 +34,7 @@ type trial struct {
 	dir      string // temporary
 	closers  []func() error
 	saidAt   time.Time
+	telling  sync.Mutex
 
 	from, end *state // from is nil if it starts from nothing
 	outputs   map[string]*output
@@ -54,7 +57,16 @@ func (t *trial) say(what string, done, total int64) {
 		if t.saidAt = time.Now(); total > 0 {
 			what = fmt.Sprintf("%s: %d%%", what, 100*done/total)
 		}
-		t.Progress(what)
+		t.tell(what)
+	}
+}
+
+// tell reports progress from any goroutine.
+func (t *trial) tell(text string) {
+	if t.Progress != nil {
+		t.telling.Lock()
+		defer t.telling.Unlock()
+		t.Progress(text)
 	}
 }
 
@@ -108,7 +120,7 @@ func (t *trial) points(ctx context.Context) (func(isEnd bool) (*production.Point
 		return nil, err
 	}
 	t.closers = append(t.closers, func() error { client.Close(); return nil })
-	c := &production.Cluster{Client: client, App: t.cfg.ApplicationID, Use: t.use}
+	c := &production.Cluster{Client: client, App: t.cfg.ApplicationID, Uses: t.uses}
 	return func(isEnd bool) (*production.Point, error) {
 		for isEnd && t.from != nil && ctx.Err() == nil && time.Since(t.from.Time) < t.Follow {
 			t.say("following production", int64(time.Since(t.from.Time)/time.Millisecond), t.Follow.Milliseconds())
@@ -138,6 +150,9 @@ func (t *trial) copyProduction(ctx context.Context) error {
 		if t.from, err = read(false); err != nil {
 			return err
 		}
+		if lacks := t.from.lacks(t.cfg.ApplicationID); len(lacks) > 0 {
+			return fmt.Errorf("the state is incomplete: %s does not have %s, or this user may not describe that", t.from.Name, strings.Join(lacks, ", "))
+		}
 		t.addOutputs(t.from)
 		if err := t.main.load(ctx, t.from, "copying the state", slices.Concat(t.stateCopies(t.from), t.outputCopies(t.from, true))); err != nil {
 			return err
@@ -148,6 +163,11 @@ func (t *trial) copyProduction(ctx context.Context) error {
 	}
 	if t.from != nil && t.from.Time.After(t.end.Time) {
 		return fmt.Errorf("%s comes after %s", t.from.Name, t.end.Name)
+	}
+	for _, topic := range t.topology.Graph().Sinks() {
+		if t.end.writer != nil && t.end.writer.Bit(topic) != 0 && t.end.Topics[topic] == nil {
+			return fmt.Errorf("%s does not have the output %s, or this user may not describe it", t.end.Name, topic)
+		}
 	}
 	t.addOutputs(t.end)
 	if err := t.prepareRest(ctx); err != nil {
@@ -163,7 +183,7 @@ func (t *trial) closesAll() bool { return t.cfg.IdleTime > 0 || t.end.hasEnded()
 func (t *trial) prepareRest(ctx context.Context) (err error) {
 	internal := t.internalTopics(t.end)
 	isRepartition := func(topic string) bool { configs, isOwn := internal[topic]; return isOwn && configs == nil }
-	if !t.closesAll() && t.end.isSettled(watermark.NewPlan(t.cfg.ApplicationID, t.topology.Graph()), isRepartition) {
+	if len(t.end.lacks(t.cfg.ApplicationID)) > 0 || !t.closesAll() && t.end.isSettled(watermark.NewPlan(t.cfg.ApplicationID, t.topology.Graph()), isRepartition) {
 		return nil
 	}
 	if t.rest, err = t.newReplay(ctx, "rest", ""); err != nil {

@@ -87,6 +87,19 @@ func (s *state) writes(topic string, isSink bool) bool {
 	return s.Topics[topic] != nil && s.writer.Bit(topic) != 0
 }
 
+// lacks returns the topics of production's state that are not in the point. The app saves its rules before anything else.
+func (s *state) lacks(app string) (topics []string) {
+	if name := app + topology.TopicSuffix; s.writer != nil && s.rules == 0 && s.Topics[name] == nil {
+		topics = append(topics, name)
+	}
+	for _, e := range s.snapshot.Entries {
+		if !e.Removed && s.Topics[e.Topic(app)] == nil {
+			topics = append(topics, e.Topic(app))
+		}
+	}
+	return topics
+}
+
 // reads reports whether production has an offset in a topic.
 func (s *state) reads(topic string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(s.offsets)), func(tp logcopy.TopicPartition) bool { return tp.Topic == topic })
@@ -160,7 +173,9 @@ func (writers) Starting(context.Context, []string) ([]string, error) { return ni
 func (writers) Apps(context.Context) ([]string, error) { return nil, nil }
 
 // SavedOffsets implements upstream.Cluster.
-func (writers) SavedOffsets(context.Context, string) (upstream.Offsets, error) { return upstream.Offsets{}, nil }
+func (writers) SavedOffsets(context.Context, string) (upstream.Offsets, error) {
+	return upstream.Offsets{}, nil
+}
 
 // TopicEnds implements upstream.Cluster.
 func (writers) TopicEnds(context.Context, []string) (map[runtime.TopicPartition]int64, error) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/logcopy"
-	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -19,17 +18,25 @@ import (
 
 // This file decides which records of production a run gets.
 
-// use says which topics of a running cluster a point needs.
-func (t *trial) use(topic string, offsets logcopy.Offsets) production.Use {
-	g, writer := t.topology.Graph(), writerOf(offsets)
+// uses says which topics of a running cluster a point needs.
+func (t *trial) uses(offsets logcopy.Offsets) func(topic string) production.Use {
+	writer, declared := writerOf(offsets), t.declaredTopics()
+	return func(topic string) production.Use {
+		_, isOwn := declared[topic]
+		return t.use(topic, isOwn || writer != nil && writer.Bit(topic) != 0)
+	}
+}
+
+func (t *trial) use(topic string, isWritten bool) production.Use {
+	g := t.topology.Graph()
 	isGlobal := slices.ContainsFunc(g.Globals(), func(table graph.Global) bool { return table.Topic == topic })
 	isSource := slices.ContainsFunc(g.Subtopologies, func(s graph.Subtopology) bool { _, reads := s.Source(topic); return reads })
 	switch {
-	case isGlobal, slices.Contains(g.Sources(), topic), topic == dlqheaders.RetryTopic(t.cfg.ApplicationID):
+	case isGlobal, slices.Contains(g.Sources(), topic):
 		return production.Read
-	case strings.HasPrefix(topic, t.cfg.ApplicationID+"-"), topic == deadLetters(&t.cfg), slices.Contains(g.Sinks(), topic), writer != nil && writer.Bit(topic) != 0:
+	case isWritten, topic == deadLetters(&t.cfg), slices.Contains(g.Sinks(), topic):
 		return production.Written
-	case isSource:
+	case isSource, strings.HasPrefix(topic, t.cfg.ApplicationID+"-"): // only production's version may have it, or another app
 		return production.Read
 	}
 	return production.Unused
@@ -50,9 +57,6 @@ func (t *trial) inputs(s *state) (sources, globals []string, _ error) {
 			return nil, nil, fmt.Errorf("%s does not have the source topic %s, or this user may not describe it", s.Name, topic)
 		}
 	}
-	if retries := dlqheaders.RetryTopic(t.cfg.ApplicationID); s.Topics[retries] != nil && s.reads(retries) {
-		sources = append(sources, retries)
-	}
 	return sources, globals, nil
 }
 
@@ -65,6 +69,14 @@ func (t *trial) internalTopics(s *state) map[string]map[string]string {
 			topics[e.Topic(app)] = nil
 		}
 	}
+	maps.Copy(topics, t.declaredTopics())
+	maps.DeleteFunc(topics, func(name string, _ map[string]string) bool { return s.Topics[name] == nil })
+	return topics
+}
+
+// declaredTopics is [trial.internalTopics] for the new version. A repartition topic has no configs.
+func (t *trial) declaredTopics() map[string]map[string]string {
+	app, topics := t.cfg.ApplicationID, map[string]map[string]string{}
 	for _, sub := range t.topology.Graph().Subtopologies {
 		for _, r := range sub.Repartitions {
 			topics[r.Topic(app).Name] = nil
@@ -73,7 +85,6 @@ func (t *trial) internalTopics(s *state) map[string]map[string]string {
 			topics[store.Changelog(app).Name] = store.Changelog(app).Config
 		}
 	}
-	maps.DeleteFunc(topics, func(name string, _ map[string]string) bool { return s.Topics[name] == nil })
 	return topics
 }
 
@@ -169,7 +180,8 @@ func (t *trial) refilled(s *state) map[string]bool {
 	topics, next := map[string]bool{}, upgrade.Snapshot(t.topology.Graph())
 	for i := range next.Entries {
 		e := &next.Entries[i]
-		if old := s.snapshot.Find(e); s.snapshot.Revision > 0 && (old == nil || old.Removed || old.Shape() != e.Shape() || !slices.Equal(old.Selection, e.Selection)) {
+		_, hasDeleted := t.rest.deletedFrom.Load(e.Name)
+		if old := s.snapshot.Find(e); hasDeleted || s.snapshot.Revision > 0 && (old == nil || old.Removed || old.Shape() != e.Shape() || !slices.Equal(old.Selection, e.Selection)) {
 			for _, topic := range e.Sinks {
 				topics[topic] = true
 			}

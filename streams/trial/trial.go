@@ -45,7 +45,7 @@ type Options struct {
 	Examples int
 	// Keep is an empty or new directory for the embedded broker's data, which weir server can open afterwards.
 	Keep string
-	// Progress, if set, is told about once a second what the trial is doing.
+	// Progress, if set, is told about once a second what the trial is doing, and of the warnings in the app's log.
 	Progress func(text string)
 }
 
@@ -77,7 +77,9 @@ func Run(ctx context.Context, topology *streams.Topology, cfg streams.Config, o 
 		if err := refuseEffects(topology.Graph()); err != nil {
 			return nil, err
 		}
-		defer guardRegistries(topology.Graph(), refuse)()
+		guard := guardRegistries(topology.Graph(), cfg.ApplicationID, refuse)
+		guard.Start()
+		defer guard.Stop()
 	}
 	const attempts = 3 // a running cluster purges and compacts while it is copied
 	for attempt := 1; ; attempt++ {
@@ -114,7 +116,7 @@ func (o *Options) check(topology *streams.Topology, cfg *streams.Config) error {
 	if _, err := streams.NewApp(topology, sandboxed(*cfg, "embedded:0", "state")); err != nil {
 		return err
 	}
-	return cmp.Or(o.checkOutputs(topology, cfg), checkEmpty(o.Keep))
+	return cmp.Or(o.checkOutputs(topology), checkEmpty(o.Keep))
 }
 
 func checkEmpty(dir string) error {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/internal/logcopy/committed"
+	"github.com/weirstream/weir/internal/query/cell"
 )
 
 // Bounds say which records a scan needs. It may return more.

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/logcopy"
-	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/internal/logcopy/committed"
+	"github.com/weirstream/weir/internal/query/cell"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 

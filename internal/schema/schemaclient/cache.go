@@ -130,7 +130,7 @@ func (r *refusals[K]) get(key K, now time.Time) error {
 }
 
 func (r *refusals[K]) add(key K, err error, now time.Time) {
-	if err == nil || errors.Is(err, unavailable.Err) {
+	if err == nil || errors.Is(err, unavailable.Err) || errors.Is(err, errGuarded) {
 		return
 	}
 	r.mu.Lock()

@@ -56,7 +56,6 @@ type Client struct {
 
 	preferred atomic.Int64 // the index of the server to try first
 	down      atomic.Bool
-	refusing  atomic.Pointer[func(subject string)]
 
 	schemas  Cache[scopedID, *Schema]
 	versions Cache[subjectVersion, *stored]
@@ -85,12 +84,6 @@ func New(cfg Config) (*Client, error) {
 		c.logger = slog.New(slog.DiscardHandler)
 	}
 	return c, nil
-}
-
-// RefuseRegistrations makes the client only look up schemas until end is called, and call refused for each that it would have to register.
-func (c *Client) RefuseRegistrations(refused func(subject string)) (end func()) {
-	c.refusing.Store(&refused)
-	return func() { c.refusing.CompareAndSwap(&refused, nil) }
 }
 
 // Error is the registry's refusal of a request. Repeating the request does not help.

@@ -104,7 +104,7 @@ func (w *Writer[C]) load(ctx context.Context, topic string) (Target[C], error) {
 	if err := w.refused.get(topic, w.client.clock.Now()); err != nil {
 		return Target[C]{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := context.WithTimeout(withGuards(ctx, topic), Timeout)
 	defer cancel()
 	return w.topics.Load(ctx, topic, func() (Target[C], int, error) {
 		t, err := w.fetch(ctx, topic)
@@ -293,11 +293,14 @@ func (w *Writer[C]) submit(ctx context.Context, subject, text string, register b
 }
 
 func (w *Writer[C]) post(ctx context.Context, subject, text string, refs []reference, register bool) (s stored, err error) {
-	if refused := w.client.refusing.Load(); register && refused != nil {
-		if s, err = w.post(ctx, subject, text, refs, false); hasCode(err, codeNoSubject, codeNoSchema) {
-			(*refused)(subject)
+	if guards := guardsOf(ctx); register && len(guards) > 0 {
+		if s, err = w.post(ctx, subject, text, refs, false); !hasCode(err, codeNoSubject, codeNoSchema) {
+			return s, err
 		}
-		return s, err
+		for _, g := range guards {
+			g.Refused(subject)
+		}
+		return s, errGuarded
 	}
 	path, action := subjectPath(subject), "look up"
 	if register {

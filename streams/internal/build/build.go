@@ -37,7 +37,7 @@ type Builder struct {
 	rows map[*untyped.Type]*untyped.Serde // the lossless serdes of the sources, by value type
 	uses []serdeUse
 
-	registries []any
+	registry any
 }
 
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
@@ -95,7 +95,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		}
 	}
 	g := b.Graph.Build()
-	g.Warnings, g.Registries = warnings, b.registries
+	g.Warnings, g.Registry = warnings, b.registry
 	return g, sources, nil
 }
 

@@ -16,7 +16,6 @@ type serdeUse struct {
 }
 
 func (b *Builder) useSerdes(by func() (string, bool), serdes ...*untyped.Serde) {
-	b.NoteRegistries(serdes...)
 	for _, s := range serdes {
 		if s.Losses != nil && len(s.Losses.Fields) > 0 {
 			call, pos := Call()

@@ -3,7 +3,6 @@ package build
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -56,13 +55,9 @@ func RecordSerdes(b *Builder, store string, key, value *untyped.Serde) {
 	b.useSerdes(func() (string, bool) { return b.Graph.StoreOperator(store) }, key, value)
 }
 
-// NoteRegistries records the schema registries of serdes.
-func (b *Builder) NoteRegistries(serdes ...*untyped.Serde) {
-	for _, s := range serdes {
-		if client := capability.RegistryOf(s.Typed); client != nil && !slices.Contains(b.registries, client) {
-			b.registries = append(b.registries, client)
-		}
-	}
+// NoteRegistry records the schema registry of a source or a sink, with which a trial shows records.
+func (b *Builder) NoteRegistry(key, value *untyped.Serde) {
+	b.registry = cmp.Or(b.registry, capability.RegistryOf(value.Typed), capability.RegistryOf(key.Typed))
 }
 
 // IsLossless reports whether [PickValue] returns a serde that is not known to lose data.

@@ -33,6 +33,19 @@ func NewRouter() *Router {
 	return &Router{Tables: map[string]func(*Row, bool) error{}, Receivers: map[string]func(string) func(*Row) error{}}
 }
 
+// Observe makes the tables call f before they forward a row. r may be nil.
+func (r *Router) Observe(f func(store string, row *Row, deleted bool)) {
+	if r == nil {
+		return
+	}
+	for store, forward := range r.Tables {
+		r.Tables[store] = func(row *Row, deleted bool) error {
+			f(store, row, deleted)
+			return forward(row, deleted)
+		}
+	}
+}
+
 // Edge returns the flag that says whether records may pass from a node to a child.
 func (r *Router) Edge(from, child string) (open *bool) {
 	e := &edge{from, child, r.allow == nil || r.allow(from, child)}

@@ -231,7 +231,7 @@ type Copartition struct {
 type Topology struct {
 	Subtopologies []Subtopology
 	Warnings      []error // problems that do not prevent it from running
-	Registries    []any   // the clients of schema registries that its serdes use
+	Registry      any     // the client of a schema registry that the serde of a source or sink uses, or nil
 }
 
 // TopicPartition is one partition of a topic.

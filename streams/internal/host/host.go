@@ -7,6 +7,7 @@ package host
 import (
 	"errors"
 
+	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -101,6 +102,16 @@ type Causes interface {
 	// Emit begins a result that does not stem from the record in progress. Without a cause it stems from the row that was read last.
 	Emit(c Cause) (end func())
 }
+
+// StoreWatcher is the interface watcher of package statestore.
+type StoreWatcher = interface {
+	Read(r statestore.Row[[]byte, []byte], flushed bool)
+	Wrote(r statestore.Row[[]byte, []byte])
+	Flushing(r statestore.Row[[]byte, []byte], repeat func() error) error
+}
+
+// Watchable is the part of a store that a trial needs.
+type Watchable interface{ Watch(w StoreWatcher) }
 
 // GlobalHeaders is a [processor.GlobalRows] that has headers for the row that was last read.
 type GlobalHeaders interface {

@@ -21,13 +21,15 @@ const (
 	Trial
 	// Unfinished has the results of the records that production had consumed, and was still working on.
 	Unfinished
+	// Echo has what the new version makes of the rows that production had before those results.
+	Echo
 	Sides
 )
 
 // Position identifies a record. The zero value is none.
 type Position uint64
 
-const offsetBits, partitionBits = 44, 18
+const offsetBits, partitionBits = 44, 17
 
 // Side returns the record's side.
 func (p Position) Side() Side { return Side(p>>(offsetBits+partitionBits)) - 1 }
@@ -178,6 +180,7 @@ func (c *Comparison) endValue() {
 			c.matched[side].add(n, c.o.Examples, trial.take(n)...)
 		}
 	}
+	c.same[Echo].reset()
 	for side := range c.same {
 		if left := &c.same[side]; left.count > 0 {
 			c.unmatched[side].add(left.count, c.o.Examples, left.first...)
@@ -202,8 +205,11 @@ func (c *Comparison) endKey() {
 // endRow compares the last records of a key.
 func (c *Comparison) endRow() {
 	was, is, finished := c.last[Production], c.last[Trial], c.last[Unfinished]
+	if echo := c.last[Echo]; echo.at != 0 && echo.value != was.value {
+		finished, is = entry{}, echo
+	}
 	sameRecords := c.o.SharedKeys && c.unmatched[Production].count+c.unmatched[Trial].count+c.unmatched[Unfinished].count == 0
-	if finished.at != 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
+	if finished.at != 0 && c.last[Echo].at == 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
 		c.note(Pending, cmp.Or(was, finished), is)
 		return
 	}

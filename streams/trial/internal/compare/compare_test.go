@@ -36,7 +36,8 @@ func model(logs [2][][2]int, byKey bool) (counts [Kinds]int64) {
 	for side, log := range logs {
 		for _, r := range log {
 			if byKey && r[0] != 0 {
-				last[side][r[0]], last[1-side][r[0]] = r[1], last[1-side][r[0]]
+				last[side][r[0]] = r[1]
+				last[1-side][r[0]] += 0
 			} else if balance[r] += 1 - 2*side; side == 1 && balance[r] >= 0 {
 				counts[Equal]++
 			}

@@ -25,15 +25,6 @@ type read struct {
 	start int64
 }
 
-// watchable is the part of a store that is not in statestore.Store.
-type watchable interface {
-	Watch(w interface {
-		Read(r storedRow, flushed bool)
-		Wrote(r storedRow)
-		Flushing(r storedRow)
-	})
-}
-
 // store watches a store of a task.
 type store struct {
 	*graph.Store
@@ -47,10 +38,10 @@ type store struct {
 // Store implements processor.Host.
 func (t *task) Store(name string) (statestore.Store, error) {
 	raw, err := t.Task.Store(name)
-	if w, ok := raw.(watchable); ok && !t.stores[name] && t.journal.index.Stores[name] != nil {
+	if w, ok := raw.(host.Watchable); ok && t.stores[name] == nil && t.journal.index.Stores[name] != nil {
 		s := &store{Store: t.journal.index.Stores[name], t: t}
 		owner := t.journal.index.Nodes[s.Origin.Node]
-		s.appends, t.stores[name] = owner != nil && !owner.Custom && (s.RetainDuplicates || owner.Suppresses()), true
+		s.appends, t.stores[name] = owner != nil && !owner.Custom && (s.RetainDuplicates || owner.Suppresses()), s
 		w.Watch(s)
 	}
 	return raw, err
@@ -112,6 +103,8 @@ func (s *store) Wrote(r storedRow) {
 	switch {
 	case len(s.t.frames) == 1: // a migration
 		reads = []read{{cause: s.t.lastRow}}
+	case s.RetainDuplicates: // a read cannot tell equal records apart
+		reads = []read{{cause: known.written}}
 	case !s.appends:
 		isApart := s.Kind == graph.Window && !s.Sliding
 		reads = slices.DeleteFunc(slices.Clone(f.reads), func(other read) bool { return isApart && other.store == s && other.start != r.Start })
@@ -124,12 +117,13 @@ func (s *store) Wrote(r storedRow) {
 }
 
 // Flushing notes the change that a cache forwards next.
-func (s *store) Flushing(r storedRow) {
+func (s *store) Flushing(r storedRow, _ func() error) error {
 	id := s.id(&r)
 	s.t.lastRow = s.t.rows[id].written
 	if s.t.rows[id] = (row{s.t.lastRow, s.t.lastRow}); r.Value == nil {
 		delete(s.t.rows, id)
 	}
+	return nil
 }
 
 // globalRows watches a global table.

@@ -25,10 +25,10 @@ type task struct {
 	host.Task
 	journal *Journal
 	rows    map[uint64]row
-	stores  map[string]bool // those that are watched
-	frames  []*frame        // the first is for the work without a record
-	lastRow host.Cause      // of the row that was read last
-	opened  bool            // operators read their whole stores before that
+	stores  map[string]*store
+	frames  []*frame   // the first is for the work without a record
+	lastRow host.Cause // of the row that was read last
+	opened  bool       // operators read their whole stores before that
 }
 
 // frame is the work of one operator on one record.
@@ -50,10 +50,15 @@ func (j *Journal) Open(h host.Task, open func(host.Task) (host.Operators, error)
 	if j.tasks[h.TaskID()] == nil {
 		j.tasks[h.TaskID()] = map[uint64]row{}
 	}
-	t := &task{Task: h, journal: j, rows: j.tasks[h.TaskID()], stores: map[string]bool{}, frames: []*frame{{}}}
+	t := &task{Task: h, journal: j, rows: j.tasks[h.TaskID()], stores: map[string]*store{}, frames: []*frame{{}}}
 	j.mu.Unlock()
 	inner, err := open(t)
 	t.opened = true
+	h.Router().Observe(func(name string, r *storedRow, _ bool) { // a migration reads many rows before it forwards the first
+		if s := t.stores[name]; s != nil {
+			s.Read(*r, false)
+		}
+	})
 	return operators{inner, t}, err
 }
 

@@ -34,8 +34,8 @@ const (
 type Cluster struct {
 	Client *kgo.Client
 	App    string
-	// Use says which topics a point needs, given the app's offsets.
-	Use func(topic string, offsets logcopy.Offsets) Use
+	// Uses says which topics a point needs, given the app's offsets.
+	Uses func(offsets logcopy.Offsets) func(topic string) Use
 }
 
 const (
@@ -47,27 +47,32 @@ const (
 // attempt is one try to take a point.
 type attempt struct {
 	*cut.Cut
-	cluster string
-	topics  map[string]*logcopy.Topic
-	stable  kadm.ListedOffsets
-	isQuiet bool
+	metadata logcopy.Metadata // with the topics that are used
+	use      func(topic string) Use
+	stable   kadm.ListedOffsets
+	isQuiet  bool
 }
 
 // Now returns the present point. It looks for a moment between two transactions of the app, which disturbs nothing and needs no further
 // permission. If there is none, it has the brokers hold commits. If they refuse, the point may not be consistent.
 func (c *Cluster) Now(ctx context.Context) (*Point, error) {
 	_, mayHold, err := logcopy.WeirVersion(ctx, c.Client)
-	var a *attempt
-	for began := time.Now(); err == nil && (a == nil || !a.isQuiet && time.Since(began) < quietTimeout); {
+	a := new(attempt)
+	for began := time.Now(); err == nil && (a.Cut == nil || !a.isQuiet && time.Since(began) < quietTimeout); {
 		hold := mayHold && time.Since(began) >= holdAfter
-		err = kafka.Retry(ctx, retryTimeout, func() (err error) {
-			if a, err = c.try(ctx, hold); errors.Is(err, cut.ErrCannotHold) {
+		err = kafka.Retry(ctx, retryTimeout, func() error {
+			err := c.try(ctx, a, hold)
+			if errors.Is(err, cut.ErrCannotHold) {
 				hold, mayHold = false, false
+				err = c.try(ctx, a, false)
+			}
+			if err != nil {
+				a.use = nil // a leader may have changed
 			}
 			return err
 		})
 		if err == nil && !a.isQuiet {
-			env.Sleep(ctx, env.RealClock(), 7*time.Millisecond)
+			env.Sleep(ctx, env.RealClock(), min(7*time.Millisecond+time.Since(began)/100, 50*time.Millisecond))
 		}
 	}
 	if err != nil {
@@ -84,48 +89,55 @@ func (c *Cluster) offsets(ctx context.Context) (logcopy.Offsets, error) {
 	return groups[c.App].Offsets, nil
 }
 
-// try reads the app's offsets, the last stable offsets, the end offsets, and the app's offsets again. No transaction is split if the second
-// equal the third, since then all that had committed have their markers, and if the first equal the last, since then no other has committed.
-func (c *Cluster) try(ctx context.Context, hold bool) (*attempt, error) {
-	m, err := logcopy.ReadMetadata(ctx, c.Client)
-	if err != nil {
-		return nil, err
-	}
+func (c *Cluster) findTopics(ctx context.Context, a *attempt) error {
 	offsets, err := c.offsets(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	maps.DeleteFunc(m.Topics, func(name string, _ *logcopy.Topic) bool { return c.Use(name, offsets) == Unused })
-	a := &attempt{cluster: m.Cluster, topics: m.Topics}
-	request := cut.Request{Client: c.Client, Clock: env.RealClock(), Brokers: m.Brokers, Topics: m.Topics, Hold: hold}
+	a.use = c.Uses(offsets)
+	a.metadata, err = logcopy.ReadMetadata(ctx, c.Client)
+	maps.DeleteFunc(a.metadata.Topics, func(name string, _ *logcopy.Topic) bool { return a.use(name) == Unused })
+	return err
+}
+
+// try reads the app's offsets, the last stable offsets, the end offsets, and the app's offsets again. No transaction is split if the second
+// equal the third, since then all that had committed have their markers, and if the first equal the last, since then no other has committed.
+func (c *Cluster) try(ctx context.Context, a *attempt, hold bool) (err error) {
+	if a.isQuiet = false; a.use == nil {
+		if err := c.findTopics(ctx, a); err != nil {
+			return err
+		}
+	}
+	var offsets logcopy.Offsets
+	request := cut.Request{Client: c.Client, Clock: env.RealClock(), Brokers: a.metadata.Brokers, Topics: a.metadata.Topics, Hold: hold}
 	request.Groups = func(ctx context.Context) (_ map[string]*logcopy.Group, err error) {
-		if offsets, err = c.offsets(ctx); err == nil && len(m.Topics) > 0 {
-			a.stable, err = kafka.Check(kadm.NewClient(c.Client).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(m.Topics))...))
+		if offsets, err = c.offsets(ctx); err == nil && len(request.Topics) > 0 {
+			a.stable, err = kafka.Check(kadm.NewClient(c.Client).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(request.Topics))...))
 		}
 		return map[string]*logcopy.Group{c.App: {Offsets: offsets}}, err
 	}
 	if a.Cut, err = request.Take(ctx); err != nil || hold {
 		a.isQuiet = hold
-		return a, err
+		return err
 	}
 	for tp, b := range a.Bounds {
-		if a.stable[tp.Topic][tp.Index].Offset != b.End && c.Use(tp.Topic, offsets) == Written {
-			return a, nil
+		if a.stable[tp.Topic][tp.Index].Offset != b.End && a.use(tp.Topic) == Written {
+			return nil
 		}
 	}
 	after, err := c.offsets(kadm.RequireStable(ctx))
 	if a.isQuiet = err == nil && maps.Equal(offsets, after); errors.Is(err, kerr.UnstableOffsetCommit) {
-		err = nil
+		return nil
 	}
-	return a, err
+	return err
 }
 
 func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
-	p := &Point{Name: "the cluster", Time: a.At, Cluster: a.cluster, Consistent: a.isQuiet, Topics: map[string]*Topic{}, Groups: map[string]logcopy.Offsets{}}
+	p := &Point{Name: "the cluster", Time: a.At, Cluster: a.metadata.Cluster, Consistent: a.isQuiet, Topics: map[string]*Topic{}, Groups: map[string]logcopy.Offsets{}}
 	var groups map[string]*logcopy.Group
 	var configs map[string]kadm.ResourceConfig
 	err := kafka.Retry(ctx, retryTimeout, func() (err error) {
-		if configs, err = logcopy.DescribeConfigs(ctx, c.Client, slices.Collect(maps.Keys(a.topics))); err == nil {
+		if configs, err = logcopy.DescribeConfigs(ctx, c.Client, slices.Collect(maps.Keys(a.metadata.Topics))); err == nil {
 			groups, err = logcopy.ListGroups(ctx, c.Client)
 		}
 		return err
@@ -139,7 +151,7 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 	for name, g := range groups {
 		p.Groups[name] = g.Offsets
 	}
-	for name, t := range a.topics {
+	for name, t := range a.metadata.Topics {
 		own := &Topic{ID: t.ID.Topic, Configs: logcopy.ValuesOf(configs[name].Configs)}
 		for i := range t.Leaders {
 			own.Bounds = append(own.Bounds, a.Bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}])
@@ -158,7 +170,7 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 }
 
 func (c *Cluster) read(ctx context.Context, a *attempt, p *Point, s *Span, visit func(batch.Batch, bool) error) error {
-	t, end := a.topics[s.Topic], p.Topics[s.Topic].Bounds[s.Index].End
+	t, end := a.metadata.Topics[s.Topic], p.Topics[s.Topic].Bounds[s.Index].End
 	reader := committed.Reader{Client: c.Client, Log: committed.Log{
 		Partition: t.Partition(int(s.Index)), Leader: t.Leaders[s.Index].Broker, Stable: min(a.stable[s.Topic][s.Index].Offset, end), End: end,
 	}}
