@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"os/exec"
 	"runtime/metrics"
@@ -107,8 +108,16 @@ func withReaders(plain, secured, more string) map[string]string {
 }
 
 func TestReaderOnWeir(t *testing.T) {
-	secured := rig.FreeAddr(t)
-	testReader(t, testcluster.StartWith(t, withReaders(rig.FreeAddr(t), secured, ""))[0], secured)
+	plain, secured, brokers := rig.FreeAddr(t), rig.FreeAddr(t), ",BROKERS://"+rig.FreeAddr(t)
+	properties := withReaders(plain, secured, brokers)
+	properties["advertised.listeners"] += brokers
+	maps.Copy(properties, map[string]string{
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,READERS:SASL_PLAINTEXT,BROKERS:SASL_PLAINTEXT", "inter.broker.listener.name": "BROKERS",
+		"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512", "listener.name.brokers.sasl.enabled.mechanisms": "SCRAM-SHA-512",
+		"listener.name.brokers.scram-sha-512.sasl.jaas.config": rig.ScramLogin("broker"),
+	})
+	testcluster.StartWith(t, properties)
+	testReader(t, plain, secured)
 }
 
 func TestReaderOnKafka(t *testing.T) {
