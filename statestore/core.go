@@ -205,9 +205,7 @@ func (s *store) flushNext() error {
 		return nil
 	}
 	if s.watcher != nil {
-		if err := s.noteFlush(e.key, old, now, e.origin); err != nil {
-			return err
-		}
+		return s.notifyWatched(e.key, rowChange{old, now, decoded}, e.origin)
 	}
 	if err := s.notify(e.key, rowChange{old, now, decoded}, e.origin); err != nil {
 		return fmt.Errorf("flush store %s: %w", s.spec.Name, err)

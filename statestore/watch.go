@@ -1,13 +1,15 @@
 package statestore
 
+import "slices"
+
 // watcher is told of each row that a store reads and writes, so that a trial can tell where a result comes from. The rows are valid only
 // during the call. The Value of a deleted row is nil, and the Start of a version is its timestamp.
 type watcher = interface {
 	// Read gets a row that exists. If flushed is set, it is as of the last flush.
 	Read(r Row[[]byte, []byte], flushed bool)
 	Wrote(r Row[[]byte, []byte])
-	// Flushing gets a change before the flush listener does. repeat gives the listener the row as of the last flush again, if it had one.
-	Flushing(r Row[[]byte, []byte], repeat func() error) error
+	// Flushing gets a change, and calls send to pass it to the flush listener. repeat passes the row before the change, if there was one.
+	Flushing(r Row[[]byte, []byte], send, repeat func() error) error
 }
 
 // Watch sets the watcher, before any typed view is opened. The streams runtime finds it by a type assertion.
@@ -26,8 +28,11 @@ func (s *store) watchedRow(row []byte, v version) Row[[]byte, []byte] {
 	return r
 }
 
-func (s *store) noteFlush(row []byte, old, now version, origin uint64) error {
-	return s.watcher.Flushing(s.watchedRow(row, now), func() error {
+// notifyWatched is notify for a store with a watcher.
+func (s *store) notifyWatched(row []byte, c rowChange, origin uint64) error {
+	row, old := slices.Clone(row), c.old
+	old.row = slices.Clone(old.row) // the listener may write the row again
+	return s.watcher.Flushing(s.watchedRow(row, c.now), func() error { return s.notify(row, c, origin) }, func() error {
 		if !old.live {
 			return nil
 		}

@@ -64,6 +64,7 @@ type trialRun struct {
 	cfg       streams.Config
 	isKafka   bool
 	keepsAll  bool // its results have the facts of all their input
+	hasTwins  bool // rows can be added, which makes the keys of the output shared
 	backupDir string
 	count     func(what string, n int)
 
@@ -79,7 +80,7 @@ func newTrialRun(t *testing.T, seed uint64) *trialRun {
 	r.keepsAll = seed%5 == 0 || seed%5 == 2 || slices.Contains(r.features, "reduce") || slices.Contains(r.features, "aggregate")
 	_, isWeir, err := logcopy.WeirVersion(t.Context(), w.cl)
 	must(t, err)
-	r.isKafka = !isWeir
+	r.isKafka, r.hasTwins = !isWeir, seed%3 > 0
 	created, err := kadm.NewClient(w.cl).CreateTopics(t.Context(), 1+r.Int32N(4), 1, map[string]*string{"retention.ms": new("-1")}, append(r.topics, r.output())...)
 	must(t, err)
 	must(t, created.Error())
@@ -98,23 +99,18 @@ func fate(key string) string {
 // version returns the pipeline with sorted facts, since their order is that of the partitions. plant says which fates it has.
 func (r *trialRun) version(plant func(fate string) bool) *streams.Topology {
 	b := streams.NewBuilder()
-	streams.ProcessFunc(r.result.build(b), func(ctx factContext, record factRecord) error {
-		record.Value = slices.Sorted(slices.Values(record.Value))
-		switch what := fate(record.Key); {
-		case plant == nil || !plant(what):
-		case what == "changed":
-			record.Value = append(record.Value, -1)
-		case what == "missing":
-			return nil
-		case what == "added":
-			twin := record
-			twin.Key += "'s twin"
-			if err := ctx.Forward(twin); err != nil {
-				return err
-			}
+	is := func(what, key string) bool { return plant != nil && plant(what) && fate(key) == what }
+	sorted := streams.MapNullable(r.result.build(b), func(key string, f facts, ok bool) (facts, bool) {
+		if f = slices.Sorted(slices.Values(f)); is("changed", key) {
+			f = append(f, -1)
 		}
-		return ctx.Forward(record)
-	}).To(r.output(), serde.String(), factsSerde)
+		return f, ok
+	})
+	sorted.Filter(func(key string, _ facts) bool { return !is("missing", key) }).To(r.output(), serde.String(), factsSerde)
+	if r.hasTwins {
+		added := sorted.Filter(func(key string, _ facts) bool { return is("added", key) })
+		streams.SelectKey(added, func(key string, _ facts) string { return key + "'s twin" }).To(r.output(), serde.String(), factsSerde)
+	}
 	return mustValue(b.Build())
 }
 
@@ -283,7 +279,9 @@ func (r *trialRun) try(from, to *format.Point) {
 			}
 		}
 	}
-	plant := func(fate string) bool { return fate == "changed" || from == nil || !same.ByKey }
+	plant := func(fate string) bool {
+		return fate == "changed" || (from == nil || !same.ByKey) && (fate != "added" || r.hasTwins)
+	}
 	report, changed := r.trial(r.version(plant), o)
 	r.checkPlanted(name, changed, want, optional, plant)
 	total := 0
@@ -305,7 +303,9 @@ func (r *trialRun) checkPlanted(name string, out trial.Output, want map[string]i
 		case e.Kind != fate(key) || isTwin != (e.Kind == "added"):
 			r.t.Errorf("%s: %s is %s, want %s", name, e.Key, e.Kind, fate(key))
 		default:
-			got[key]++
+			if got[key]++; e.Projected {
+				r.count("planted rows that were projected", 1)
+			}
 			r.count("planted rows that were found", 1)
 		}
 	}
@@ -361,8 +361,8 @@ func (r *trialRun) checkHistory(h trial.History, rows []*kgo.Record) {
 	fail := func(format string, args ...any) {
 		r.t.Fatalf("with %s: "+format+"\n%s", slices.Concat([]any{strings.Join(r.features, ", ")}, args, []any{&trial.Report{Histories: []trial.History{h}}})...)
 	}
-	if len(h.Ends) > 1 || len(named) == 0 {
-		fail("the history ends early") // it always has the note about processors
+	if len(named) == 0 || slices.ContainsFunc(h.Ends, func(end string) bool { return !strings.Contains(end, "processor") }) {
+		fail("the history ends early")
 	}
 	wanted := map[int]bool{}
 	for _, row := range rows {

@@ -278,11 +278,45 @@ func TestTrialFollowsABusyApp(t *testing.T) {
 			streams.MapValues(sumSpending(in).ToStream(), func(_ string, s spending) spending { return spending{s.Cents / 100, s.Orders} }).
 				To("totals", serde.String(), serde.JSON[spending]())
 		})
-		if report, err := a.expect(inEuros, trial.Options{Follow: follow}); err != nil || report.Output("totals").Changed < 300 {
+		if report, err := a.expect(inEuros, trial.Options{Follow: follow}); err != nil || report.Output("totals").Equal > 0 || report.Output("totals").Changed == 0 {
 			t.Errorf("a change after the last store is hidden in the rows that production is working on: %v\n%s", err, report)
 		}
 	}
 	must(t, app.shutdown())
+}
+
+// inFlight commits a purchase as read, and leaves it in the repartition topic.
+func (a *tillApp) inFlight(p purchase) {
+	value, admin := mustValue(json.Marshal(p)), kadm.NewClient(a.client)
+	records := []*kgo.Record{{Topic: "purchases", Key: []byte("k"), Value: value}, {Topic: "till-by-customer-repartition", Key: []byte(p.Customer), Value: value}}
+	must(a.T, a.client.ProduceSync(a.Context(), records...).FirstErr())
+	offsets := mustValue(admin.FetchOffsets(a.Context(), "till")).Offsets()
+	read := offsets["purchases"][records[0].Partition]
+	read.At = records[0].Offset + 1
+	offsets["purchases"][read.Partition] = read
+	mustValue(kafka.Check(admin.CommitOffsets(a.Context(), "till", offsets)))
+}
+
+func TestTrialOfARowInFlight(t *testing.T) {
+	a := newTill(t)
+	version := func(show func(int64) int64) *streams.Topology {
+		return till(func(in purchases) {
+			totals := sumSpending(in)
+			streams.GroupTableBy(totals, func(string, spending) (string, int64) { return "all", 1 }, serde.String(), serde.Int64()).Count().
+				ToStream().To("customers", serde.String(), serde.JSON[int64]())
+			streams.MapValues(totals.ToStream(), func(_ string, s spending) int64 { return show(s.Cents) }).To("totals", serde.String(), serde.JSON[int64]())
+		})
+	}
+	cents, doubled, capped := version(func(n int64) int64 { return n }), version(func(n int64) int64 { return 2 * n }), version(func(n int64) int64 { return min(n, 100) })
+	a.sell(3)
+	a.catchUp(cents)
+	start := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
+	a.inFlight(purchase{"c2", 700})
+	a.takePoint()
+	a.expect(cents, trial.Options{}, "totals last of each key 2 0 0 0 1", "!changed")
+	a.expect(capped, trial.Options{}, "totals last of each key 2 0 0 0 1")
+	a.expect(doubled, trial.Options{}, "totals last of each key 0 3 0 0 0", "changed c2 (projected from production's state, since it was still working on it) production: 2 trial: 4")
+	a.expect(doubled, start, "totals last of each key 2 0 0 0 1") // production may have been deployed with it since its last record
 }
 
 func TestTrialNeedsConsent(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/internal/cut"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -31,7 +30,9 @@ func where(names []string, match func(string) bool) []string {
 
 func (t *trial) caveats(r *Report) (c caveats) {
 	for _, o := range r.Outputs {
-		c.add(o.Pending > 0 && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending, so none was compared; try it when production is idle, or has more results")
+		c.add(o.Pending > 0 && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending; a trial of an idle app compares them")
+		c.add(o.ByKey && t.outputs[o.Topic].sharedKeys && o.Changed+o.Added+o.Missing > 0,
+			o.Topic+": if its keys depend on values, or are shared by several rows, then its last records depend on when commits fall")
 	}
 	c.add(t.from == nil && r.Differs(), "if production has had other functions before, their results are still in its outputs; a trial of its present version shows that")
 	c.add(t.main.delayed.Load() > 0, "OnError has delayed records, which do not come back in a trial")
@@ -63,9 +64,6 @@ func (t *trial) addPointCaveats(c *caveats) {
 
 func (t *trial) addTopicCaveats(c *caveats) {
 	sources, globals, _ := t.inputs(t.end) // the copy has returned the error
-	hasLost := func(topic string) bool {
-		return slices.ContainsFunc(t.end.Topics[topic].Bounds, func(b cut.Bounds) bool { return b.Start > 0 }) && t.end.Topics[topic].Configs["cleanup.policy"] != "compact"
-	}
 	outputs := where(slices.Sorted(maps.Keys(t.outputs)), func(topic string) bool { return t.isWritten(t.end, topic) })
 	c.addFor(globals, "a global table has its last rows here, and in production had those of each moment")
 	c.addFor(where(sources, func(topic string) bool { return t.end.Topics[topic].IsCompacted() }), "compaction may have removed records that production has read")
@@ -76,17 +74,17 @@ func (t *trial) addTopicCaveats(c *caveats) {
 	c.addFor(where(sources, func(topic string) bool { return topic == dlqheaders.RetryTopic(t.cfg.ApplicationID) }),
 		"this has the records that production has delayed or replayed, and the trial may process them at their first attempt too")
 	if t.from == nil {
-		c.addFor(where(sources, hasLost), "retention has deleted records that production has read; start from a state instead")
+		c.addFor(where(sources, t.end.hasLost), "retention has deleted records that production has read; start from a state instead")
 		c.addFor(where(sources, t.startsAtEnd), "production has skipped the records from before its first run, and the trial has not")
 	}
 	c.addFor(where(outputs, func(topic string) bool {
 		before := t.outputs[topic].before
 		if before == nil {
-			return hasLost(topic)
+			return t.end.hasLost(topic)
 		}
 		for i, b := range t.end.Topics[topic].Bounds {
 			if i < len(before.Ends) && b.Start > before.Ends[i] {
-				return hasLost(topic)
+				return t.end.hasLost(topic)
 			}
 		}
 		return false

@@ -26,7 +26,9 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	for _, o := range t.sortedOutputs() {
-		c := compare.New(compare.Options{ByKey: o.byKey, SharedKeys: o.sharedKeys, Examples: t.Examples, File: file, Memory: compareMemory})
+		c := compare.New(compare.Options{
+			ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), Examples: t.Examples, File: file, Memory: compareMemory,
+		})
 		result, err := t.compare(ctx, o, c, reader)
 		if err != nil {
 			return nil, err
@@ -44,6 +46,16 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 	}
 	r.Caveats = t.caveats(r)
 	return r, nil
+}
+
+// isCurrent is [compare.Options.IsCurrent]. A record from before the start may be of an earlier version.
+func (t *trial) isCurrent(o *output) func(compare.Position) bool {
+	return func(at compare.Position) bool {
+		if at == 0 {
+			return !t.end.hasLost(o.topic)
+		}
+		return o.before == nil || int(at.Partition()) >= len(o.before.Ends) || at.Offset() >= o.before.Ends[at.Partition()]
+	}
 }
 
 // isFinished reports whether the second run tells which rows of an output production was still working on.
@@ -111,7 +123,7 @@ func describeAll(ctx context.Context, result *compare.Result, byKey bool, logs [
 	for kind, name := range [...]string{compare.Changed: "changed", compare.Added: "added", compare.Missing: "missing", compare.Pending: "pending"} {
 		first := len(all)
 		for _, found := range result.Examples[kind] {
-			e := Example{Kind: name, Projected: found.Production != 0 && found.Production.Side() == compare.Unfinished}
+			e := Example{Kind: name, Projected: found.Production.Side() == compare.Unfinished || found.Trial.Side() == compare.Echo}
 			for text, at := range map[*string]compare.Position{&e.Production: found.Production, &e.Trial: found.Trial} {
 				if at == 0 {
 					continue

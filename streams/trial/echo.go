@@ -13,7 +13,7 @@ import (
 )
 
 // A busy app is always working on its frequent keys. The run that finishes those rows has the new code, so it agrees with the trial on any
-// change between a store and its output. Before it first changes a row, it therefore echoes it: it sends the row as production had it
+// change between a store and its output. When it first changes a row, it therefore echoes it: it sends the row as production had it
 // through the new code. That must give production's last record.
 
 // echoHeader marks such a record.
@@ -23,45 +23,40 @@ func isEcho(r *kgo.Record) bool {
 	return len(r.Headers) > 0 && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == echoHeader })
 }
 
-// echoingTask echoes the rows of the stores whose changes meet no other state.
+// echoingTask echoes the rows of cached stores, through the operators that have no state.
 type echoingTask struct {
 	host.Task
-	index     *graph.Index
-	watched   map[string]bool
-	isEchoing bool
+	index   *graph.Index
+	watched map[string]bool
+	echoing string // the store, or empty
 }
 
 // Store implements processor.Host.
 func (t *echoingTask) Store(name string) (statestore.Store, error) {
 	raw, err := t.Task.Store(name)
-	if w, ok := raw.(host.Watchable); ok && !t.watched[name] && isLastState(t.index, name) {
+	if w, ok := raw.(host.Watchable); ok && !t.watched[name] {
 		t.watched[name] = true
-		w.Watch(&echoingStore{t, map[string]bool{}})
+		w.Watch(&echoingStore{t, name, map[string]bool{}})
 	}
 	return raw, err
 }
 
-func isLastState(x *graph.Index, store string) (isLast bool) {
-	for _, table := range x.Nodes {
-		if table.Rows != store {
-			continue
-		}
-		isLast = true
-		x.Walk(table.Name, x.Downstream, func(n *graph.Node) bool {
-			hasOther := slices.ContainsFunc(n.Stores, func(name string) bool { return name != store })
-			isLast = isLast && (n == table || !hasOther && len(n.Parents) <= 1 && !n.Combines && !x.IsRepartitionSink(n))
-			return isLast
-		})
-		if !isLast {
-			return false
-		}
+// Forward implements host.Causes.
+func (t *echoingTask) Forward(_, child string, f func() error) error {
+	if n := t.index.Nodes[child]; t.echoing != "" && (n == nil || n.Async || n.Custom || n.Combines || t.index.IsRepartitionSink(n) ||
+		n.Role == graph.Derivation && len(n.Parents) > 1 || slices.ContainsFunc(n.Stores, func(name string) bool { return name != t.echoing })) {
+		return nil
 	}
-	return isLast
+	return f()
 }
+
+func (*echoingTask) Hold(string, host.Cause) host.Cause { return 0 }
+func (*echoingTask) TakeRow() host.Cause                { return 0 }
+func (*echoingTask) Emit(host.Cause) (end func())       { return func() {} }
 
 // Send implements processor.Host.
 func (t *echoingTask) Send(o processor.Outgoing) error {
-	if t.isEchoing {
+	if t.echoing != "" {
 		o.Headers = append(slices.Clip(o.Headers), processor.Header{Key: echoHeader})
 	}
 	return t.Task.Send(o)
@@ -70,6 +65,7 @@ func (t *echoingTask) Send(o processor.Outgoing) error {
 // echoingStore implements host.StoreWatcher.
 type echoingStore struct {
 	t       *echoingTask
+	name    string
 	changed map[string]bool
 }
 
@@ -78,12 +74,12 @@ type storedRow = statestore.Row[[]byte, []byte]
 func (*echoingStore) Read(storedRow, bool) {}
 func (*echoingStore) Wrote(storedRow)      {}
 
-func (s *echoingStore) Flushing(r storedRow, repeat func() error) error {
+func (s *echoingStore) Flushing(r storedRow, send, repeat func() error) error {
 	id := fmt.Sprint(r.Start, r.End, " ", string(r.Key))
-	if s.changed[id] {
-		return nil
+	if err := send(); err != nil || s.changed[id] {
+		return err
 	}
-	s.changed[id], s.t.isEchoing = true, true
-	defer func() { s.t.isEchoing = false }()
+	s.changed[id], s.t.echoing = true, s.name
+	defer func() { s.t.echoing = "" }()
 	return repeat()
 }

@@ -43,7 +43,11 @@ func refuseEffects(g *graph.Topology) error {
 // guardRegistries ends the trial where a serde would register a schema. An error handler could otherwise hide that.
 func guardRegistries(g *graph.Topology, app string, refuse func(error)) *schemaclient.Guard {
 	return &schemaclient.Guard{
-		Covers: func(topic string) bool { return slices.Contains(g.Sinks(), topic) || strings.HasPrefix(topic, app+"-") },
+		Covers: func(topic string) bool { // a lookup encodes a key for its source
+			return strings.HasPrefix(topic, app+"-") || len(calls(g, func(n *graph.Node) bool {
+				return slices.Contains(n.Topics, topic) || n.Pattern != nil && n.Pattern.Match(topic)
+			})) > 0
+		},
 		Refused: func(subject string) {
 			refuse(fmt.Errorf("%w: the topology would register a new schema under the subject %s; give it a copy of the registry, or %s", ErrEffects, subject, consent))
 		},

@@ -53,7 +53,7 @@ type Example struct {
 	Kind       string `json:"kind"` // changed, added, missing or pending
 	Key        string `json:"key"`
 	Production string `json:"production,omitempty"`
-	// Projected is set if production was still working on the row. Its value is then what the new version makes of its state and those records.
+	// Projected is set if production was still working on the row. One of the values is then what the new version makes of production's state.
 	Projected bool    `json:"projected,omitempty"`
 	Trial     string  `json:"trial,omitempty"`
 	Fields    []Field `json:"fields,omitempty"` // those that have changed, if both values are objects

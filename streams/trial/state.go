@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirstream/weir/internal/cut"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
@@ -98,6 +99,12 @@ func (s *state) lacks(app string) (topics []string) {
 		}
 	}
 	return topics
+}
+
+// hasLost reports whether records were deleted from the start of a topic.
+func (s *state) hasLost(topic string) bool {
+	t := s.Topics[topic]
+	return t.Configs["cleanup.policy"] != "compact" && slices.ContainsFunc(t.Bounds, func(b cut.Bounds) bool { return b.Start > 0 })
 }
 
 // reads reports whether production has an offset in a topic.

@@ -34,7 +34,7 @@ func (r *Report) String() string {
 	}
 	_ = table.Flush()
 	if slices.ContainsFunc(r.Outputs, func(o Output) bool { return o.Pending > 0 }) {
-		b.WriteString("\nPending rows could not be compared, since production was still working on them.\n")
+		b.WriteString("\nPending rows show no difference so far, but production was still working on them.\n")
 	}
 	for _, o := range r.Outputs {
 		o.writeExamples(&b)
@@ -68,7 +68,7 @@ func (o *Output) writeExamples(b *strings.Builder) {
 		if e.Kind == "pending" {
 			continue
 		}
-		fmt.Fprintf(b, "  %s %s%s\n", e.Kind, short(e.Key), map[bool]string{true: " (production's row is projected, since it was still working on it)"}[e.Projected])
+		fmt.Fprintf(b, "  %s %s%s\n", e.Kind, short(e.Key), map[bool]string{true: " (projected from production's state, since it was still working on it)"}[e.Projected])
 		for _, f := range e.Fields {
 			fmt.Fprintf(b, "    %s: %s -> %s\n", short(f.Name), short(cmp.Or(f.Production, "(none)")), short(cmp.Or(f.Trial, "(none)")))
 		}

@@ -107,7 +107,7 @@ type Causes interface {
 type StoreWatcher = interface {
 	Read(r statestore.Row[[]byte, []byte], flushed bool)
 	Wrote(r statestore.Row[[]byte, []byte])
-	Flushing(r statestore.Row[[]byte, []byte], repeat func() error) error
+	Flushing(r statestore.Row[[]byte, []byte], send, repeat func() error) error
 }
 
 // Watchable is the part of a store that a trial needs.

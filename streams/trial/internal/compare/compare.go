@@ -67,9 +67,11 @@ type Options struct {
 	ByKey bool // only the last record of a key counts
 	// SharedKeys is set if several rows of a table may have one key in the output. The order of their records means nothing.
 	SharedKeys bool
-	Examples   int      // of each kind
-	File       env.File // for the hashes that do not fit into memory
-	Memory     int      // bytes for those that do
+	// IsCurrent reports whether production's last record of a key, or its lack, says what its code makes of its row. Only echoes need it.
+	IsCurrent func(Position) bool
+	Examples  int      // of each kind
+	File      env.File // for the hashes that do not fit into memory
+	Memory    int      // bytes for those that do
 }
 
 // Comparison compares the records that are added to it.
@@ -173,6 +175,9 @@ func (r *records) take(n int64) []entry {
 // endValue matches the records that have the same key and value.
 func (c *Comparison) endValue() {
 	trial := &c.same[Trial]
+	if c.same[Production].count > 0 {
+		c.same[Echo].reset()
+	}
 	for _, side := range [...]Side{Production, Unfinished} {
 		n := min(trial.count, c.same[side].count)
 		if n > 0 {
@@ -180,7 +185,6 @@ func (c *Comparison) endValue() {
 			c.matched[side].add(n, c.o.Examples, trial.take(n)...)
 		}
 	}
-	c.same[Echo].reset()
 	for side := range c.same {
 		if left := &c.same[side]; left.count > 0 {
 			c.unmatched[side].add(left.count, c.o.Examples, left.first...)
@@ -205,11 +209,11 @@ func (c *Comparison) endKey() {
 // endRow compares the last records of a key.
 func (c *Comparison) endRow() {
 	was, is, finished := c.last[Production], c.last[Trial], c.last[Unfinished]
-	if echo := c.last[Echo]; echo.at != 0 && echo.value != was.value {
+	if echo := c.last[Echo]; echo.at != 0 && echo.value != was.value && (!c.o.SharedKeys || c.unmatched[Echo].count > 0) && c.o.IsCurrent(was.at) {
 		finished, is = entry{}, echo
 	}
 	sameRecords := c.o.SharedKeys && c.unmatched[Production].count+c.unmatched[Trial].count+c.unmatched[Unfinished].count == 0
-	if finished.at != 0 && c.last[Echo].at == 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
+	if finished.at != 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
 		c.note(Pending, cmp.Or(was, finished), is)
 		return
 	}

@@ -117,13 +117,13 @@ func (s *store) Wrote(r storedRow) {
 }
 
 // Flushing notes the change that a cache forwards next.
-func (s *store) Flushing(r storedRow, _ func() error) error {
+func (s *store) Flushing(r storedRow, send, _ func() error) error {
 	id := s.id(&r)
 	s.t.lastRow = s.t.rows[id].written
 	if s.t.rows[id] = (row{s.t.lastRow, s.t.lastRow}); r.Value == nil {
 		delete(s.t.rows, id)
 	}
-	return nil
+	return send()
 }
 
 // globalRows watches a global table.
