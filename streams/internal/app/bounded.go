@@ -28,11 +28,23 @@ func checkBounded(g *graph.Topology) error {
 	return nil
 }
 
+func (a *App) startsAtEnd() bool {
+	return slices.ContainsFunc(a.topology.Graph().Subtopologies, func(s graph.Subtopology) bool {
+		return slices.ContainsFunc(s.Nodes, func(n graph.Node) bool { return n.Kind == graph.Source && n.StartsAtEnd(a.config.ResetToEnd) })
+	})
+}
+
 // SetTrial makes a bounded run a trial, before it starts. p must run the app's own topology.
 func SetTrial(a *App, p task.Program, r *runtime.Replay) { a.topology, a.replay = p, r }
 
 // awaitEnd returns nil when all instances have committed the end of a bounded run, or ctx is done.
 func (a *App) awaitEnd(ctx context.Context) error {
+	if a.startsAtEnd() { // empty input is drained before any task has opened, and the next run would skip what has come since
+		select {
+		case <-a.ready:
+		case <-ctx.Done():
+		}
+	}
 	for env.Sleep(ctx, env.RealClock(), endCheckInterval) {
 		switch done, err := a.Drained(ctx); {
 		case done, ctx.Err() != nil, errors.Is(err, ErrNotRunning):
