@@ -493,3 +493,53 @@ func TestTrialFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestTrialOfANewSourceWhileRowsAreInFlight(t *testing.T) {
+	a := newTill(t)
+	a.sell(3)
+	a.catchUp(plainTill())
+	a.inFlight(purchase{"c2", 700})
+	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "refunds", Partitions: 3, Replicas: 1}))
+	for _, p := range []purchase{{"c1", -1}, {"c2", -2}, {"new", -3}} {
+		must(t, a.client.ProduceSync(t.Context(), &kgo.Record{Topic: "refunds", Value: mustValue(json.Marshal(p))}).FirstErr())
+	}
+	b := streams.NewBuilder()
+	from := func(topic string) purchases { return streams.From(b, topic, serde.String(), serde.JSON[purchase]()) }
+	writeTotals(sumSpending(from("purchases").Merge(from("refunds"))))
+	a.expect(mustValue(b.Build()), trial.Options{}, "totals last of each key 1 2 1 0 0")
+}
+
+func TestTrialOfAFirstRecordInFlight(t *testing.T) {
+	a := newTill(t)
+	version := func(factor int64) *streams.Topology {
+		return till(func(in purchases) {
+			writeTotals(sumSpending(streams.MapValues(in, func(_ string, p purchase) purchase { return purchase{p.Customer, p.Cents * factor} })))
+		})
+	}
+	a.sell(1)
+	a.catchUp(version(1))
+	a.inFlight(purchase{"new", 7})
+	a.expect(version(1), trial.Options{}, "totals last of each key 1 0 0 0 1")
+	a.expect(version(2), trial.Options{}, "totals last of each key 0 2 0 0 0", "changed new (projected")
+}
+
+func TestTrialSaysWhichRowsAreUnchecked(t *testing.T) {
+	a := newTill(t)
+	uncached := till(func(in purchases) { writeTotals(sumSpending(in, streams.NoCache())) })
+	a.sell(1)
+	a.catchUp(uncached)
+	a.inFlight(purchase{"c1", 7})
+	a.expect(uncached, trial.Options{}, "totals last of each key 0 0 0 0 1", "totals: 1 of the pending rows could hide a change")
+	if err := trial.Flags(flag.NewFlagSet("", flag.ContinueOnError)).Run(t.Context(), uncached, a.cfg); err == nil || !strings.Contains(err.Error(), "most rows of totals") {
+		t.Error(err)
+	}
+}
+
+func TestTrialAfterTheGroupHasExpired(t *testing.T) {
+	a := newTill(t)
+	a.sell(10)
+	a.catchUp(plainTill())
+	a.sell(5)
+	must(t, mustValue(kadm.NewClient(a.client).DeleteGroup(t.Context(), "till")).Err)
+	a.expect(plainTill(), trial.Options{}, "totals last of each key 10 0 0 0 0")
+}

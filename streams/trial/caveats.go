@@ -1,12 +1,14 @@
 package trial
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
@@ -30,7 +32,8 @@ func where(names []string, match func(string) bool) []string {
 
 func (t *trial) caveats(r *Report) (c caveats) {
 	for _, o := range r.Outputs {
-		c.add(o.Pending > 0 && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending; a trial of an idle app compares them")
+		c.add(o.Pending > o.Unchecked && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending; a trial of an idle app compares them")
+		c.add(o.Unchecked > 0, fmt.Sprintf("%s: %d of the pending rows could hide a change after the last store; a trial of an idle app compares them", o.Topic, o.Unchecked))
 		c.add(o.ByKey && t.outputs[o.Topic].sharedKeys && o.Changed+o.Added+o.Missing > 0,
 			o.Topic+": if its keys depend on values, or are shared by several rows, then its last records depend on when commits fall")
 	}
@@ -49,7 +52,8 @@ func (t *trial) addPointCaveats(c *caveats) {
 	c.add(t.main.input == 0, "production has committed no input in this span, so only the deploy itself was tried")
 	c.add(!t.end.Consistent || t.from != nil && !t.from.Consistent, "commits were not held while production's offsets were read, so a transaction may be "+
 		"split; stop the app meanwhile, or on Weir use the permission that backups have")
-	c.add(!t.end.rules.Has(saved.Transactions) || t.cfg.DisableTransactions, "production runs at least once, so it may have repeated results after a crash, "+
+	hasTransactions := t.cfg.Guarantee == streams.ExactlyOnceV2 || t.end.rules.Has(saved.Transactions) && !t.cfg.DisableTransactions
+	c.add(!hasTransactions, "production runs at least once, so it may have repeated results after a crash, "+
 		"and a point has the results of records that it has not committed yet")
 	c.add(t.end.snapshot.Revision > 1 && (t.from == nil || t.from.snapshot.Revision < t.end.snapshot.Revision),
 		"production has been deployed with another topology meanwhile, so some of its results are those of an earlier version")
@@ -111,7 +115,7 @@ func (t *trial) addTopologyCaveats(c *caveats) {
 	hasTimers := hasStore(func(s *graph.Store) bool { return s.Keys.Layout == graph.TimerKeys && !s.Timed })
 	c.addFor(calls(g, func(n *graph.Node) bool { return n.WallClock || hasTimers(n) }), "the wall clock has another time here than it had in production")
 	c.addFor(calls(g, func(n *graph.Node) bool { return n.Custom && !hasTimers(n) }), "a processor gives other results if it uses the wall clock or its own memory")
-	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Suppression }), "which changes have passed a time limit depends on when commits fall")
+	c.addFor(calls(g, isTimeLimit), "which changes have passed a time limit depends on when commits fall")
 	c.addFor(where(g.Sinks(), func(topic string) bool {
 		return t.outputs[topic].byKey && len(calls(g, func(n *graph.Node) bool { return n.Kind == graph.Sink && n.Topics[0] == topic })) > 1
 	}), "this has several writers and is compared by key, so a difference in a key's earlier records does not show")

@@ -74,7 +74,7 @@ func (c *Command) Requested() (given bool) {
 }
 
 // Run is [Run] with the options of the flags. It shows its progress on standard error, and prints the report to standard output. It returns
-// [ErrDiffers] if the results differ.
+// [ErrDiffers] if the results differ, and another error if most rows of an output are unchecked.
 func (c *Command) Run(ctx context.Context, topology *streams.Topology, cfg streams.Config) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) // the temporary files have production's data
 	defer stop()
@@ -92,8 +92,16 @@ func (c *Command) Run(ctx context.Context, topology *streams.Topology, cfg strea
 	default:
 		_, err = io.WriteString(os.Stdout, report.String())
 	}
-	if err == nil && report.Differs() {
+	switch {
+	case err != nil:
+		return err
+	case report.Differs():
 		return ErrDiffers
 	}
-	return err
+	for _, o := range report.Outputs {
+		if 2*o.Unchecked > o.Equal+o.Pending {
+			return fmt.Errorf("most rows of %s could not be compared, since production was working on them; try again while it is idle or stopped", o.Topic)
+		}
+	}
+	return nil
 }

@@ -27,7 +27,8 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 	}
 	for _, o := range t.sortedOutputs() {
 		c := compare.New(compare.Options{
-			ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), Examples: t.Examples, File: file, Memory: compareMemory,
+			ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), HasOpenWindows: t.closesAll(),
+			Examples: t.Examples, File: file, Memory: compareMemory,
 		})
 		result, err := t.compare(ctx, o, c, reader)
 		if err != nil {
@@ -109,7 +110,7 @@ func (t *trial) compare(ctx context.Context, o *output, c *compare.Comparison, r
 	}
 	n := result.Counts
 	out := Output{
-		Topic: o.topic, ByKey: o.byKey,
+		Topic: o.topic, ByKey: o.byKey, Unchecked: result.Unchecked,
 		Equal: n[compare.Equal], Changed: n[compare.Changed], Added: n[compare.Added], Missing: n[compare.Missing], Pending: n[compare.Pending],
 	}
 	if o.before != nil && !o.byKey { // they were written before the start, behind an open transaction

@@ -44,8 +44,10 @@ type Output struct {
 	Added   int64 `json:"added"`   // only the trial has them
 	Missing int64 `json:"missing"` // only production has them
 	// Pending rows are those that production had not finished, such as the results of the records in its repartition topics.
-	Pending  int64     `json:"pending"`
-	Examples []Example `json:"examples,omitempty"`
+	Pending int64 `json:"pending"`
+	// Unchecked are those of the pending rows for which production has an earlier record that could not be compared.
+	Unchecked int64     `json:"unchecked"`
+	Examples  []Example `json:"examples,omitempty"`
 }
 
 // Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.

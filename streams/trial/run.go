@@ -13,12 +13,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/trial/internal/history"
 	"github.com/weirstream/weir/streams/trial/internal/production"
@@ -115,12 +118,13 @@ func (t *trial) points(ctx context.Context) (func(isEnd bool) (*production.Point
 		return nil, fmt.Errorf("%w: ClientProperties: %w", streams.ErrConfig, err)
 	}
 	cluster.Brokers, cluster.ClientID, cluster.Options = t.cfg.Brokers, t.cfg.ApplicationID+"-trial", append(cluster.Options, t.cfg.ClientOptions...)
-	client, err := logcopy.NewClient(ctx, cluster)
-	if err != nil {
-		return nil, err
-	}
-	t.closers = append(t.closers, func() error { client.Close(); return nil })
-	c := &production.Cluster{Client: client, App: t.cfg.ApplicationID, Uses: t.uses}
+	c := &production.Cluster{App: t.cfg.ApplicationID, Uses: t.uses, Dial: func(ctx context.Context) (*kgo.Client, error) {
+		client, err := logcopy.NewClient(ctx, cluster)
+		if err == nil {
+			t.closers = append(t.closers, func() error { client.Close(); return nil })
+		}
+		return client, err
+	}}
 	return func(isEnd bool) (*production.Point, error) {
 		for isEnd && t.from != nil && ctx.Err() == nil && time.Since(t.from.Time) < t.Follow {
 			t.say("following production", int64(time.Since(t.from.Time)/time.Millisecond), t.Follow.Milliseconds())
@@ -176,9 +180,13 @@ func (t *trial) copyProduction(ctx context.Context) error {
 	return t.main.prepare(ctx, t.from, t.baselines(t.end))
 }
 
-// closesAll reports whether production may have closed windows without a record. Nothing tells which, so both runs close all. Those that
-// were open in production are then among the results of the second.
-func (t *trial) closesAll() bool { return t.cfg.IdleTime > 0 || t.end.hasEnded() }
+// closesAll reports whether production may have closed windows without a record, or holds back changes for a time. Nothing tells which, so
+// both runs close all. Those that were open in production are then among the results of the second.
+func (t *trial) closesAll() bool {
+	return t.cfg.IdleTime > 0 || t.end.hasEnded() || len(calls(t.topology.Graph(), isTimeLimit)) > 0
+}
+
+func isTimeLimit(n *graph.Node) bool { return n.Role == graph.Suppression }
 
 func (t *trial) prepareRest(ctx context.Context) (err error) {
 	internal := t.internalTopics(t.end)

@@ -62,7 +62,7 @@ func savedOffsets(records saved.Records, p *production.Point) logcopy.Offsets {
 	records.Get(saved.PositionKey, &position)
 	for name, t := range position.Topics {
 		for index, o := range t.Offsets {
-			if now := p.Topics[name]; now != nil && now.ID == t.ID {
+			if p.Topics[name] != nil {
 				offsets[logcopy.TopicPartition{Topic: name, Index: index}] = logcopy.Committed(o)
 			}
 		}

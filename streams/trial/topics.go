@@ -115,7 +115,10 @@ func (t *trial) inputCopies(from, end *state) (copies []*sandbox.Copy, _ error) 
 		c := &sandbox.Copy{Name: topic, Spans: end.Whole(topic)}
 		for i := range c.Spans {
 			s := &c.Spans[i]
-			if s.To = end.stop(topic, s.Index); from == nil || from.Topics[topic] == nil || i >= len(from.Topics[topic].Bounds) || !from.reads(topic) {
+			if s.To = end.stop(topic, s.Index); from == end && !end.reads(topic) {
+				s.To = s.From // production is not working on any of these
+			}
+			if from == nil || from.Topics[topic] == nil || i >= len(from.Topics[topic].Bounds) || !from.reads(topic) {
 				continue
 			}
 			switch position := from.position(topic, s.Index); {

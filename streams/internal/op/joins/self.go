@@ -2,6 +2,7 @@ package joins
 
 import (
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/processor"
@@ -56,6 +57,7 @@ func (s *selfJoin) process(r op.Record) error {
 }
 
 func (s *selfJoin) join(r *op.Record) error {
+	alone := s.env.HoldCause(s.Side.Join, 0)
 	err := s.each(r, s.Before, s.After, func(v op.Value, at int64) error { return s.send(r, r.Value, v, at) })
 	if err != nil {
 		return err
@@ -66,7 +68,7 @@ func (s *selfJoin) join(r *op.Record) error {
 	err = s.each(r, s.After, s.Before, func(v op.Value, at int64) error {
 		if selfPending && at > r.Timestamp {
 			selfPending = false
-			if err := s.send(r, r.Value, r.Value, r.Timestamp); err != nil {
+			if err := s.sendSelf(r, alone); err != nil {
 				return err
 			}
 		}
@@ -74,6 +76,14 @@ func (s *selfJoin) join(r *op.Record) error {
 	})
 	if err != nil || !selfPending {
 		return err
+	}
+	return s.sendSelf(r, alone)
+}
+
+// sendSelf forwards the join of a record with itself, in which the rows that were read have no part.
+func (s *selfJoin) sendSelf(r *op.Record, cause host.Cause) error {
+	if s.env.Causes != nil {
+		defer s.env.Causes.Emit(cause)()
 	}
 	return s.send(r, r.Value, r.Value, r.Timestamp)
 }

@@ -60,6 +60,8 @@ type Example struct{ Production, Trial Position }
 type Result struct {
 	Counts   [Kinds]int64
 	Examples [Kinds][]Example
+	// Unchecked counts the pending rows whose last record in production no echo has confirmed.
+	Unchecked int64
 }
 
 // Options say how an output is compared.
@@ -69,9 +71,11 @@ type Options struct {
 	SharedKeys bool
 	// IsCurrent reports whether production's last record of a key, or its lack, says what its code makes of its row. Only echoes need it.
 	IsCurrent func(Position) bool
-	Examples  int      // of each kind
-	File      env.File // for the hashes that do not fit into memory
-	Memory    int      // bytes for those that do
+	// HasOpenWindows is set if the unfinished side also has results that production may never write like that, since its clock decides.
+	HasOpenWindows bool
+	Examples       int      // of each kind
+	File           env.File // for the hashes that do not fit into memory
+	Memory         int      // bytes for those that do
 }
 
 // Comparison compares the records that are added to it.
@@ -209,11 +213,16 @@ func (c *Comparison) endKey() {
 // endRow compares the last records of a key.
 func (c *Comparison) endRow() {
 	was, is, finished := c.last[Production], c.last[Trial], c.last[Unfinished]
-	if echo := c.last[Echo]; echo.at != 0 && echo.value != was.value && (!c.o.SharedKeys || c.unmatched[Echo].count > 0) && c.o.IsCurrent(was.at) {
+	echo := c.last[Echo]
+	echoDiffers := echo.at != 0 && echo.value != was.value && (!c.o.SharedKeys || c.unmatched[Echo].count > 0)
+	if echoDiffers && c.o.IsCurrent(was.at) {
 		finished, is = entry{}, echo
 	}
 	sameRecords := c.o.SharedKeys && c.unmatched[Production].count+c.unmatched[Trial].count+c.unmatched[Unfinished].count == 0
-	if finished.at != 0 && (was.at == 0 || finished.value == is.value || sameRecords) {
+	if finished.at != 0 && (was.at == 0 && c.o.HasOpenWindows || finished.value == is.value || sameRecords) {
+		if was.at != 0 && (echo.at == 0 || echoDiffers) {
+			c.result.Unchecked++
+		}
 		c.note(Pending, cmp.Or(was, finished), is)
 		return
 	}
@@ -245,9 +254,14 @@ func (c *Comparison) endRecords() {
 	}
 	changed := min(was.count, is.count)
 	c.noteAll(Changed, changed, was.take(changed), is.take(changed))
-	pending := unfinished.count
-	c.noteAll(Pending, pending, unfinished.take(pending), is.take(min(pending, is.count)))
+	paired, alone := Changed, Missing
+	if c.o.HasOpenWindows {
+		paired, alone = Pending, Pending
+	}
+	pairs := min(unfinished.count, is.count)
+	c.noteAll(paired, pairs, unfinished.take(pairs), is.take(pairs))
 	c.noteAll(Missing, was.count, was.first, nil)
+	c.noteAll(alone, unfinished.count, unfinished.first, nil)
 	c.noteAll(Added, is.count, nil, is.first)
 }
 

@@ -32,10 +32,13 @@ const (
 
 // Cluster is a running cluster.
 type Cluster struct {
-	Client *kgo.Client
-	App    string
+	// Dial returns a new client. The caller closes them all.
+	Dial func(context.Context) (*kgo.Client, error)
+	App  string
 	// Uses says which topics a point needs, given the app's offsets.
 	Uses func(offsets logcopy.Offsets) func(topic string) Use
+
+	client *kgo.Client
 }
 
 const (
@@ -55,8 +58,11 @@ type attempt struct {
 
 // Now returns the present point. It looks for a moment between two transactions of the app, which disturbs nothing and needs no further
 // permission. If there is none, it has the brokers hold commits. If they refuse, the point may not be consistent.
-func (c *Cluster) Now(ctx context.Context) (*Point, error) {
-	_, mayHold, err := logcopy.WeirVersion(ctx, c.Client)
+func (c *Cluster) Now(ctx context.Context) (_ *Point, err error) {
+	if c.client, err = c.Dial(ctx); err != nil { // an earlier one may still take a broker that has died for the coordinator
+		return nil, err
+	}
+	_, mayHold, err := logcopy.WeirVersion(ctx, c.client)
 	a := new(attempt)
 	for began := time.Now(); err == nil && (a.Cut == nil || !a.isQuiet && time.Since(began) < quietTimeout); {
 		hold := mayHold && time.Since(began) >= holdAfter
@@ -83,7 +89,7 @@ func (c *Cluster) Now(ctx context.Context) (*Point, error) {
 
 func (c *Cluster) offsets(ctx context.Context) (logcopy.Offsets, error) {
 	groups := map[string]*logcopy.Group{c.App: {}}
-	if logcopy.ReadOffsets(ctx, c.Client, groups); groups[c.App].Err != nil {
+	if logcopy.ReadOffsets(ctx, c.client, groups); groups[c.App].Err != nil {
 		return nil, fmt.Errorf("group %s: %w", c.App, groups[c.App].Err)
 	}
 	return groups[c.App].Offsets, nil
@@ -95,7 +101,7 @@ func (c *Cluster) findTopics(ctx context.Context, a *attempt) error {
 		return err
 	}
 	a.use = c.Uses(offsets)
-	a.metadata, err = logcopy.ReadMetadata(ctx, c.Client)
+	a.metadata, err = logcopy.ReadMetadata(ctx, c.client)
 	maps.DeleteFunc(a.metadata.Topics, func(name string, _ *logcopy.Topic) bool { return a.use(name) == Unused })
 	return err
 }
@@ -109,10 +115,10 @@ func (c *Cluster) try(ctx context.Context, a *attempt, hold bool) (err error) {
 		}
 	}
 	var offsets logcopy.Offsets
-	request := cut.Request{Client: c.Client, Clock: env.RealClock(), Brokers: a.metadata.Brokers, Topics: a.metadata.Topics, Hold: hold}
+	request := cut.Request{Client: c.client, Clock: env.RealClock(), Brokers: a.metadata.Brokers, Topics: a.metadata.Topics, Hold: hold}
 	request.Groups = func(ctx context.Context) (_ map[string]*logcopy.Group, err error) {
 		if offsets, err = c.offsets(ctx); err == nil && len(request.Topics) > 0 {
-			a.stable, err = kafka.Check(kadm.NewClient(c.Client).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(request.Topics))...))
+			a.stable, err = kafka.Check(kadm.NewClient(c.client).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(request.Topics))...))
 		}
 		return map[string]*logcopy.Group{c.App: {Offsets: offsets}}, err
 	}
@@ -137,8 +143,8 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 	var groups map[string]*logcopy.Group
 	var configs map[string]kadm.ResourceConfig
 	err := kafka.Retry(ctx, retryTimeout, func() (err error) {
-		if configs, err = logcopy.DescribeConfigs(ctx, c.Client, slices.Collect(maps.Keys(a.metadata.Topics))); err == nil {
-			groups, err = logcopy.ListGroups(ctx, c.Client)
+		if configs, err = logcopy.DescribeConfigs(ctx, c.client, slices.Collect(maps.Keys(a.metadata.Topics))); err == nil {
+			groups, err = logcopy.ListGroups(ctx, c.client)
 		}
 		return err
 	})
@@ -146,7 +152,7 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 		return nil, fmt.Errorf("describe production: %w", err)
 	}
 	maps.DeleteFunc(groups, func(_ string, g *logcopy.Group) bool { return g.Share })
-	logcopy.ReadOffsets(ctx, c.Client, groups) // they only tell which apps write the input
+	logcopy.ReadOffsets(ctx, c.client, groups) // they only tell which apps write the input
 	maps.Copy(groups, a.Groups)
 	for name, g := range groups {
 		p.Groups[name] = g.Offsets
@@ -171,7 +177,7 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 
 func (c *Cluster) read(ctx context.Context, a *attempt, p *Point, s *Span, visit func(batch.Batch, bool) error) error {
 	t, end := a.metadata.Topics[s.Topic], p.Topics[s.Topic].Bounds[s.Index].End
-	reader := committed.Reader{Client: c.Client, Log: committed.Log{
+	reader := committed.Reader{Client: c.client, Log: committed.Log{
 		Partition: t.Partition(int(s.Index)), Leader: t.Leaders[s.Index].Broker, Stable: min(a.stable[s.Topic][s.Index].Offset, end), End: end,
 	}}
 	if s.FromOpen {
