@@ -521,17 +521,54 @@ func TestTrialOfAFirstRecordInFlight(t *testing.T) {
 	a.inFlight(purchase{"new", 7})
 	a.expect(version(1), trial.Options{}, "totals last of each key 1 0 0 0 1")
 	a.expect(version(2), trial.Options{}, "totals last of each key 0 2 0 0 0", "changed new (projected")
+	a.cfg.IdleTime = time.Hour
+	a.expect(version(2), trial.Options{}, "totals last of each key 0 2 0 0 0")
 }
 
 func TestTrialSaysWhichRowsAreUnchecked(t *testing.T) {
 	a := newTill(t)
 	uncached := till(func(in purchases) { writeTotals(sumSpending(in, streams.NoCache())) })
-	a.sell(1)
+	a.sell(10)
 	a.catchUp(uncached)
+	point := a.takePoint()
 	a.inFlight(purchase{"c1", 7})
-	a.expect(uncached, trial.Options{}, "totals last of each key 0 0 0 0 1", "totals: 1 of the pending rows could hide a change")
-	if err := trial.Flags(flag.NewFlagSet("", flag.ContinueOnError)).Run(t.Context(), uncached, a.cfg); err == nil || !strings.Contains(err.Error(), "most rows of totals") {
-		t.Error(err)
+	a.takePoint()
+	a.expect(uncached, trial.Options{}, "totals last of each key 9 0 0 0 1", "totals: 1 of the pending rows could hide a change")
+	for from, want := range map[string]string{"-trial": "<nil>", fmt.Sprint("-trial.from=", point): "most rows of totals"} {
+		flags := flag.NewFlagSet("", flag.ContinueOnError)
+		command := trial.Flags(flags)
+		must(t, flags.Parse([]string{"-trial.backup", a.backupDir, from}))
+		if err := command.Run(t.Context(), uncached, a.cfg); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", from, err, want)
+		}
+	}
+}
+
+func TestTrialOfATimeLimit(t *testing.T) {
+	a := newTill(t)
+	limited := till(func(in purchases) {
+		writeTotals(sumSpending(in).Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded())))
+	})
+	a.sell(10)
+	a.catchUp(limited)
+	if report, err := a.expect(limited, trial.Options{}, "passed a time limit"); err != nil || report.Differs() {
+		t.Errorf("%v\n%s", err, report)
+	}
+}
+
+func TestTrialOfARowInFlightThatHasFailedBefore(t *testing.T) {
+	a := newTill(t)
+	a.cfg.OnError = func(streams.ErrorEvent) streams.Decision { return streams.DeadLetter }
+	failing := till(func(in purchases) {
+		streams.MapValues(sumSpending(in).ToStream(), func(_ string, s spending) int64 { return 10 / (s.Cents - 2) }).To("totals", serde.String(), serde.JSON[int64]())
+	})
+	a.sell(3)
+	a.catchUp(failing)
+	start := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
+	a.inFlight(purchase{"c2", 5})
+	a.takePoint()
+	if report, err := a.expect(failing, start); err != nil || report.Differs() {
+		t.Errorf("%v\n%s", err, report)
 	}
 }
 

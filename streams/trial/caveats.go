@@ -32,8 +32,7 @@ func where(names []string, match func(string) bool) []string {
 
 func (t *trial) caveats(r *Report) (c caveats) {
 	for _, o := range r.Outputs {
-		c.add(o.Pending > o.Unchecked && o.Equal+o.Changed+o.Added+o.Missing == 0, o.Topic+": all rows are pending; a trial of an idle app compares them")
-		c.add(o.Unchecked > 0, fmt.Sprintf("%s: %d of the pending rows could hide a change after the last store; a trial of an idle app compares them", o.Topic, o.Unchecked))
+		c.add(o.Unchecked > 0, fmt.Sprintf("%s: %d of the pending rows could hide a change after the last store, since production has not written them yet", o.Topic, o.Unchecked))
 		c.add(o.ByKey && t.outputs[o.Topic].sharedKeys && o.Changed+o.Added+o.Missing > 0,
 			o.Topic+": if its keys depend on values, or are shared by several rows, then its last records depend on when commits fall")
 	}
@@ -52,7 +51,8 @@ func (t *trial) addPointCaveats(c *caveats) {
 	c.add(t.main.input == 0, "production has committed no input in this span, so only the deploy itself was tried")
 	c.add(!t.end.Consistent || t.from != nil && !t.from.Consistent, "commits were not held while production's offsets were read, so a transaction may be "+
 		"split; stop the app meanwhile, or on Weir use the permission that backups have")
-	hasTransactions := t.cfg.Guarantee == streams.ExactlyOnceV2 || t.end.rules.Has(saved.Transactions) && !t.cfg.DisableTransactions
+	hasTransactions := t.end.rules.Has(saved.Transactions) && !t.cfg.DisableTransactions ||
+		t.end.writer == nil && t.cfg.Guarantee == streams.ExactlyOnceV2 // an earlier release has not saved it
 	c.add(!hasTransactions, "production runs at least once, so it may have repeated results after a crash, "+
 		"and a point has the results of records that it has not committed yet")
 	c.add(t.end.snapshot.Revision > 1 && (t.from == nil || t.from.snapshot.Revision < t.end.snapshot.Revision),

@@ -99,8 +99,9 @@ func (c *Command) Run(ctx context.Context, topology *streams.Topology, cfg strea
 		return ErrDiffers
 	}
 	for _, o := range report.Outputs {
-		if 2*o.Unchecked > o.Equal+o.Pending {
-			return fmt.Errorf("most rows of %s could not be compared, since production was working on them; try again while it is idle or stopped", o.Topic)
+		if 2*o.Unchecked > o.Equal-o.untouched+o.Pending {
+			return fmt.Errorf("most rows of %s could not be compared, since production has not written them yet; try a longer span, or one that ends "+
+				"while it is idle and holds back few rows", o.Topic)
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 	}
 	for _, o := range t.sortedOutputs() {
 		c := compare.New(compare.Options{
-			ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), HasOpenWindows: t.closesAll(),
+			ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), UnmarkedEchoes: o.topic == deadLetters(&t.cfg),
 			Examples: t.Examples, File: file, Memory: compareMemory,
 		})
 		result, err := t.compare(ctx, o, c, reader)
@@ -110,7 +110,7 @@ func (t *trial) compare(ctx context.Context, o *output, c *compare.Comparison, r
 	}
 	n := result.Counts
 	out := Output{
-		Topic: o.topic, ByKey: o.byKey, Unchecked: result.Unchecked,
+		Topic: o.topic, ByKey: o.byKey, Unchecked: n[compare.Pending] - result.Confirmed, untouched: result.Untouched,
 		Equal: n[compare.Equal], Changed: n[compare.Changed], Added: n[compare.Added], Missing: n[compare.Missing], Pending: n[compare.Pending],
 	}
 	if o.before != nil && !o.byKey { // they were written before the start, behind an open transaction

@@ -45,9 +45,11 @@ type Output struct {
 	Missing int64 `json:"missing"` // only production has them
 	// Pending rows are those that production had not finished, such as the results of the records in its repartition topics.
 	Pending int64 `json:"pending"`
-	// Unchecked are those of the pending rows for which production has an earlier record that could not be compared.
+	// Unchecked are those of the pending rows that could not be compared with any record of production.
 	Unchecked int64     `json:"unchecked"`
 	Examples  []Example `json:"examples,omitempty"`
+
+	untouched int64 // the equal rows that neither version has written since the start
 }
 
 // Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.

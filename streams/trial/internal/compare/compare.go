@@ -58,10 +58,10 @@ type Example struct{ Production, Trial Position }
 
 // Result has the rows of each kind.
 type Result struct {
-	Counts   [Kinds]int64
-	Examples [Kinds][]Example
-	// Unchecked counts the pending rows whose last record in production no echo has confirmed.
-	Unchecked int64
+	Counts    [Kinds]int64
+	Examples  [Kinds][]Example
+	Confirmed int64 // the pending rows whose echo equals production's last record
+	Untouched int64 // the equal rows that neither version has written since the start
 }
 
 // Options say how an output is compared.
@@ -69,10 +69,10 @@ type Options struct {
 	ByKey bool // only the last record of a key counts
 	// SharedKeys is set if several rows of a table may have one key in the output. The order of their records means nothing.
 	SharedKeys bool
-	// IsCurrent reports whether production's last record of a key, or its lack, says what its code makes of its row. Only echoes need it.
+	// IsCurrent reports whether the last record of a key, or its lack, says what the present code makes of its row.
 	IsCurrent func(Position) bool
-	// HasOpenWindows is set if the unfinished side also has results that production may never write like that, since its clock decides.
-	HasOpenWindows bool
+	// UnmarkedEchoes is set if the unfinished side has the records of echoes too. Those that the trial lacks are then ignored.
+	UnmarkedEchoes bool
 	Examples       int      // of each kind
 	File           env.File // for the hashes that do not fit into memory
 	Memory         int      // bytes for those that do
@@ -212,24 +212,29 @@ func (c *Comparison) endKey() {
 
 // endRow compares the last records of a key.
 func (c *Comparison) endRow() {
-	was, is, finished := c.last[Production], c.last[Trial], c.last[Unfinished]
-	echo := c.last[Echo]
+	was, is, finished, echo := c.last[Production], c.last[Trial], c.last[Unfinished], c.last[Echo]
 	echoDiffers := echo.at != 0 && echo.value != was.value && (!c.o.SharedKeys || c.unmatched[Echo].count > 0)
 	if echoDiffers && c.o.IsCurrent(was.at) {
 		finished, is = entry{}, echo
 	}
 	sameRecords := c.o.SharedKeys && c.unmatched[Production].count+c.unmatched[Trial].count+c.unmatched[Unfinished].count == 0
-	if finished.at != 0 && (was.at == 0 && c.o.HasOpenWindows || finished.value == is.value || sameRecords) {
-		if was.at != 0 && (echo.at == 0 || echoDiffers) {
-			c.result.Unchecked++
+	if finished.at != 0 && (finished.value == is.value || sameRecords) {
+		if was.at != 0 && echo.at != 0 && !echoDiffers {
+			c.result.Confirmed++
 		}
 		c.note(Pending, cmp.Or(was, finished), is)
 		return
 	}
-	switch was = cmp.Or(finished, was); {
+	c.noteRow(cmp.Or(finished, was), is, sameRecords)
+}
+
+func (c *Comparison) noteRow(was, is entry, sameRecords bool) {
+	switch {
 	case was.value == 0 && is.value == 0:
 	case was.value == is.value || sameRecords:
-		c.result.Counts[Equal]++
+		if c.result.Counts[Equal]++; !c.o.IsCurrent(was.at) && !c.o.IsCurrent(is.at) {
+			c.result.Untouched++
+		}
 	case was.value == 0:
 		c.note(Added, was, is)
 	case is.value == 0:
@@ -246,6 +251,9 @@ func (c *Comparison) endRecords() {
 	c.result.Counts[Equal] += c.matched[Production].count
 	c.noteAll(Pending, c.matched[Unfinished].count, nil, c.matched[Unfinished].first)
 	was, is, unfinished := &c.unmatched[Production], &c.unmatched[Trial], &c.unmatched[Unfinished]
+	if c.o.UnmarkedEchoes {
+		unfinished.reset()
+	}
 	if was.count+is.count+unfinished.count == 0 {
 		return
 	}
@@ -254,14 +262,10 @@ func (c *Comparison) endRecords() {
 	}
 	changed := min(was.count, is.count)
 	c.noteAll(Changed, changed, was.take(changed), is.take(changed))
-	paired, alone := Changed, Missing
-	if c.o.HasOpenWindows {
-		paired, alone = Pending, Pending
-	}
 	pairs := min(unfinished.count, is.count)
-	c.noteAll(paired, pairs, unfinished.take(pairs), is.take(pairs))
+	c.noteAll(Changed, pairs, unfinished.take(pairs), is.take(pairs))
 	c.noteAll(Missing, was.count, was.first, nil)
-	c.noteAll(alone, unfinished.count, unfinished.first, nil)
+	c.noteAll(Missing, unfinished.count, unfinished.first, nil)
 	c.noteAll(Added, is.count, nil, is.first)
 }
 

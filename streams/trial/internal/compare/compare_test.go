@@ -20,6 +20,7 @@ func newComparison(t *testing.T, fs env.FS, o Options) *Comparison {
 	if o.File, err = fs.OpenFile("hashes", os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	o.IsCurrent = func(Position) bool { return true }
 	return New(o)
 }
 
