@@ -579,4 +579,29 @@ func TestTrialAfterTheGroupHasExpired(t *testing.T) {
 	a.sell(5)
 	must(t, mustValue(kadm.NewClient(a.client).DeleteGroup(t.Context(), "till")).Err)
 	a.expect(plainTill(), trial.Options{}, "totals last of each key 10 0 0 0 0")
+	a.takePoint()
+	a.expect(plainTill(), trial.Options{Backup: a.backupDir}, "totals last of each key 10 0 0 0 0")
+
+	mustValue(kadm.NewClient(a.client).DeleteTopic(t.Context(), "purchases"))
+	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "purchases", Partitions: 3, Replicas: 1}))
+	a.expect(plainTill(), trial.Options{}, "purchases was created again")
+}
+
+func TestTrialNamesWhatDependsOnCommits(t *testing.T) {
+	a, text := newTill(t), serde.String()
+	version := func(group func(purchases) purchases) *streams.Topology {
+		return till(func(in purchases) {
+			streams.GroupByKey(group(in), streams.KeySerde(text), streams.ValueSerde(serde.JSON[purchase]())).WindowedBy(streams.Tumbling(time.Hour)).Count().
+				ToStream().DropTombstones().To("counts", serde.TimeWindowed(text, time.Hour), serde.JSON[int64]())
+		})
+	}
+	direct := version(func(in purchases) purchases { return in })
+	rekeyed := version(func(in purchases) purchases {
+		return streams.SelectKey(in, func(_ string, p purchase) string { return p.Customer })
+	})
+	a.sell(3)
+	a.catchUp(direct)
+	a.expect(direct, trial.Options{}, "!dropped as late", "!all windows were closed", "the changes of a table are filtered")
+	a.cfg.IdleTime = time.Hour
+	a.expect(rekeyed, trial.Options{}, "dropped as late", "all windows were closed")
 }

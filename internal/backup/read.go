@@ -50,18 +50,27 @@ func (c *Catalog) ReadBatches(ctx context.Context, p *format.Point, spans []Span
 			return pack.err
 		}
 		for k, e := range pack.extents {
-			i, s := index[e.Chain], all[e.Chain]
-			for b, rest, _ := batch.Split(pack.data[k]); b != nil; b, rest, _ = batch.Split(rest) {
-				if b.End() <= s.Start || b.Base() >= spans[i].To {
-					continue
-				}
-				if visible := filters[i].Visible(b); b.End() > spans[i].From {
-					if err := visit(i, b, visible); err != nil {
-						return err
-					}
-				}
+			i := index[e.Chain]
+			err := spans[i].each(pack.data[k], all[e.Chain].Start, &filters[i], func(b batch.Batch, visible bool) error { return visit(i, b, visible) })
+			if err != nil {
+				return err
 			}
 		}
 	}
 	return ctx.Err()
+}
+
+// each visits the batches of the span in some data. The filter sees those from start on, since it must know of earlier transactions.
+func (s *Span) each(data []byte, start int64, filter *batch.Filter, visit func(b batch.Batch, visible bool) error) error {
+	for b, rest, _ := batch.Split(data); b != nil; b, rest, _ = batch.Split(rest) {
+		if b.End() <= start || b.Base() >= s.To {
+			continue
+		}
+		if visible := filter.Visible(b); b.End() > s.From {
+			if err := visit(b, visible); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -32,6 +32,7 @@ func where(names []string, match func(string) bool) []string {
 
 func (t *trial) caveats(r *Report) (c caveats) {
 	for _, o := range r.Outputs {
+		c.add(t.main.input > 0 && o.Equal-o.untouched+o.Changed+o.Added+o.Missing+o.Pending == 0, o.Topic+": neither version has written a row in this span")
 		c.add(o.Unchecked > 0, fmt.Sprintf("%s: %d of the pending rows could hide a change after the last store, since production has not written them yet", o.Topic, o.Unchecked))
 		c.add(o.ByKey && t.outputs[o.Topic].sharedKeys && o.Changed+o.Added+o.Missing > 0,
 			o.Topic+": if its keys depend on values, or are shared by several rows, then its last records depend on when commits fall")
@@ -41,6 +42,7 @@ func (t *trial) caveats(r *Report) (c caveats) {
 	t.addPointCaveats(&c)
 	t.addTopicCaveats(&c)
 	t.addTopologyCaveats(&c)
+	t.addWindowCaveats(&c)
 	for _, w := range t.main.warnings {
 		c.add(true, "the app warns: "+w.Message)
 	}
@@ -129,10 +131,34 @@ func (t *trial) addTopologyCaveats(c *caveats) {
 		"records of different partitions can meet in another order than in production, which matters if a function keeps the last value or a list")
 }
 
+func (t *trial) addWindowCaveats(c *caveats) {
+	g := t.topology.Graph()
+	x := g.Index()
+	hasWindows := func(n *graph.Node) bool {
+		return slices.ContainsFunc(n.Stores, func(name string) bool {
+			s := x.Stores[name]
+			return s != nil && (s.Kind == graph.Window || s.Kind == graph.Session || s.Grid != nil)
+		})
+	}
+	// Time crosses a topic only with a commit, and a trial commits far less often for the same input.
+	followsCommits := func(from *graph.Node) (follows bool) {
+		x.Walk(from.Name, x.Upstream, func(n *graph.Node) bool {
+			follows = follows || x.IsRepartitionSink(n) || n.Kind == graph.Source && slices.ContainsFunc(n.Topics, t.hasOtherWriter)
+			return true
+		})
+		return follows
+	}
+	c.addFor(calls(g, func(n *graph.Node) bool { return hasWindows(n) && followsCommits(n) }), "behind a repartition or another app, the trial may "+
+		"accept records that production has dropped as late; that shows as a difference, and can hide a shorter grace period")
+	if t.closesAll() {
+		c.addFor(calls(g, hasWindows), "all windows were closed at the end, so a change in when they close does not show")
+	}
+}
+
 // needsEachChange reports whether the changes of a table matter downstream even if a later one replaces them.
 func needsEachChange(x *graph.Index, from *graph.Node) (needs bool) {
 	x.Walk(from.Name, x.Downstream, func(n *graph.Node) bool {
-		selects := slices.ContainsFunc([]string{"Filter", "FlatMap", "Split", "Branch"}, func(name string) bool { return strings.Contains(n.Function, name) })
+		selects := slices.ContainsFunc([]string{"Filter", "FlatMap", "Split", "Branch", "DropTombstones"}, func(name string) bool { return strings.Contains(n.Function, name) })
 		needs = needs || n != from && (selects || len(n.Stores) > 0 && n.Role != graph.TableInput && n.Role != graph.TableLookup)
 		return n.Role != graph.TableInput
 	})

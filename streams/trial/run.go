@@ -154,17 +154,25 @@ func (t *trial) copyProduction(ctx context.Context) error {
 		if t.from, err = read(false); err != nil {
 			return err
 		}
-		if lacks := t.from.lacks(t.cfg.ApplicationID); len(lacks) > 0 {
-			return fmt.Errorf("the state is incomplete: %s does not have %s, or this user may not describe that", t.from.Name, strings.Join(lacks, ", "))
-		}
-		t.addOutputs(t.from)
-		if err := t.main.load(ctx, t.from, "copying the state", slices.Concat(t.stateCopies(t.from), t.outputCopies(t.from, true))); err != nil {
+		if err := t.copyStart(ctx); err != nil {
 			return err
 		}
 	}
 	if t.end, err = read(true); err != nil {
 		return err
 	}
+	return t.copyEnd(ctx)
+}
+
+func (t *trial) copyStart(ctx context.Context) error {
+	if lacks := t.from.lacks(t.cfg.ApplicationID); len(lacks) > 0 {
+		return fmt.Errorf("the state is incomplete: %s does not have %s, or this user may not describe that", t.from.Name, strings.Join(lacks, ", "))
+	}
+	t.addOutputs(t.from)
+	return t.main.load(ctx, t.from, "copying the state", slices.Concat(t.stateCopies(t.from), t.outputCopies(t.from, true)))
+}
+
+func (t *trial) copyEnd(ctx context.Context) error {
 	if t.from != nil && t.from.Time.After(t.end.Time) {
 		return fmt.Errorf("%s comes after %s", t.from.Name, t.end.Name)
 	}

@@ -35,7 +35,9 @@ func readState(ctx context.Context, p *production.Point, app string) (*state, er
 	records := saved.Records(values)
 	s := &state{Point: p, offsets: p.Groups[app], metadata: map[logcopy.TopicPartition]commit.Metadata{}}
 	if len(s.offsets) == 0 {
-		s.offsets = savedOffsets(records, p)
+		if s.offsets, err = savedOffsets(records, p); err != nil {
+			return nil, err
+		}
 	}
 	if len(s.offsets) == 0 {
 		return nil, fmt.Errorf("%s has no offsets of the group %s, so there is nothing to compare with; check the application ID, and that this "+
@@ -56,18 +58,23 @@ func readState(ctx context.Context, p *production.Point, app string) (*state, er
 }
 
 // savedOffsets returns the copy that a stopped app has made, since its offsets expire.
-func savedOffsets(records saved.Records, p *production.Point) logcopy.Offsets {
+func savedOffsets(records saved.Records, p *production.Point) (logcopy.Offsets, error) {
 	var position saved.Position
 	offsets := logcopy.Offsets{}
 	records.Get(saved.PositionKey, &position)
 	for name, t := range position.Topics {
+		now := p.Topics[name]
+		if now == nil || len(t.Offsets) == 0 {
+			continue
+		}
+		if fmt.Sprintf("%x", now.FirstTopicID()) != t.ID {
+			return nil, fmt.Errorf("%s was created again after production has stopped, so the input of its results is gone", name)
+		}
 		for index, o := range t.Offsets {
-			if p.Topics[name] != nil {
-				offsets[logcopy.TopicPartition{Topic: name, Index: index}] = logcopy.Committed(o)
-			}
+			offsets[logcopy.TopicPartition{Topic: name, Index: index}] = logcopy.Committed(o)
 		}
 	}
-	return offsets
+	return offsets, nil
 }
 
 // writerOf returns the newest description of an app in its offsets, or nil.

@@ -122,7 +122,7 @@ func (t *trial) inputCopies(from, end *state) (copies []*sandbox.Copy, _ error) 
 				continue
 			}
 			switch position := from.position(topic, s.Index); {
-			case from.Topics[topic].ID != end.Topics[topic].ID, position > s.To:
+			case from.Topics[topic].ID.Topic != end.Topics[topic].ID.Topic, position > s.To:
 				return nil, fmt.Errorf("%s was created again between the points, or the app was reset; choose other points", topic)
 			case position < s.From:
 				return nil, fmt.Errorf("retention has deleted records of %s that production has read between the points; choose points that are closer", topic)

@@ -27,7 +27,8 @@ func InBackup(ctx context.Context, catalog *backup.Catalog, choice backup.Choice
 	}
 	partitions := map[string][]format.Partition{}
 	for _, t := range stored.Topics {
-		own := &Topic{ID: t.ID, Configs: map[string]string{}}
+		own := &Topic{Configs: map[string]string{}}
+		own.ID.Topic, own.Origin.Sources = t.ID, t.Sources
 		maps.Copy(own.Configs, t.Defaults)
 		maps.Copy(own.Configs, t.Configs)
 		for _, partition := range t.Partitions {

@@ -158,7 +158,7 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 		p.Groups[name] = g.Offsets
 	}
 	for name, t := range a.metadata.Topics {
-		own := &Topic{ID: t.ID.Topic, Configs: logcopy.ValuesOf(configs[name].Configs)}
+		own := &Topic{Lineage: t.Lineage, Configs: logcopy.ValuesOf(configs[name].Configs)}
 		for i := range t.Leaders {
 			own.Bounds = append(own.Bounds, a.Bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}])
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/cut"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/logcopy/batch"
 	"github.com/weirstream/weir/internal/logcopy/committed"
@@ -32,7 +33,7 @@ type Visit = func(span int, b batch.Batch, visible bool) error
 
 // Topic is a topic at a point.
 type Topic struct {
-	ID      string
+	kafka.Lineage
 	Configs map[string]string // empty if the user may not describe them
 	Bounds  []cut.Bounds      // by partition
 }

@@ -74,7 +74,7 @@ func (b *Broker) Load(ctx context.Context, p *production.Point, copies []*Copy, 
 func (b *Broker) create(ctx context.Context, p *production.Point, copies []*Copy) (map[string]*logcopy.Topic, error) {
 	var created []logcopy.NewTopic
 	for _, c := range copies {
-		source := extension.Source{Cluster: p.Cluster, Topic: p.Topics[c.Spans[0].Topic].ID}
+		source := extension.Source{Cluster: p.Cluster, Topic: p.Topics[c.Spans[0].Topic].ID.Topic}
 		created = append(created, logcopy.NewTopic{Name: c.Name, Partitions: len(c.Spans), Replicas: 1, Origin: extension.Origin{
 			State: extension.Mirrored, Restore: true, Mirror: mirror, MirrorID: mirror, Sources: []extension.Source{source},
 		}})
