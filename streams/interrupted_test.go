@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/serde"
 )
 
 // TestInterruptedCommitLosesNothing kills an at-least-once task during its commits, when each topic has got some of its
@@ -35,6 +36,7 @@ type interruptedRun struct {
 	topo *streams.Topology
 	task *task.Task
 	disk statestore.DB
+	now  func() time.Time // may be nil
 
 	messages  []processor.Message // the input
 	next      int                 // the index of the next one
@@ -92,7 +94,7 @@ func (r *interruptedRun) run() {
 func (r *interruptedRun) start() {
 	g := r.topo.Graph()
 	r.task = mustValue(task.New(r.topo, processor.TaskID{}, task.Options{
-		ApplicationID: "app", Disk: r.disk, Memory: mustValue(statestore.Memory().Open("")), Collector: r,
+		ApplicationID: "app", Disk: r.disk, Memory: mustValue(statestore.Memory().Open("")), Collector: r, Now: r.now,
 		Timeline: watermark.NewTimeline(watermark.NewPlan("app", g), &g.Subtopologies[0], nil), Reach: r.reach,
 	}))
 	r.next = 0
@@ -218,4 +220,29 @@ func (r *interruptedRun) AwaitAcks() error {
 	}
 	r.unacked = nil
 	return nil
+}
+
+// A commit that has neither the results nor a mark that they are due makes the app look drained, and ends a bounded run.
+func TestCommitAfterAPunctuationHasTheWindowsThatItClosed(t *testing.T) {
+	t.Parallel()
+	b, text, now := streams.NewBuilder(), serde.String(), time.Now()
+	streams.GroupByKey(streams.From(b, "in", text, text)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).
+		Count(streams.Combine()).ToStream().To("out", serde.TimeWindowed(text, time.Second), serde.Int64())
+	r := &interruptedRun{
+		pipeline: &pipeline{topics: []string{"in"}}, t: t, topo: mustValue(b.Build()), disk: mustValue(statestore.Memory().Open("")),
+		now: func() time.Time { return now }, awaits: -1, committed: map[task.TopicPartition]task.Offset{}, logs: map[string][]processor.Message{},
+	}
+	r.start()
+	r.commit() // a task commits before its first record
+	for i, at := range []int64{100, 1_000_000_000} {
+		must(t, r.task.Enqueue(&processor.Message{Topic: "in", Offset: int64(i), Key: []byte("k"), Value: []byte("v"), Timestamp: at}))
+	}
+	r.settle()
+	now = now.Add(time.Minute)
+	must(t, r.task.Punctuate()) // the combiner forwards its counts
+	mustValue(r.task.PrepareCommit(nil))
+	if !slices.ContainsFunc(r.unacked, func(m processor.Message) bool { return m.Topic == "out" }) {
+		t.Error("the closed window is not in the commit")
+	}
+	must(t, r.task.Close())
 }

@@ -150,7 +150,7 @@ func testReader(t *testing.T, plain, secured string) {
 	production.Go(func() { _ = app.Run(ctx) }) // a failure shows as missing rows
 	production.Go(func() {
 		for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
-			produce(t.Context(), client, sent, sent+20)
+			produce(context.WithoutCancel(ctx), client, sent, sent+20)
 			sent += 20
 		}
 	})

@@ -31,7 +31,7 @@ func (t *Task) Flush() error {
 	if err := t.settle(); err != nil {
 		return err
 	}
-	if t.ticker.records > 0 {
+	if t.ticker.records > 0 || t.ticker.woken { // the commit must not hide results that a record or a punctuation has made due
 		if _, err := t.tick(); err != nil {
 			return err
 		}
