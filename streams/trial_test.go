@@ -35,6 +35,7 @@ import (
 )
 
 // The random pipelines are in trial_oracle_test.go, and the ACLs and the speed in conformance/trial.
+// A trial keeps the whole process from registering schemas for its topics, so these have names that no test of a registry uses.
 
 type purchase struct {
 	Customer string
@@ -187,37 +188,37 @@ func TestTrialNeedsAllTopics(t *testing.T) {
 func TestTrialOfUnusualTopics(t *testing.T) {
 	a, text := newTill(t), serde.String()
 	a.cfg.ClientOptions = []kgo.Opt{kgo.ProducerBatchMaxBytes(4 << 20)}
-	a.cfg.OutputTopics = map[string]streams.OutputTopic{"orders": {Config: map[string]string{"max.message.bytes": "4194304"}}}
-	for _, topic := range []string{"production.orders", "till.retry"} {
+	a.cfg.OutputTopics = map[string]streams.OutputTopic{"invoices": {Config: map[string]string{"max.message.bytes": "4194304"}}}
+	for _, topic := range []string{"production.invoices", "till.retry"} {
 		mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: topic, Partitions: 1, Replicas: 1}))
 		must(t, a.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(topic[:1])}).FirstErr())
 	}
 	b := streams.NewBuilder()
-	in := streams.From(b, "production.orders", text, text).Merge(streams.From(b, "till.retry", text, text))
-	streams.MapValues(in, func(_, letter string) string { return strings.Repeat(letter, 2<<20) }).To("orders", text, text)
+	in := streams.From(b, "production.invoices", text, text).Merge(streams.From(b, "till.retry", text, text))
+	streams.MapValues(in, func(_, letter string) string { return strings.Repeat(letter, 2<<20) }).To("invoices", text, text)
 	large := mustValue(b.Build())
 	a.catchUp(large)
-	a.expect(large, trial.Options{}, "orders all records 2 0 0 0 0", "till.retry: this has the records")
+	a.expect(large, trial.Options{}, "invoices all records 2 0 0 0 0", "till.retry: this has the records")
 
 	a.cfg.OutputTopics, b = nil, streams.NewBuilder()
-	streams.MapValues(streams.From(b, "orders", text, text), func(_, v string) string { return v[:1] }).To("letters", text, text)
+	streams.MapValues(streams.From(b, "invoices", text, text), func(_, v string) string { return v[:1] }).To("letters", text, text)
 	a.takePoint()
-	a.expect(mustValue(b.Build()), trial.Options{Backup: a.backupDir}, "letters all records 0 0 2 0 0", "orders: production does not read this")
+	a.expect(mustValue(b.Build()), trial.Options{Backup: a.backupDir}, "letters all records 0 0 2 0 0", "invoices: production does not read this")
 }
 
 func TestTrialExplainsEqualRecords(t *testing.T) {
 	a, text := newTill(t), serde.String()
-	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "payments", Partitions: 3, Replicas: 1}))
+	mustValue(kafka.EnsureTopic(t.Context(), a.client, kafka.Topic{Name: "receipts", Partitions: 3, Replicas: 1}))
 	at := time.Now().Add(-time.Minute)
-	for i, topic := range []string{"purchases", "purchases", "payments"} {
+	for i, topic := range []string{"purchases", "purchases", "receipts"} {
 		must(t, a.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: at.Add(time.Duration(i/2) * time.Second)}).FirstErr())
 	}
 	b := streams.NewBuilder()
-	paid := streams.Join(streams.From(b, "purchases", text, text), streams.From(b, "payments", text, text), func(_, l, _ string) string { return l }, streams.Within(time.Hour))
+	paid := streams.Join(streams.From(b, "purchases", text, text), streams.From(b, "receipts", text, text), func(_, l, _ string) string { return l }, streams.Within(time.Hour))
 	streams.GroupByKey(paid, streams.ValueSerde(text)).Count().ToStream().Filter(func(_ string, n int64) bool { return n > 1 }).To("paid", text, serde.JSON[int64]())
 	counting := mustValue(b.Build())
 	a.catchUp(counting)
-	a.expect(counting, trial.Options{Explain: []string{"paid:k"}}, "offset 0 k = v", "offset 1 k = v", "input payments", "which of them exist depends on when commits fall")
+	a.expect(counting, trial.Options{Explain: []string{"paid:k"}}, "offset 0 k = v", "offset 1 k = v", "input receipts", "which of them exist depends on when commits fall")
 }
 
 func TestTrialRehearsesTheDeploy(t *testing.T) {
@@ -303,7 +304,7 @@ func TestTrialOfARowInFlight(t *testing.T) {
 		return till(func(in purchases) {
 			totals := sumSpending(in)
 			streams.GroupTableBy(totals, func(string, spending) (string, int64) { return "all", 1 }, serde.String(), serde.Int64()).Count().
-				ToStream().To("customers", serde.String(), serde.JSON[int64]())
+				ToStream().To("shoppers", serde.String(), serde.JSON[int64]())
 			streams.MapValues(totals.ToStream(), func(_ string, s spending) int64 { return show(s.Cents) }).To("totals", serde.String(), serde.JSON[int64]())
 		})
 	}

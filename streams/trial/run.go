@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -99,6 +100,7 @@ func (t *trial) run(ctx context.Context) (*Report, error) {
 	if t.rest != nil {
 		t.rest.err = t.rest.run(ctx, "finishing production's last records")
 	}
+	debug.FreeOSMemory() // the comparison does not need the heap that the runs have grown
 	return t.report(ctx)
 }
 
