@@ -72,7 +72,7 @@ func (t *trial) sides(ctx context.Context, o *output) (logs [compare.Sides]*sand
 	if logs[compare.Trial], err = t.main.broker.Open(ctx, o.topic); err != nil {
 		return logs, err
 	}
-	if starts := logs[compare.Production].Starts; o.before != nil { // what has expired in production is no difference
+	if starts := logs[compare.Production].Starts; o.before != nil { // ignore the records that retention has deleted in production
 		for i, end := range o.before.Ends[:min(len(starts), len(o.before.Ends))] {
 			logs[compare.Trial].Starts[i] = max(logs[compare.Trial].Starts[i], min(starts[i], end))
 		}

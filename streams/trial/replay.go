@@ -100,7 +100,7 @@ func (r *replay) run(ctx context.Context, what string) error {
 	if onError := cfg.OnError; onError != nil {
 		cfg.OnError = func(e streams.ErrorEvent) streams.Decision {
 			decision := onError(e)
-			if decision == streams.Delay { // there is no delay service, and the input has the records that production has got back
+			if decision == streams.Delay { // a trial runs no delay service; the input already has the records redelivered in production
 				r.delayed.Add(1)
 				return streams.Continue
 			}

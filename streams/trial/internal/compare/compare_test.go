@@ -117,6 +117,6 @@ func TestFailures(t *testing.T) {
 	fs = env.NewMemFS()
 	c = newComparison(t, fs, Options{})
 	if fs.SetCapacity(1); !env.IsNoSpace(c.Add(Trial, &kgo.Record{})) {
-		t.Error("a full disk is no error")
+		t.Error("want an error for a full disk")
 	}
 }
