@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/clocks"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // Config configures a node. Only the data directory is required, either as Dir or as
@@ -36,6 +37,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Env provides the file system, network and clock; the zero value uses the real ones.
 	Env env.Env
+	// OpenBucket returns the store for an s3:// URL in weir.remote.storage.url. The weir command sets it. Without it, tiered
+	// storage needs a directory, so that a program that embeds a broker links no S3 client.
+	OpenBucket func(objectstore.Location) (objectstore.Store, error)
 }
 
 // Node is one broker and controller. Its methods may be called from any goroutine.

@@ -22,9 +22,9 @@ import (
 
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/format"
-	backupstore "github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	backupstore "github.com/weirstream/weir/internal/objectstore"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"

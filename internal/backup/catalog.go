@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // ErrNoBackup means that a store has no backup.
@@ -23,11 +23,11 @@ type Catalog struct {
 	format.Head
 	// Warning says that the head could not be read, and that the list was made from the points themselves.
 	Warning string
-	store   store.Store
+	store   objectstore.Store
 }
 
 // ReadCatalog reads the latest head of a backup.
-func ReadCatalog(ctx context.Context, s store.Store) (*Catalog, error) {
+func ReadCatalog(ctx context.Context, s objectstore.Store) (*Catalog, error) {
 	const attempts = 5 // a running backup deletes its old heads
 	c := &Catalog{store: s}
 	for attempt := 1; ; attempt++ {
@@ -45,14 +45,14 @@ func ReadCatalog(ctx context.Context, s store.Store) (*Catalog, error) {
 		switch {
 		case errors.Is(err, format.ErrDamaged):
 			return c, c.rebuild(ctx, number, err)
-		case !errors.Is(err, store.ErrNotFound) || attempt == attempts:
+		case !errors.Is(err, objectstore.ErrNotFound) || attempt == attempts:
 			return c, err
 		}
 	}
 }
 
 // latestHead returns the number of the latest head, or 0.
-func latestHead(ctx context.Context, s store.Store) (latest int64, _ error) {
+func latestHead(ctx context.Context, s objectstore.Store) (latest int64, _ error) {
 	names, err := s.List(ctx, format.HeadsDir)
 	if err != nil {
 		return 0, fmt.Errorf("list %s: %w", s, err)
@@ -75,7 +75,7 @@ func (c *Catalog) rebuild(ctx context.Context, number int64, cause error) error 
 	var last *format.Point
 	for _, name := range names {
 		var p format.Point
-		if writer, ok := format.WriterOf(name); !ok || strings.HasSuffix(name, store.TempSuffix) {
+		if writer, ok := format.WriterOf(name); !ok || strings.HasSuffix(name, objectstore.TempSuffix) {
 			continue
 		} else if err := readObject(ctx, c.store, name, &p); errors.Is(err, format.ErrDamaged) {
 			c.Number = max(c.Number, writer)
@@ -113,7 +113,7 @@ func withGeneration(all []format.Generation, g format.Generation) []format.Gener
 	return append(slices.DeleteFunc(slices.Clone(all), func(old format.Generation) bool { return old.ID == g.ID }), g)
 }
 
-func readObject(ctx context.Context, s store.Store, name string, value any) error {
+func readObject(ctx context.Context, s objectstore.Store, name string, value any) error {
 	return objectError(s, name, retryRead(ctx, func() error {
 		data, err := s.Get(ctx, name)
 		if err != nil {
@@ -135,10 +135,10 @@ func retryRead(ctx context.Context, read func() error) error {
 }
 
 func isAboutObject(err error) bool {
-	return errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrArchived) || errors.Is(err, format.ErrDamaged) || errors.Is(err, format.ErrNewer)
+	return errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrArchived) || errors.Is(err, format.ErrDamaged) || errors.Is(err, format.ErrNewer)
 }
 
-func objectError(s store.Store, name string, err error) error {
+func objectError(s objectstore.Store, name string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // checkedStore has a given result for every check.
 type checkedStore struct {
-	store.Dir
+	objectstore.Dir
 	err error
 }
 
@@ -25,13 +25,13 @@ func (s *checkedStore) Check(_ context.Context, _ string, names []string) (strin
 
 func TestAFailedCheckOfThePacksIsRepeatedAndAnArchivedPackIsInTheStatus(t *testing.T) {
 	t.Parallel()
-	s := &checkedStore{store.Dir{FS: env.NewMemFS(), Path: "/b"}, errors.New("unreachable")}
+	s := &checkedStore{objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}, errors.New("unreachable")}
 	r := NewRunner(Options{Store: s, Cluster: kafka.Cluster{Logger: slog.New(slog.DiscardHandler)}})
 	g := format.Generation{ID: 2, Runs: []format.Run{{Writer: 1, Packs: 1}}}
 	if !r.packsAreReadable(t.Context(), g) {
 		t.Error("a failure of the store starts a full copy")
 	}
-	s.err = store.ErrArchived
+	s.err = objectstore.ErrArchived
 	if r.packsAreReadable(t.Context(), g) || !strings.Contains(r.status().Error, ".pack: it is archived") {
 		t.Errorf("the status has %q", r.status().Error)
 	}

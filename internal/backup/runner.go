@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/cut"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 // Options configure a Runner.
 type Options struct {
 	Cluster  kafka.Cluster
-	Store    store.Store
+	Store    objectstore.Store
 	Selects  func(topic string) bool // nil for all
 	Interval time.Duration           // between points; 0 takes one point and returns
 	// Keep and KeepDaily change the policy that the backup has stored, unless they are nil.

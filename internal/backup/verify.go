@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/logcopy/batch"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // source is a partition of a point, as it is read from the packs.
@@ -53,7 +53,7 @@ type pack struct {
 }
 
 // readPacks reads ahead of the caller, who may use and change the bytes of a pack until the next iteration.
-func readPacks(ctx context.Context, s store.Store, backup string, ids iter.Seq[format.PackID], needs func(format.Extent) bool) iter.Seq[*pack] {
+func readPacks(ctx context.Context, s objectstore.Store, backup string, ids iter.Seq[format.PackID], needs func(format.Extent) bool) iter.Seq[*pack] {
 	const readAhead = 4
 	return func(yield func(*pack) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -89,7 +89,7 @@ func readPacks(ctx context.Context, s store.Store, backup string, ids iter.Seq[f
 }
 
 // read reads the index, and then the bytes from the first to the last extent that is needed.
-func (p *pack) read(ctx context.Context, s store.Store, backup string, needs func(format.Extent) bool) error {
+func (p *pack) read(ctx context.Context, s objectstore.Store, backup string, needs func(format.Extent) bool) error {
 	index, position, err := readIndex(ctx, s, backup, p.id)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (p *pack) read(ctx context.Context, s store.Store, backup string, needs fun
 	return err
 }
 
-func readIndex(ctx context.Context, s store.Store, backup string, id format.PackID) (_ *format.Index, end int, _ error) {
+func readIndex(ctx context.Context, s objectstore.Store, backup string, id format.PackID) (_ *format.Index, end int, _ error) {
 	header := make([]byte, 32<<10) // most indexes are smaller
 	n, err := s.ReadAt(ctx, id.Name(), header, 0)
 	if err == nil {
@@ -157,12 +157,12 @@ type Verification struct {
 type Progress func(bytes int64)
 
 // Verify reads all that a point needs, and checks every checksum. The error is for a store that cannot be read.
-func Verify(ctx context.Context, s store.Store, p *format.Point, progress Progress) (*Verification, error) {
+func Verify(ctx context.Context, s objectstore.Store, p *format.Point, progress Progress) (*Verification, error) {
 	return scan(ctx, s, p, sourcesOf(p.Topics), progress)
 }
 
 // scan is Verify for some partitions. It also finds their aborted and open transactions.
-func scan(ctx context.Context, s store.Store, p *format.Point, all sources, progress Progress) (*Verification, error) {
+func scan(ctx context.Context, s objectstore.Store, p *format.Point, all sources, progress Progress) (*Verification, error) {
 	v := &Verification{Point: p.Summary, Objects: 1}
 	for pack := range readPacks(ctx, s, p.Backup, p.Data.Packs(), all.needs) {
 		for i, e := range pack.extents {
@@ -171,7 +171,7 @@ func scan(ctx context.Context, s store.Store, p *format.Point, all sources, prog
 				pack.err = objectError(s, pack.id.Name(), fmt.Errorf("%w: %w", format.ErrDamaged, err))
 			}
 		}
-		if errors.Is(pack.err, store.ErrNotFound) || errors.Is(pack.err, format.ErrDamaged) {
+		if errors.Is(pack.err, objectstore.ErrNotFound) || errors.Is(pack.err, format.ErrDamaged) {
 			v.Damaged = append(v.Damaged, pack.err.Error())
 		} else if pack.err != nil {
 			return nil, pack.err

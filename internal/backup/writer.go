@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // ErrFenced ends a process after another has started on the same store.
@@ -25,7 +25,7 @@ var ErrFenced = errors.New("another process has taken over the backup")
 // A fenced writer can do no harm, even if it has not noticed yet. Its packs and points have its own number in their names, and no
 // head lists them. And it deletes only what its last head has no use for, which no later head can have either.
 type writer struct {
-	store store.Store
+	store objectstore.Store
 	log   *slog.Logger
 	clock env.Clock
 	nonce string
@@ -39,7 +39,7 @@ type writer struct {
 	sweeps  sweeps
 }
 
-func newWriter(s store.Store, log *slog.Logger) *writer {
+func newWriter(s objectstore.Store, log *slog.Logger) *writer {
 	return &writer{store: s, log: log, clock: env.RealClock(), nonce: rand.Text(), failing: map[string]error{}}
 }
 
@@ -130,7 +130,7 @@ func (w *writer) commit(ctx context.Context, h format.Head) error {
 func (w *writer) create(ctx context.Context, number int64, data []byte) (older []string, _ error) {
 	name := format.HeadName(number)
 	err := w.store.Create(ctx, name, data)
-	if errors.Is(err, store.ErrExists) {
+	if errors.Is(err, objectstore.ErrExists) {
 		var found format.Head
 		if err = readObject(ctx, w.store, name, &found); isAboutObject(err) || err == nil && found.Nonce != w.nonce {
 			return nil, ErrFenced

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
-func claimed(t *testing.T, s store.Store) *writer {
+func claimed(t *testing.T, s objectstore.Store) *writer {
 	t.Helper()
 	w := newWriter(s, slog.New(slog.DiscardHandler))
 	if err := w.claim(t.Context(), "cluster", nil, nil); err != nil {
@@ -29,7 +29,7 @@ func claimed(t *testing.T, s store.Store) *writer {
 func TestAWriterThatWasOvertakenCannotCommit(t *testing.T) {
 	t.Parallel()
 	for commits := range 3 { // with none, the old writer's next number is taken; with some, that head is deleted again
-		s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+		s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 		old, current := claimed(t, s), claimed(t, s)
 		for range commits {
 			if err := current.commit(t.Context(), current.head); err != nil {
@@ -48,13 +48,13 @@ func TestAWriterThatWasOvertakenCannotCommit(t *testing.T) {
 
 func TestAClaimDeletesOnlyUnlistedObjectsOfEarlierWriters(t *testing.T) {
 	t.Parallel()
-	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 	w := claimed(t, s)
 	pack := func(writer, index int64) string {
 		return format.PackID{Generation: 2, Writer: writer, Index: index}.Name()
 	}
 	kept := []string{pack(1, 0), pack(9, 0), "data/notes.txt"}
-	for _, name := range append([]string{pack(1, 1), pack(1, 2) + store.TempSuffix}, kept...) {
+	for _, name := range append([]string{pack(1, 1), pack(1, 2) + objectstore.TempSuffix}, kept...) {
 		if err := s.Put(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestExpiryKeepsTheLatestPointAndWhatKeptPointsNeed(t *testing.T) {
 
 func TestAnObjectOfALaterFormatIsRefusedAndNotTakenForDamaged(t *testing.T) {
 	t.Parallel()
-	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 	data, _ := format.Encode(map[string]any{"format": format.Version + 1, "points": "changed"})
 	if err := s.Put(t.Context(), format.HeadName(1), data); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestAnObjectOfALaterFormatIsRefusedAndNotTakenForDamaged(t *testing.T) {
 
 func TestOnlyTheCurrentWritersPolicyExpiresPoints(t *testing.T) {
 	t.Parallel()
-	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 	old := newWriter(s, nil)
 	if err := old.claim(t.Context(), "cluster", new(90*24*time.Hour), nil); err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestOnlyTheCurrentWritersPolicyExpiresPoints(t *testing.T) {
 
 func TestAWriterNoticesThatItsStoreWasDeleted(t *testing.T) {
 	t.Parallel()
-	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 	w := claimed(t, s)
 	if err := errors.Join(s.FS.RemoveAll("/b"), w.commit(t.Context(), w.head)); err == nil || !strings.Contains(err.Error(), "was deleted or moved") {
 		t.Errorf("got %v", err)
@@ -146,14 +146,14 @@ func TestAWriterNoticesThatItsStoreWasDeleted(t *testing.T) {
 }
 
 // lockedStore takes no new head.
-type lockedStore struct{ store.Dir }
+type lockedStore struct{ objectstore.Dir }
 
 func (lockedStore) Create(context.Context, string, []byte) error { return errors.New("locked") }
 
 func TestAClaimThatFailsExpiresNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+		s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 		w := claimed(t, s)
 		h, yesterday := w.head, time.Now().Add(-24*time.Hour)
 		h.Points = []format.Summary{{Number: 1, Writer: 1, Time: yesterday}, {Number: 2, Writer: 1, Time: yesterday}}
@@ -171,7 +171,7 @@ func TestAClaimThatFailsExpiresNothing(t *testing.T) {
 
 // stubbornStore keeps the objects that refuses selects, and fails the deletion, as S3 does for single keys.
 type stubbornStore struct {
-	store.Dir
+	objectstore.Dir
 	refuses func(name string) bool
 }
 
@@ -197,7 +197,7 @@ func copyInto(t *testing.T, w *writer, generation, packs int64) {
 	}
 }
 
-func wantObjects(t *testing.T, s store.Store, dir string, want ...string) {
+func wantObjects(t *testing.T, s objectstore.Store, dir string, want ...string) {
 	t.Helper()
 	if left, err := s.List(t.Context(), dir); !slices.Equal(left, want) {
 		t.Errorf("%d objects are left, first %v; want %v: %v", len(left), left[:min(5, len(left))], want, err)
@@ -206,7 +206,7 @@ func wantObjects(t *testing.T, s store.Store, dir string, want ...string) {
 
 func TestADirectoryDeletesWhatItCan(t *testing.T) {
 	t.Parallel()
-	s := store.Dir{FS: env.RealFS(), Path: t.TempDir()}
+	s := objectstore.Dir{FS: env.RealFS(), Path: t.TempDir()}
 	if err := errors.Join(s.Put(t.Context(), "data/a/full"), s.Put(t.Context(), "data/b")); err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestAFailedDeletionIsReportedAndRetriedAndSparesNothingElse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		stuck, current := format.PackID{Generation: 2, Writer: 1}.Name(), format.PackID{Generation: 3, Writer: 1}.Name()
-		s := &stubbornStore{store.Dir{FS: env.NewMemFS(), Path: "/b"}, func(name string) bool { return name == stuck }}
+		s := &stubbornStore{objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}, func(name string) bool { return name == stuck }}
 		w := claimed(t, s)
 		copyInto(t, w, 2, 1100) // more than one request deletes
 		copyInto(t, w, 3, 1)
@@ -241,7 +241,7 @@ func TestAFailedDeletionIsReportedAndRetriedAndSparesNothingElse(t *testing.T) {
 func TestObjectsThatNoHeadHasListedAreDeletedWhileTheWriterRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+		s := objectstore.Dir{FS: env.NewMemFS(), Path: "/b"}
 		claimed(t, s)
 		w := claimed(t, s)
 		copyInto(t, w, 3, 1)

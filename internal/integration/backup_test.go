@@ -21,10 +21,10 @@ import (
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/objectstore"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 	"github.com/weirstream/weir/internal/telemetry/metric"
@@ -32,22 +32,22 @@ import (
 
 var recordBackup = flag.String("record-backup", "", "write the backup of a new format to this directory")
 
-func memStore() (*env.MemFS, store.Dir) {
+func memStore() (*env.MemFS, objectstore.Dir) {
 	fs := env.NewMemFS()
-	return fs, store.Dir{FS: fs, Path: "/backup"}
+	return fs, objectstore.Dir{FS: fs, Path: "/backup"}
 }
 
-func (s *mirrorSite) backupOptions(to store.Store) backup.Options {
+func (s *mirrorSite) backupOptions(to objectstore.Store) backup.Options {
 	return backup.Options{Cluster: s.Cluster, Store: to}
 }
 
-func (s *mirrorSite) backUp(to store.Store) {
+func (s *mirrorSite) backUp(to objectstore.Store) {
 	s.t.Helper()
 	s.must(backup.NewRunner(s.backupOptions(to)).Run(s.t.Context()))
 }
 
 // keepBackingUp takes a point every 50 ms, and counts them.
-func (s *mirrorSite) keepBackingUp(to store.Store) (r *backup.Runner, points *atomic.Int64, done <-chan error) {
+func (s *mirrorSite) keepBackingUp(to objectstore.Store) (r *backup.Runner, points *atomic.Int64, done <-chan error) {
 	o, result := s.backupOptions(to), make(chan error, 1)
 	points = new(atomic.Int64)
 	o.Interval, o.OnPoint = 50*time.Millisecond, func(*format.Point) { points.Add(1) }
@@ -64,7 +64,7 @@ func awaitPoints(t *testing.T, points *atomic.Int64, more int64) {
 	awaitMirror(t, "points", func() bool { return points.Load() >= want })
 }
 
-func (s *mirrorSite) restore(ctx context.Context, from store.Store, o backup.RestoreOptions, progress func(backup.Stage)) (backup.Result, error) {
+func (s *mirrorSite) restore(ctx context.Context, from objectstore.Store, o backup.RestoreOptions, progress func(backup.Stage)) (backup.Result, error) {
 	if o.Selects == nil {
 		o.Whole, o.Selects = true, func(string) bool { return true }
 	}
@@ -85,7 +85,7 @@ func (s *mirrorSite) restore(ctx context.Context, from store.Store, o backup.Res
 }
 
 // verifyAll returns the numbers of the points, and the damage of the first that has any.
-func verifyAll(ctx context.Context, s store.Store) (numbers []int64, _ error) {
+func verifyAll(ctx context.Context, s objectstore.Store) (numbers []int64, _ error) {
 	c, err := backup.ReadCatalog(ctx, s)
 	if errors.Is(err, backup.ErrNoBackup) {
 		return nil, nil
@@ -143,7 +143,7 @@ func TestBackupPointHasACommittedTransactionBehindAnOpenOne(t *testing.T) {
 	source, early, late := newMirrorSite(t, nil), newMirrorSite(t, nil), newMirrorSite(t, nil)
 	_, s := memStore()
 	if *recordBackup != "" {
-		s = store.Dir{FS: env.RealFS(), Path: *recordBackup}
+		s = objectstore.Dir{FS: env.RealFS(), Path: *recordBackup}
 	}
 	open := fillForBackup(source)
 	source.backUp(s)
@@ -170,7 +170,7 @@ func TestBackupPointHasACommittedTransactionBehindAnOpenOne(t *testing.T) {
 func TestBackupOfFormat1IsRestored(t *testing.T) {
 	t.Parallel()
 	target := newMirrorSite(t, nil)
-	_, err := target.restore(t.Context(), store.Dir{FS: env.RealFS(), Path: "testdata/backup-format-1"}, backup.RestoreOptions{Choice: backup.Choice{Number: 2}}, nil)
+	_, err := target.restore(t.Context(), objectstore.Dir{FS: env.RealFS(), Path: "testdata/backup-format-1"}, backup.RestoreOptions{Choice: backup.Choice{Number: 2}}, nil)
 	target.must(err)
 	checkRestored(target)
 }
@@ -189,7 +189,7 @@ func TestBackupLosesNoFinishedPointInAPowerFailure(t *testing.T) {
 				break
 			}
 			after, _ := fs.Crash(policy, uint64(op.Index))
-			numbers, err := verifyAll(t.Context(), store.Dir{FS: after, Path: s.Path})
+			numbers, err := verifyAll(t.Context(), objectstore.Dir{FS: after, Path: s.Path})
 			if crashes.Add(1); err != nil || want > 0 && (len(numbers) == 0 || slices.Max(numbers) < want) {
 				t.Errorf("policy %v before %+v: points %v, want %d or later: %v", policy, op, numbers, want, err)
 			}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/backup"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // keepPoints is the policy of the recorded backup, under which no point expires.
@@ -26,7 +26,7 @@ func TestDataOfABackup(t *testing.T) {
 	t.Parallel()
 	eachArchive(t, "backup", func(t *testing.T, _, dir string) {
 		t.Parallel()
-		source, packs := open(t, dir), store.Dir{FS: env.RealFS(), Path: filepath.Join(dir, "backup")}
+		source, packs := open(t, dir), objectstore.Dir{FS: env.RealFS(), Path: filepath.Join(dir, "backup")}
 		source.send("ledger", 0, "key", "new")
 		source.setAudited(11)
 		source.takePoint(backup.Options{Store: packs})
@@ -70,7 +70,7 @@ func TestDataOfABackup(t *testing.T) {
 func recordBackup(t *testing.T, _, dir string) {
 	t.Chdir(dir) // the status in the cluster has the path of the backup
 	w, ctx := open(t, dir), t.Context()
-	options := backup.Options{Store: store.Dir{FS: env.RealFS(), Path: "backup"}, Keep: new(keepPoints)}
+	options := backup.Options{Store: objectstore.Dir{FS: env.RealFS(), Path: "backup"}, Keep: new(keepPoints)}
 	_, err := w.adm.CreateTopic(ctx, 1, -1, map[string]*string{"max.message.bytes": new("123456")}, "ledger")
 	w.check(err)
 	w.createTopic("scratch", 1)

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/backup"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/objectstore"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -107,7 +107,7 @@ func (t *trial) run(ctx context.Context) (*Report, error) {
 // points returns a function that reads the point at the start, if that is a state, and then the one at the end.
 func (t *trial) points(ctx context.Context) (func(isEnd bool) (*production.Point, error), error) {
 	if t.Backup != "" {
-		catalog, err := backup.ReadCatalog(ctx, store.Dir{FS: t.fs, Path: t.Backup})
+		catalog, err := backup.ReadCatalog(ctx, objectstore.Dir{FS: t.fs, Path: t.Backup})
 		return func(isEnd bool) (*production.Point, error) {
 			if isEnd {
 				return production.InBackup(ctx, catalog, backup.Choice(t.To))

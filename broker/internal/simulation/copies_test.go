@@ -18,10 +18,10 @@ import (
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/mirror"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // copiedTopics are mirrored and backed up.
@@ -37,7 +37,7 @@ type copies struct {
 	*load
 	runners clientGroup
 	target  *site // of the mirror
-	store   store.Dir
+	store   objectstore.Dir
 	moved   []int64 // the offsets of the movers on the target; nil unless they have moved
 }
 
@@ -75,7 +75,7 @@ func (l *load) sourceCluster() kafka.Cluster {
 }
 
 func (l *load) startCopies() *copies {
-	c := &copies{load: l, target: l.newSite("mirrored"), store: store.Dir{FS: env.NewMemFS(), Path: "/backup"}}
+	c := &copies{load: l, target: l.newSite("mirrored"), store: objectstore.Dir{FS: env.NewMemFS(), Path: "/backup"}}
 	c.runners.ctx, c.runners.stop = context.WithCancel(l.ctx) //nolint:fatcontext // it is set once
 	m := mirrorstate.Mirror{Name: mirrorName, Source: seedNames, Topics: copiedTopics, Groups: []string{copiers, movers}}
 	if l.w.ca != nil {

@@ -36,6 +36,15 @@ type DirReport struct {
 	Full             bool     `json:"disk_full,omitempty"`         // the broker rejects producers for lack of space
 	LateTransactions []string `json:"late_transactions,omitempty"` // the partitions that it leads, and on which a transaction hangs
 	ClockSkewMs      int64    `json:"clock_skew_ms,omitempty"`     // how far its clock is ahead of the others, if that is beyond its limit
+
+	Remote *RemoteReport `json:"remote_storage,omitempty"` // nil if it leads no partition with tiered storage
+}
+
+// RemoteReport is the state of tiered storage for the partitions that a broker leads.
+type RemoteReport struct {
+	LagBytes int64    `json:"copy_lag_bytes"`     // closed segments that are due, and not uploaded yet
+	LagMs    int64    `json:"copy_lag_ms"`        // for how long the oldest of them has been due
+	Problems []string `json:"problems,omitempty"` // failing uploads, and missing or damaged objects, each with its partition
 }
 
 // Add lists an entry, or only counts it when the list is full.

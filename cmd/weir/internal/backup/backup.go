@@ -19,9 +19,9 @@ import (
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
-	"github.com/weirstream/weir/internal/backup/store/s3store"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
+	"github.com/weirstream/weir/internal/objectstore/s3store"
 )
 
 // Command returns weir backup.
@@ -34,7 +34,7 @@ func Command(c *cli.CLI) *cobra.Command {
 const locationHelp = "LOCATION is a directory, or s3://BUCKET/PREFIX."
 
 // withStore makes cmd a command whose argument is the location of a backup.
-func withStore(cmd *cobra.Command, run func(ctx context.Context, s store.Store) error) *cobra.Command {
+func withStore(cmd *cobra.Command, run func(ctx context.Context, s objectstore.Store) error) *cobra.Command {
 	var o s3store.Options
 	cmd.Flags().StringVar(&o.Endpoint, "s3-endpoint", "", "URL of an S3 store other than Amazon's; or set AWS_ENDPOINT_URL")
 	cmd.Flags().StringVar(&o.Region, "s3-region", "", "region of the bucket; or set AWS_REGION")
@@ -49,7 +49,7 @@ func withStore(cmd *cobra.Command, run func(ctx context.Context, s store.Store) 
 	return cmd
 }
 
-func openStore(location string, o s3store.Options) (store.Store, error) {
+func openStore(location string, o s3store.Options) (objectstore.Store, error) {
 	switch {
 	case strings.HasPrefix(location, "s3://"):
 		o.URL, o.Region = location, cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
@@ -59,7 +59,7 @@ func openStore(location string, o s3store.Options) (store.Store, error) {
 		return nil, fmt.Errorf("%q: %s The S3 flags are only for the latter", location, locationHelp)
 	}
 	path, err := filepath.Abs(location)
-	return store.Dir{FS: env.RealFS(), Path: path}, err
+	return objectstore.Dir{FS: env.RealFS(), Path: path}, err
 }
 
 // selection is the flags that select topics.
@@ -104,7 +104,7 @@ func (f *choice) parse() (backup.Choice, error) {
 	return backup.Choice{Number: f.number, At: at}, nil
 }
 
-func readCatalog(ctx context.Context, c *cli.CLI, s store.Store) (*backup.Catalog, error) {
+func readCatalog(ctx context.Context, c *cli.CLI, s objectstore.Store) (*backup.Catalog, error) {
 	catalog, err := backup.ReadCatalog(ctx, s)
 	if err == nil && catalog.Warning != "" {
 		c.Noticef("warning: %s\n", cli.Escape(catalog.Warning))
@@ -147,7 +147,7 @@ type listing struct {
 func listCommand(c *cli.CLI) *cobra.Command {
 	return withStore(&cobra.Command{
 		Use: "list LOCATION", Short: "List the restore points of a backup", Long: locationHelp + " No cluster is needed.",
-	}, func(ctx context.Context, s store.Store) error {
+	}, func(ctx context.Context, s objectstore.Store) error {
 		catalog, err := readCatalog(ctx, c, s)
 		if err != nil {
 			return err
@@ -178,7 +178,7 @@ func verifyCommand(c *cli.CLI) *cobra.Command {
 	cmd := withStore(&cobra.Command{
 		Use: "verify LOCATION", Short: "Read a restore point, and check every checksum",
 		Long: locationHelp + " No cluster is needed. The default is the latest point.",
-	}, func(ctx context.Context, s store.Store) error {
+	}, func(ctx context.Context, s objectstore.Store) error {
 		chosen, err := f.parse()
 		if err != nil {
 			return err
@@ -203,7 +203,7 @@ func verifyCommand(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-func verify(ctx context.Context, c *cli.CLI, s store.Store, catalog *backup.Catalog, chosen backup.Choice) (*backup.Verification, error) {
+func verify(ctx context.Context, c *cli.CLI, s objectstore.Store, catalog *backup.Catalog, chosen backup.Choice) (*backup.Verification, error) {
 	at, err := catalog.Find(chosen)
 	if err != nil {
 		return nil, err

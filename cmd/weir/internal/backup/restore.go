@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/backup"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 type restoreFlags struct {
@@ -34,7 +34,7 @@ func restoreCommand(c *cli.CLI) *cobra.Command {
 			"overwrites a topic that has records. After an interruption, repeat it.",
 		Example: "  weir backup restore /mnt/backup --at 2026-01-02T15:04Z\n  weir backup restore /mnt/backup --topics orders\n" +
 			"  weir backup restore s3://backups/main --at -2h --rename orders=orders-before",
-	}, func(ctx context.Context, s store.Store) error {
+	}, func(ctx context.Context, s objectstore.Store) error {
 		o, err := f.options()
 		if err != nil {
 			return err
@@ -74,7 +74,7 @@ func (f *restoreFlags) options() (o backup.RestoreOptions, err error) {
 	return o, cmp.Or(configErr, matchErr, err)
 }
 
-func (f *restoreFlags) restore(ctx context.Context, c *cli.CLI, s store.Store, o backup.RestoreOptions) error {
+func (f *restoreFlags) restore(ctx context.Context, c *cli.CLI, s objectstore.Store, o backup.RestoreOptions) error {
 	catalog, err := backup.ReadCatalog(ctx, s)
 	if err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/format"
-	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/config/units"
+	"github.com/weirstream/weir/internal/objectstore"
 	"github.com/weirstream/weir/internal/telemetry"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
@@ -40,7 +40,7 @@ func runCommand(c *cli.CLI) *cobra.Command {
 			"files, and continues where the backup has stopped. If it is started twice on one location, the older process exits.",
 		Example: "  weir backup run /mnt/backup\n  weir backup run s3://backups/main --keep 2d --keep-daily 90d\n  weir backup run backup --once",
 	}
-	withStore(cmd, func(ctx context.Context, s store.Store) error {
+	withStore(cmd, func(ctx context.Context, s objectstore.Store) error {
 		o, err := f.options(c, s)
 		if err = cmp.Or(err, c.Ping(ctx)); err != nil {
 			return err
@@ -62,7 +62,7 @@ func runCommand(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-func (f *runFlags) options(c *cli.CLI, s store.Store) (o backup.Options, err error) {
+func (f *runFlags) options(c *cli.CLI, s objectstore.Store) (o backup.Options, err error) {
 	o = backup.Options{Store: s, NoHold: f.noHold, Full: f.full}
 	var errs []error
 	duration := func(flag, text string) time.Duration {

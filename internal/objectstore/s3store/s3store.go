@@ -22,17 +22,13 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/weirstream/weir/internal/backup/store"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // Options say where a bucket is.
-type Options struct {
-	URL      string // s3://BUCKET/PREFIX
-	Endpoint string // the URL of a store other than Amazon's
-	Region   string
-}
+type Options = objectstore.Location
 
-// Store implements [store.Store].
+// Store implements [objectstore.Store].
 type Store struct {
 	client         *minio.Core
 	transport      *http.Transport
@@ -71,10 +67,10 @@ func New(o Options) (*Store, error) {
 	return s, err
 }
 
-// String implements [store.Store].
+// String implements [objectstore.Store].
 func (s *Store) String() string { return "s3://" + s.bucket + "/" + strings.TrimSuffix(s.prefix, "/") }
 
-// Put implements [store.Store].
+// Put implements [objectstore.Store].
 func (s *Store) Put(ctx context.Context, name string, parts ...[]byte) error {
 	return s.put(ctx, name, parts, minio.PutObjectOptions{})
 }
@@ -96,13 +92,13 @@ func (s *Store) put(ctx context.Context, name string, parts [][]byte, o minio.Pu
 	return explain(err)
 }
 
-// Create implements [store.Store]. The first call also checks that the store enforces the condition, since some ignore it.
+// Create implements [objectstore.Store]. The first call also checks that the store enforces the condition, since some ignore it.
 func (s *Store) Create(ctx context.Context, name string, data []byte) error {
 	var o minio.PutObjectOptions
 	o.SetMatchETagExcept("*")
 	for attempt := 0; !s.probed.Load(); attempt++ {
 		switch err := s.put(ctx, "lock", nil, o); {
-		case errors.Is(err, store.ErrExists):
+		case errors.Is(err, objectstore.ErrExists):
 			s.probed.Store(true)
 		case err != nil:
 			return err
@@ -113,7 +109,7 @@ func (s *Store) Create(ctx context.Context, name string, data []byte) error {
 	return s.put(ctx, name, [][]byte{data}, o)
 }
 
-// Get implements [store.Store].
+// Get implements [objectstore.Store].
 func (s *Store) Get(ctx context.Context, name string) (data []byte, _ error) {
 	err := s.get(ctx, name, minio.GetObjectOptions{}, func(body io.Reader, _ int64) (err error) {
 		data, err = io.ReadAll(body)
@@ -122,7 +118,7 @@ func (s *Store) Get(ctx context.Context, name string) (data []byte, _ error) {
 	return data, err
 }
 
-// ReadAt implements [store.Store].
+// ReadAt implements [objectstore.Store].
 func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, position int64) (n int, _ error) {
 	var o minio.GetObjectOptions
 	if len(buf) == 0 {
@@ -153,10 +149,37 @@ func (s *Store) get(ctx context.Context, name string, o minio.GetObjectOptions, 
 	return errors.Join(read(body, info.Size), body.Close())
 }
 
-// List implements [store.Store].
+// List implements [objectstore.Store].
 func (s *Store) List(ctx context.Context, dir string) ([]string, error) {
 	found, err := s.list(ctx, dir)
 	return slices.Sorted(maps.Keys(found)), err
+}
+
+// Walk implements [objectstore.Store]. It has no timeout of its own, because the number of requests is not bounded.
+func (s *Store) Walk(ctx context.Context, dir string, visit func(name string)) error {
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + dir + "/", Recursive: true}) {
+		if o.Err != nil {
+			return explain(o.Err)
+		}
+		visit(strings.TrimPrefix(o.Key, s.prefix))
+	}
+	return ctx.Err()
+}
+
+// Dirs implements [objectstore.Store].
+func (s *Store) Dirs(ctx context.Context, dir string) (names []string, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	prefix := s.prefix + dir + "/"
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix}) {
+		if o.Err != nil {
+			return nil, explain(o.Err)
+		}
+		if name, ok := strings.CutSuffix(strings.TrimPrefix(o.Key, prefix), "/"); ok && name != "" {
+			names = append(names, name)
+		}
+	}
+	return names, ctx.Err()
 }
 
 // entry is what a listing says about an object.
@@ -178,7 +201,7 @@ func (s *Store) list(ctx context.Context, dir string) (map[string]entry, error) 
 	return found, ctx.Err()
 }
 
-// Check implements [store.Store]. An archived object counts as such even while it has a restored copy, because that expires.
+// Check implements [objectstore.Store]. An archived object counts as such even while it has a restored copy, because that expires.
 func (s *Store) Check(ctx context.Context, dir string, names []string) (unreadable string, _ error) {
 	const minTieredBytes = 128 << 10 // Intelligent-Tiering never moves a smaller object
 	found, err := s.list(ctx, dir)
@@ -189,7 +212,7 @@ func (s *Store) Check(ctx context.Context, dir string, names []string) (unreadab
 	for _, name := range names {
 		switch e, ok := found[name]; {
 		case !ok:
-			return name, store.ErrNotFound
+			return name, objectstore.ErrNotFound
 		case e.class == "GLACIER" || e.class == "DEEP_ARCHIVE": // GLACIER_IR is read like any other
 			return name, archivedError("storage class " + e.class)
 		case e.class == "INTELLIGENT_TIERING" && e.size >= minTieredBytes:
@@ -220,10 +243,10 @@ func (s *Store) checkTiers(ctx context.Context, names []string) (unreadable stri
 
 func archivedError(detail string) error {
 	return fmt.Errorf("%w (%s); to read it, first restore the backup's archived objects in S3, as with aws s3api restore-object, and wait until "+
-		"that has finished; exclude the backup from rules that archive objects", store.ErrArchived, detail)
+		"that has finished; exclude the backup from rules that archive objects", objectstore.ErrArchived, detail)
 }
 
-// Delete implements [store.Store].
+// Delete implements [objectstore.Store].
 func (s *Store) Delete(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -235,7 +258,7 @@ func (s *Store) Delete(ctx context.Context, names ...string) error {
 		return explain(err)
 	}
 	for r := range results { // leaving the loop would end the deletion
-		if failed := explain(r.Err); err == nil && !errors.Is(failed, store.ErrNotFound) {
+		if failed := explain(r.Err); err == nil && !errors.Is(failed, objectstore.ErrNotFound) {
 			err = failed
 		}
 	}
@@ -247,9 +270,9 @@ func explain(err error) error {
 	case err == nil:
 		return nil
 	case r.Code == minio.NoSuchKey:
-		return store.ErrNotFound
+		return objectstore.ErrNotFound
 	case r.Code == minio.PreconditionFailed:
-		return store.ErrExists
+		return objectstore.ErrExists
 	case r.Code == minio.InvalidObjectState:
 		return archivedError(r.Code)
 	case r.Code == minio.NoSuchBucket:

@@ -1,4 +1,4 @@
-package store
+package objectstore
 
 import (
 	"bufio"
@@ -137,6 +137,29 @@ func (d Dir) List(ctx context.Context, dir string) (names []string, _ error) {
 		names = append(names, found...)
 	}
 	slices.Sort(names)
+	return names, err
+}
+
+// Walk implements [Store].
+func (d Dir) Walk(ctx context.Context, dir string, visit func(name string)) error {
+	names, err := d.List(ctx, dir)
+	for _, name := range names {
+		visit(name)
+	}
+	return err
+}
+
+// Dirs implements [Store].
+func (d Dir) Dirs(_ context.Context, dir string) (names []string, _ error) {
+	entries, err := d.FS.ReadDir(d.file(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if e.IsDir() {
+			names = append(names, e.Name())
+		}
+	}
 	return names, err
 }
 

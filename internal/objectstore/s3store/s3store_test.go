@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/backup/store"
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // object is an object of a mock bucket. tier is its archive tier in the class INTELLIGENT_TIERING.
@@ -52,7 +52,7 @@ func mockStore(t *testing.T, objects map[string]object) *Store {
 
 func TestAnArchivedObjectIsNotBlamedOnTheKeys(t *testing.T) {
 	_, err := mockStore(t, nil).Get(t.Context(), "data/a")
-	if !errors.Is(err, store.ErrArchived) || !strings.Contains(err.Error(), "restore-object") || strings.Contains(err.Error(), "AWS_ACCESS_KEY_ID") {
+	if !errors.Is(err, objectstore.ErrArchived) || !strings.Contains(err.Error(), "restore-object") || strings.Contains(err.Error(), "AWS_ACCESS_KEY_ID") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -71,7 +71,7 @@ func TestCheckFindsObjectsThatAreListedButCannotBeRead(t *testing.T) {
 	if name, err := s.Check(t.Context(), "data", readable); err != nil {
 		t.Errorf("%s: %v", name, err)
 	}
-	for bad, want := range map[string]error{"data/glacier": store.ErrArchived, "data/deep": store.ErrArchived, "data/cold": store.ErrArchived, "data/gone": store.ErrNotFound} {
+	for bad, want := range map[string]error{"data/glacier": objectstore.ErrArchived, "data/deep": objectstore.ErrArchived, "data/cold": objectstore.ErrArchived, "data/gone": objectstore.ErrNotFound} {
 		if name, err := s.Check(t.Context(), "data", append(readable, bad)); name != bad || !errors.Is(err, want) {
 			t.Errorf("with %s: %s: %v", bad, name, err)
 		}

@@ -1,6 +1,6 @@
-// Package store is where a backup keeps its objects: an interface, and its implementation for a directory. Package s3store has the
-// one for S3.
-package store
+// Package objectstore is where backups and tiered storage keep their objects: an interface, and its implementation for a directory.
+// Package s3store has the one for S3.
+package objectstore
 
 import (
 	"context"
@@ -14,6 +14,13 @@ var (
 	ErrArchived = errors.New("it is archived")
 )
 
+// Location says where a bucket is.
+type Location struct {
+	URL      string // s3://BUCKET/PREFIX
+	Endpoint string // the URL of a store other than Amazon's
+	Region   string
+}
+
 // Store holds immutable objects. Their names have slashes, as paths do. It is safe for concurrent use.
 type Store interface {
 	// Put writes the concatenation of parts. The object is durable when Put returns nil, and is never visible in part.
@@ -26,6 +33,10 @@ type Store interface {
 	ReadAt(ctx context.Context, name string, buf []byte, position int64) (int, error)
 	// List returns the sorted names of the objects below a directory, at any depth.
 	List(ctx context.Context, dir string) ([]string, error)
+	// Walk calls visit for each object that List would return, in any order, and without holding all names in memory.
+	Walk(ctx context.Context, dir string, visit func(name string)) error
+	// Dirs returns the base names of the directories directly below one. Some may have no objects.
+	Dirs(ctx context.Context, dir string) ([]string, error)
 	// Check looks whether objects of a directory can be read now, without reading them. If one cannot, it returns its name with
 	// ErrNotFound or ErrArchived. Any other error is the store's.
 	Check(ctx context.Context, dir string, names []string) (unreadable string, _ error)
