@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -41,7 +40,7 @@ type snapshot struct {
 	progress map[string]progress // by group
 	problems problems
 
-	sizes       map[string]int64
+	sizes       inspect.Sizes
 	sizesExpire time.Time
 
 	createdByApps map[incarnation]bool // of the topics that are named like an app's
@@ -95,8 +94,9 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		s.ends[name] = endsOf(logs[name], previous.ends[name], s.at)
 		row.Rate, row.Groups = s.ends[name].slope(topicWindow), readers[name]
 		// Sizes are older than offsets. A topic that was empty then and has records now has an unknown size.
-		if size, ok := s.sizes[name]; ok && (size > 0 || row.Records == 0) {
-			row.Bytes = &size
+		local, remote := s.sizes.Total(name)
+		if s.sizes[name] != nil && (local > 0 || row.Records == 0 || remote != nil && *remote > 0) {
+			row.Bytes, row.RemoteBytes = &local, remote
 		}
 		s.topics, items = append(s.topics, row), items+row.Partitions
 	}
@@ -128,18 +128,14 @@ func (s *snapshot) readSizes(ctx context.Context, cl *kgo.Client, previous *snap
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	dirs, err := kadm.NewClient(cl).DescribeAllLogDirs(ctx, nil)
-	s.sizes, s.sizesExpire = map[string]int64{}, s.at.Add(SizesLifetime)
+	var partitions []inspect.Partition
+	for _, l := range s.logs {
+		partitions = append(partitions, l.Partitions...)
+	}
+	sizes, err := inspect.ReadSizes(ctx, cl, partitions)
+	s.sizes, s.sizesExpire = sizes, s.at.Add(SizesLifetime)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		s.sizesExpire = s.at.Add(noSizesLifetime)
-	}
-	for _, broker := range dirs {
-		broker.EachPartition(func(p kadm.DescribedLogDirPartition) {
-			l := s.logs[p.Topic]
-			if l != nil && int(p.Partition) < len(l.Partitions) && l.Partitions[p.Partition].Leader == p.Broker && !p.IsFuture {
-				s.sizes[p.Topic] += p.Size
-			}
-		})
 	}
 }
 

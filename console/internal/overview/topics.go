@@ -104,6 +104,8 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 	}
 	listed := snap.topic(name)
 	t.Rate, t.Bytes, t.Groups, t.Owner = listed.Rate, listed.Bytes, listed.Groups, a.readOwners(r, s, snap)[name]
+	t.RemoteBytes = listed.RemoteBytes
+	snap.sizes.SetTiers(t.Details)
 	for i := range snap.groups {
 		if g := &snap.groups[i]; slices.Contains(g.Topics, name) && len(t.Readers) < maxLimit {
 			t.Readers = append(t.Readers, Reader{g.Name, g.State, snap.progress[g.Name].input(name).lag})

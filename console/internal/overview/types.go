@@ -55,6 +55,8 @@ type TopicRow struct {
 	Groups          int      `json:"groups"`           // that read it
 	UnderReplicated int      `json:"under_replicated"` // partitions
 	Offline         int      `json:"offline"`          // partitions
+	// RemoteBytes is the size in tiered storage, if the topic has that. Segments that are still on disk count in Bytes too.
+	RemoteBytes *int64 `json:"remote_bytes,omitempty"`
 }
 
 // Topic is the response to GET api/topics/{name}. DELETE deletes the topic; the schema registry's needs force=true.

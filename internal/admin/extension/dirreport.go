@@ -57,11 +57,11 @@ func (r *DirReport) Add(e DirEntry) {
 }
 
 // RequestDirReports makes req ask for reports.
-func RequestDirReports(req *kmsg.DescribeLogDirsRequest) { Attach(&req.UnknownTags, struct{}{}) }
+func RequestDirReports(req *kmsg.DescribeLogDirsRequest) { Attach(&req.UnknownTags, dirQuery{}) }
 
 // DirReportsRequested reports whether req asks for reports.
 func DirReportsRequested(req *kmsg.DescribeLogDirsRequest) bool {
-	return Has(&req.UnknownTags)
+	return Has(&req.UnknownTags) && !RemoteLogsRequested(req)
 }
 
 // AttachDirReport puts a report into a directory of the response.

@@ -30,3 +30,15 @@ func TestAMissingReportIsEmptyAndAMalformedOneAnError(t *testing.T) {
 		t.Error("a malformed report was accepted")
 	}
 }
+
+func TestARequestForRemoteLogsCausesNoScan(t *testing.T) {
+	t.Parallel()
+	var plain, reports, remote kmsg.DescribeLogDirsRequest
+	RequestDirReports(&reports)
+	RequestRemoteLogs(&remote)
+	for _, req := range []*kmsg.DescribeLogDirsRequest{&plain, &reports, &remote} {
+		if DirReportsRequested(req) != (req == &reports) || RemoteLogsRequested(req) != (req == &remote) {
+			t.Errorf("%v: reports %t, remote logs %t", req.UnknownTags, DirReportsRequested(req), RemoteLogsRequested(req))
+		}
+	}
+}

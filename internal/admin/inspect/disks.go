@@ -55,12 +55,7 @@ func (s *Status) checkDisks(ctx context.Context, client *kgo.Client) {
 	dirs, errs := queryAll(ctx, s.Brokers, func(ctx context.Context, node int32) ([]kmsg.DescribeLogDirsResponseDir, error) {
 		req := kmsg.NewPtrDescribeLogDirsRequest()
 		extension.RequestDirReports(req)
-		resp, err := client.Broker(int(node)).RetriableRequest(ctx, req)
-		described, ok := resp.(*kmsg.DescribeLogDirsResponse)
-		if err != nil || !ok {
-			return nil, err
-		}
-		return described.Dirs, kerr.ErrorForCode(described.ErrorCode)
+		return describeDirs(ctx, client, node, req)
 	})
 	for i := range s.Brokers {
 		if errs[i] != nil {
@@ -100,6 +95,7 @@ func (s *Status) checkDisk(b *Broker, d *kmsg.DescribeLogDirsResponseDir) {
 		s.fail(fmt.Sprintf("the disk of broker %d has failed: %v", b.Node, err), keep)
 	}
 	s.checkReport(b)
+	s.checkRemoteStorage(b)
 	s.checkStrays(b)
 	if d.TotalBytes <= 0 {
 		return
@@ -132,6 +128,26 @@ func (s *Status) checkReport(b *Broker) {
 		}
 		s.fail(fmt.Sprintf("the clock of broker %d is %v %s the other brokers, so it deletes nothing by time", b.Node, skew.Abs(), direction),
 			"synchronize the clocks of all brokers, as with NTP")
+	}
+}
+
+// maxUploadLag is how long a segment may wait for its upload before that is a finding. The alert rule UploadsLag has the same limit.
+const maxUploadLag = 15 * time.Minute
+
+// checkRemoteStorage reports what is wrong with tiered storage. None of it fails the check: rolling restarts wait for that, and
+// one may be needed to correct the store's address or credentials.
+func (s *Status) checkRemoteStorage(b *Broker) {
+	if b.Remote == nil {
+		return
+	}
+	if lag := time.Duration(b.Remote.LagMs) * time.Millisecond; lag > maxUploadLag {
+		s.warn(fmt.Sprintf("the uploads of broker %d to tiered storage are %v behind, with %d MiB waiting", b.Node, lag.Round(time.Second), b.Remote.LagBytes>>20),
+			"its disk fills up until they continue: check the store, the broker's log and remote.log.manager.copy.max.bytes.per.second")
+	}
+	for _, problem := range b.Remote.Problems {
+		s.warn(fmt.Sprintf("tiered storage fails on broker %d: %s", b.Node, problem),
+			"check that the broker can reach the store and has its permissions; if an object is missing or damaged, restore it, "+
+				"or give up its records with kafka-delete-records")
 	}
 }
 

@@ -39,7 +39,7 @@ func DescribeLogs(ctx context.Context, client *kgo.Client, topics []string) (Log
 		}
 		l := &Log{ID: t.TopicID, Internal: t.IsInternal, Partitions: make([]Partition, len(t.Partitions))}
 		for j, p := range t.Partitions {
-			l.Partitions[j] = Partition{*t.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, append([]int32{}, p.ISR...), -1, -1}
+			l.Partitions[j] = Partition{*t.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, append([]int32{}, p.ISR...), -1, -1, nil}
 		}
 		slices.SortFunc(l.Partitions, func(a, b Partition) int { return cmp.Compare(a.Partition, b.Partition) })
 		logs[*t.Topic] = l

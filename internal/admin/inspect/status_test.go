@@ -88,6 +88,26 @@ func TestLogDirFindings(t *testing.T) {
 	}
 }
 
+func TestTieredStorageFindingsDoNotFailTheCheck(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		report *extension.RemoteReport
+		want   []string
+	}{
+		{nil, nil},
+		{&extension.RemoteReport{LagBytes: 1 << 40, LagMs: maxUploadLag.Milliseconds()}, nil},
+		{&extension.RemoteReport{LagBytes: 3 << 20, LagMs: 960_100}, []string{"the uploads of broker 1 to tiered storage are 16m0s behind, with 3 MiB waiting"}},
+		{&extension.RemoteReport{Problems: []string{"a-0: x", "b-1: y"}}, []string{"tiered storage fails on broker 1: a-0: x", "tiered storage fails on broker 1: b-1: y"}},
+	} {
+		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{}
+		extension.AttachDirReport(&dir, extension.DirReport{Remote: c.report})
+		s.checkDisk(&s.Brokers[0], &dir)
+		if failsCheck(&s) || !slices.EqualFunc(s.Findings, c.want, func(f Finding, want string) bool { return f.Problem == want }) {
+			t.Errorf("want %q, got %v", c.want, s.Findings)
+		}
+	}
+}
+
 func failsCheck(s *Status) bool {
 	return slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Fails })
 }

@@ -29,6 +29,7 @@ type Partition struct {
 	ISR       []int32 `json:"isr"`
 	Start     int64   `json:"start_offset"`
 	End       int64   `json:"end_offset"`
+	Tiers     *Tiers  `json:"tiered_storage,omitempty"` // see ReadTiers
 }
 
 // Topic is a topic with the configs that were set on it.
@@ -116,7 +117,7 @@ func DescribeTopics(ctx context.Context, adm *kadm.Client, topics ...string) ([]
 			start, _ := starts.Lookup(t.Topic, p.Partition)
 			end, _ := ends.Lookup(t.Topic, p.Partition)
 			d.Partitions = append(d.Partitions, Partition{
-				t.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, start.Offset, end.Offset,
+				t.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, start.Offset, end.Offset, nil,
 			})
 		}
 		resource, _ := configs.On(t.Topic, nil)

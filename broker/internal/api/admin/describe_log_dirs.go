@@ -25,11 +25,12 @@ type LogSize struct {
 	Topic     string
 	Partition int32
 	Bytes     int64
+	Remote    *extension.RemoteLog // nil without tiered storage
 }
 
 // DescribeLogDirs handles key 35, versions 1 to 5 (KIP-113). v4 adds file system sizes (KIP-827), and v5 cordoned
-// directories, which Weir does not have. A request with the private tagged field of package dirstatus also gets a
-// directory report.
+// directories, which Weir does not have. A request with the private tagged field of package extension also gets a
+// directory report, or the sizes of the remote logs.
 func DescribeLogDirs(d Deps) route.Route {
 	return route.New(1, 5, func(
 		ctx context.Context, s *route.Session, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse,
@@ -67,7 +68,7 @@ func describeLogDir(dir *LogDir, req *kmsg.DescribeLogDirsRequest) kmsg.Describe
 			}
 		}
 	}
-	at := map[string]int{}
+	at, withRemote := map[string]int{}, extension.RemoteLogsRequested(req)
 	for _, p := range dir.Partitions {
 		if !requested[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] {
 			continue
@@ -82,6 +83,9 @@ func describeLogDir(dir *LogDir, req *kmsg.DescribeLogDirsRequest) kmsg.Describe
 		}
 		q := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 		q.Partition, q.Size = p.Partition, p.Bytes
+		if withRemote && p.Remote != nil {
+			extension.Attach(&q.UnknownTags, p.Remote)
+		}
 		out.Topics[i].Partitions = append(out.Topics[i].Partitions, q)
 	}
 	return out

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/inspect"
@@ -87,21 +89,16 @@ func topicDescribe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe NAME...", Short: "Show partitions, offsets and changed configs of topics", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return c.Admin(cmd, func(adm *kadm.Client) error {
-				details, err := inspect.DescribeTopics(cmd.Context(), adm, topics...)
+			return c.WithClient(cmd, func(client *kgo.Client) error {
+				details, err := inspect.DescribeTopics(cmd.Context(), kadm.NewClient(client), topics...)
 				if err != nil {
 					return err
 				}
-				var rows [][]string
-				for _, d := range details {
-					for _, p := range d.Partitions {
-						rows = append(rows, []string{
-							p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.Leader), fmt.Sprint(p.Epoch),
-							fmt.Sprint(p.Replicas), fmt.Sprint(p.ISR), fmt.Sprint(p.Start), fmt.Sprint(p.End),
-						})
-					}
+				if err := inspect.ReadTiers(cmd.Context(), client, details); err != nil {
+					c.Noticef("warning: some local and remote sizes are missing: %v\n", err)
 				}
-				if err := c.Print(details, []string{"TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}, rows); err != nil || c.JSON() {
+				header, rows := partitionTable(details)
+				if err := c.Print(details, header, rows); err != nil || c.JSON() {
 					return err
 				}
 				for _, d := range details {
@@ -116,6 +113,34 @@ func topicDescribe(c *cli.CLI) *cobra.Command {
 		},
 	}
 }
+
+// partitionTable has a row for each partition. It has the columns for tiered storage only if some partition needs them.
+func partitionTable(topics []inspect.Topic) (header []string, rows [][]string) {
+	var partitions []inspect.Partition
+	for _, t := range topics {
+		partitions = append(partitions, t.Partitions...)
+	}
+	header = []string{"TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}
+	tiered := slices.ContainsFunc(partitions, func(p inspect.Partition) bool { return p.Tiers != nil })
+	if tiered {
+		header = append(header, "LOCAL START", "LOCAL SIZE", "REMOTE SIZE")
+	}
+	for _, p := range partitions {
+		row := []string{
+			p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.Leader), fmt.Sprint(p.Epoch),
+			fmt.Sprint(p.Replicas), fmt.Sprint(p.ISR), fmt.Sprint(p.Start), fmt.Sprint(p.End),
+		}
+		if p.Tiers != nil {
+			row = append(row, fmt.Sprint(p.Tiers.LocalStart), size(p.Tiers.LocalBytes), size(p.Tiers.RemoteBytes))
+		} else if tiered {
+			row = append(row, "-", "-", "-")
+		}
+		rows = append(rows, row)
+	}
+	return header, rows
+}
+
+func size(bytes int64) string { return humanize.Bytes(uint64(max(bytes, 0))) }
 
 func topicAlter(c *cli.CLI) *cobra.Command {
 	var partitions int

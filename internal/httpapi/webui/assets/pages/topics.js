@@ -12,8 +12,10 @@ await loadStyle(import.meta.resolve("./topics/topics.css"));
 
 /**
  * @typedef {{name: string, internal: boolean, owner: string, partitions: number, replicas: number, records: number,
- *   bytes: number | null, rate: number | null, groups: number, under_replicated: number, offline: number}} TopicRow
- * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number}} Partition
+ *   bytes: number | null, rate: number | null, groups: number, under_replicated: number, offline: number,
+ *   remote_bytes?: number}} TopicRow
+ * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number,
+ *   tiered_storage?: {local_bytes: number, remote_bytes: number, local_start_offset: number}}} Partition
  * @typedef {{name: string, state: string, lag: number | null}} Reader
  * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[],
  *   mirror?: string, restoring?: boolean}} Topic
@@ -27,6 +29,10 @@ const badges = (t) => [
   t.under_replicated > 0 && html`<${Badge} tone="warn">${count(t.under_replicated)} under-replicated<//>`,
 ];
 
+/** @param {TopicRow} t */
+const size = (t) =>
+  t.remote_bytes == null ? bytes(t.bytes) : html`${bytes(t.bytes)} local<div class="small muted">${bytes(t.remote_bytes)} remote</div>`;
+
 /** @type {import("../kit/table.js").Column<TopicRow>[]} */
 const columns = [
   {
@@ -37,7 +43,7 @@ const columns = [
   { label: "Partitions", sort: "partitions", numeric: true, optional: true, cell: (t) => count(t.partitions) },
   { label: "Replicas", sort: "replicas", numeric: true, optional: true, cell: (t) => count(t.replicas) },
   { label: "Records", sort: "records", numeric: true, cell: (t) => count(t.records) },
-  { label: "Size", sort: "bytes", numeric: true, cell: (t) => bytes(t.bytes) },
+  { label: "Size", sort: "bytes", numeric: true, cell: size },
   { label: "Rate", sort: "rate", numeric: true, cell: (t) => html`<span class=${t.rate ? "" : "muted"}>${rate(t.rate)}</span>` },
   { label: "Groups", sort: "groups", numeric: true, optional: true, cell: (t) => count(t.groups) },
 ];
@@ -114,7 +120,8 @@ function TopicPage({ name, query }) {
   const parent = { label: "Topics", href: href(["topics"]) };
   if (!topic) return html`<${Page} title=${name} parent=${parent}><${Loaded} poll=${poll} /><//>`;
   const figures = [plural(topic.partitions, "partition"), plural(topic.replicas, "replica"), plural(topic.records, "record")];
-  if (topic.bytes != null) figures.push(bytes(topic.bytes));
+  if (topic.remote_bytes != null) figures.push(`${bytes(topic.bytes)} local`, `${bytes(topic.remote_bytes)} remote`);
+  else if (topic.bytes != null) figures.push(bytes(topic.bytes));
   if (topic.rate != null) figures.push(rate(topic.rate));
   const rates = topic.history.map((point) => point.value);
   const chart = rates.some(Boolean) && html`<${Sparkline} values=${rates} label="Recent rate" height=${16} />`;

@@ -33,7 +33,8 @@ export function Partitions({ topic, query }) {
   const limit = 100;
   const offset = Math.max(0, Number.parseInt(query.offset, 10) || 0);
   const known = (/** @type {number} */ n) => count(n < 0 ? null : n);
-  /** @type {import("../../kit/table.js").Column<import("../topics.js").Partition>[]} */
+  const tiered = topic.remote_bytes != null;
+  /** @type {(import("../../kit/table.js").Column<import("../topics.js").Partition> | false)[]} */
   const columns = [
     {
       label: "Partition",
@@ -45,6 +46,9 @@ export function Partitions({ topic, query }) {
     { label: "ISR", optional: true, cell: (p) => p.isr.join(", ") },
     { label: "Start offset", numeric: true, cell: (p) => known(p.start_offset) },
     { label: "End offset", numeric: true, cell: (p) => known(p.end_offset) },
+    tiered && { label: "Local start", numeric: true, optional: true, cell: (p) => count(p.tiered_storage?.local_start_offset) },
+    tiered && { label: "Local size", numeric: true, cell: (p) => bytes(p.tiered_storage?.local_bytes) },
+    tiered && { label: "Remote size", numeric: true, cell: (p) => bytes(p.tiered_storage?.remote_bytes) },
   ];
   const add = (/** @type {() => void} */ close) => html`<${AddPartitions} topic=${topic} onClose=${close} />`;
   return html`
