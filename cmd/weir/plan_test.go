@@ -40,11 +40,35 @@ func TestPlanSizes(t *testing.T) {
 	}
 }
 
+func TestPlanWithTieredStorage(t *testing.T) {
+	for args, want := range map[string][4]int64{ // brokers, GB of disk, GB in the bucket, MB/s of network
+		"--records 864M --retention 365d --local-retention 1d": {3, 1238, 315_360, 85},
+		"--records 864M --retention 1h --local-retention 1h":   {3, 51, 36, 85},
+		"--records 1M --retention 365d --local-retention 1h":   {3, 4, 365, 0}, // the open segments outweigh the hour
+	} {
+		var s struct {
+			Brokers          int64
+			DiskPerBroker    int64 `json:"disk_bytes_per_broker"`
+			Remote           int64 `json:"remote_bytes"`
+			NetworkPerBroker int64 `json:"network_bytes_per_second_per_broker"`
+		}
+		code, out := weirPlan(t, "", args)
+		err := json.Unmarshal([]byte(out), &s)
+		if got := [4]int64{s.Brokers, s.DiskPerBroker / 1e9, (s.Remote + 5e8) / 1e9, s.NetworkPerBroker / 1e6}; code != 0 || err != nil || got != want {
+			t.Errorf("%s: got %v, want %v: %s", args, got, want, out)
+		}
+	}
+	if _, out := weirPlan(t, "", "--records 1M"); strings.Contains(out, "remote") || strings.Contains(out, "local") {
+		t.Errorf("a plan without tiered storage mentions it: %s", out)
+	}
+}
+
 func TestPlanBadInput(t *testing.T) {
 	for args, want := range map[string]int{
 		"": 2, "--records 2B": 2, "--records 1M --size 0": 2, "--records 1M --peak NaN": 2, "--records 1M --retention -1": 2, "--records 1M -r 0": 2,
 		"--records 1M/week": 2, "--records 1,5M": 2, "--records /s": 2, "--records 1M --size 1kB/s": 2, "--records 1M --disk 1,5TB": 2,
 		"--records 1M --network 10Gb/s": 2, "--records 1M --broker-speed 1GB/h": 2,
+		"--records 1M --local-retention 8d": 2, "--records 1M --local-retention 0s": 2, "--records 1M --local-retention=": 2,
 		"--records 1P --size 1GB": 2, "--records 1M --bench -": 1, "--records 1M --bench missing.json": 1,
 	} {
 		if code, out := weirPlan(t, "{}", args); code != want {

@@ -23,7 +23,7 @@ import (
 // Command returns weir plan.
 func Command(c *cli.CLI) *cobra.Command {
 	var w workload
-	var records, retention, benchFile string
+	var records, retention, localRetention, benchFile string
 	cmd := &cobra.Command{
 		Use: "plan", Short: "Size a cluster for a workload", Args: cli.Args(cobra.NoArgs),
 		Long: "Turns a workload into partitions, brokers, disk and network, and shows the arithmetic. To use the speed of a\n" +
@@ -45,6 +45,7 @@ func Command(c *cli.CLI) *cobra.Command {
 	}
 	f.Float64Var(&w.peak, "peak", 3, "the peak rate as a multiple of the average")
 	f.StringVar(&retention, "retention", "7d", "how long records are kept, such as 7d or 12h")
+	f.StringVar(&localRetention, "local-retention", "", "use tiered storage, and keep records on disk for this long, such as 1d")
 	f.IntVarP(&w.replicas, "replicas", "r", 3, "replication factor")
 	f.IntVar(&w.groups, "groups", 1, "consumer groups that read every record")
 	f.StringVar(&benchFile, "bench", "", "take --broker-speed from the JSON output of weir bench produce; - for standard input")
@@ -59,8 +60,13 @@ func Command(c *cli.CLI) *cobra.Command {
 				return cli.Usagef("--%s %q: want %s, such as %s", a.name, *a.text, strings.Split(f.Lookup(a.name).Usage, ";")[0], f.Lookup(a.name).DefValue)
 			}
 		}
-		if w.retention, err = parseRetention(retention); err != nil {
+		if w.retention, err = parseRetention("--retention", retention); err != nil {
 			return err
+		}
+		if f.Changed("local-retention") {
+			if w.localRetention, err = parseRetention("--local-retention", localRetention); err != nil {
+				return err
+			}
 		}
 		if err := w.check(); err != nil {
 			return err
@@ -81,6 +87,8 @@ func (w *workload) check() error {
 		return cli.Usagef("--peak %g: want a multiple of the average rate, at least 1", w.peak)
 	case w.replicas < 1 || w.replicas > 100 || w.groups < 0:
 		return cli.Usagef("want 1 to 100 replicas, and 0 or more groups")
+	case w.localRetention > w.retention:
+		return cli.Usagef("--local-retention is longer than --retention, which includes the time on disk")
 	case w.recordsPerDay*w.recordSize*max(w.retention.Hours()/24, 1)*float64(w.replicas) > 1e18:
 		return cli.Usagef("this workload stores more than an exabyte; check the units of --records and --size")
 	}
@@ -103,7 +111,7 @@ func parseRecordsPerDay(text string) (float64, bool) {
 }
 
 // parseRetention parses a duration, which may also be a number of days.
-func parseRetention(text string) (time.Duration, error) {
+func parseRetention(flag, text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		var n uint64
@@ -111,7 +119,7 @@ func parseRetention(text string) (time.Duration, error) {
 		d = time.Duration(n) * 24 * time.Hour
 	}
 	if err != nil || d <= 0 {
-		return 0, cli.Usagef("--retention %s: want a duration such as 7d or 12h", text)
+		return 0, cli.Usagef("%s %s: want a duration such as 7d or 12h", flag, text)
 	}
 	return d, nil
 }

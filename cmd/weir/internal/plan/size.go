@@ -12,6 +12,7 @@ import (
 type workload struct {
 	recordsPerDay, recordSize, peak float64
 	retention                       time.Duration
+	localRetention                  time.Duration // 0 without tiered storage
 	replicas, groups                int
 	brokerSpeed, consumerSpeed      float64
 	disk, network                   float64
@@ -25,6 +26,7 @@ type sizing struct {
 	Partitions       int    `json:"partitions"`
 	Brokers          int    `json:"brokers"`
 	DiskPerBroker    int64  `json:"disk_bytes_per_broker"`
+	RemoteBytes      int64  `json:"remote_bytes,omitempty"` // in tiered storage
 	NetworkPerBroker int64  `json:"network_bytes_per_second_per_broker"`
 	Steps            []step `json:"steps"`
 }
@@ -49,10 +51,8 @@ func (w *workload) size() (s sizing) {
 	s.explain("peak", speed(peak), "%s x %g", speed(average), w.peak)
 	written := peak * replicas
 	s.explain("written", speed(written), "%s x %d replicas", speed(peak), w.replicas)
-	sent := peak * (replicas - 1 + float64(w.groups))
-	s.explain("sent", speed(sent), "%s x (%d followers + %d groups)", speed(peak), w.replicas-1, w.groups)
-	stored := average * w.retention.Seconds() * replicas
-	s.explain("stored", bytes(stored), "%s x %s s x %d replicas", speed(average), humanize.Commaf(w.retention.Seconds()), w.replicas)
+	sent := w.sent(&s, peak)
+	stored := w.stored(&s, average)
 
 	need := func(name string, total, capacity float64, format func(float64) string) int {
 		n := roundUp(total / (capacity * headroom))
@@ -68,11 +68,44 @@ func (w *workload) size() (s sizing) {
 	consumers := roundUp(peak / w.consumerSpeed)
 	s.Partitions = roundUp(float64(consumers)/float64(s.Brokers)) * s.Brokers
 	s.explain("partitions", fmt.Sprint(s.Partitions), "%s / %s for each consumer, rounded up to a multiple of %d", speed(peak), speed(w.consumerSpeed), s.Brokers)
+	if w.localRetention > 0 {
+		// A segment leaves the disk only when its newest record is old enough, which matters if the local retention is short.
+		extra := min(float64(s.Partitions)*segmentBytes, average*(w.retention-w.localRetention).Seconds()) * replicas
+		s.explain("stored locally, at most", bytes(stored+extra), "%s + up to one segment of 1 GiB x %d partitions x %d replicas", bytes(stored), s.Partitions, w.replicas)
+		stored += extra
+	}
 	s.DiskPerBroker = int64(stored / float64(s.Brokers) / headroom)
 	s.explain("disk per broker", bytes(float64(s.DiskPerBroker)), "%s / %d / %g", bytes(stored), s.Brokers, headroom)
 	s.NetworkPerBroker = int64(traffic / float64(s.Brokers-spare) / headroom)
 	s.explain("network per broker", speed(float64(s.NetworkPerBroker)), "%s / %d / %g, in each direction", speed(traffic), s.Brokers-spare, headroom)
 	return s
+}
+
+// segmentBytes is the default of segment.bytes.
+const segmentBytes = 1 << 30
+
+// sent returns the bytes per second that all brokers send at the peak.
+func (w *workload) sent(s *sizing, peak float64) float64 {
+	copies, upload := float64(w.replicas-1)+float64(w.groups), ""
+	if w.localRetention > 0 {
+		copies, upload = copies+1, " + 1 upload"
+	}
+	s.explain("sent", speed(peak*copies), "%s x (%d followers + %d groups%s)", speed(peak), w.replicas-1, w.groups, upload)
+	return peak * copies
+}
+
+// stored returns the bytes on all disks, and sets those in tiered storage.
+func (w *workload) stored(s *sizing, average float64) float64 {
+	name, onDisk := "stored", w.retention
+	if w.localRetention > 0 {
+		name, onDisk = "stored locally", w.localRetention
+		remote := average * w.retention.Seconds()
+		s.RemoteBytes = int64(remote)
+		s.explain("stored remotely", bytes(remote), "%s x %s s, without replicas", speed(average), humanize.Commaf(w.retention.Seconds()))
+	}
+	stored := average * onDisk.Seconds() * float64(w.replicas)
+	s.explain(name, bytes(stored), "%s x %s s x %d replicas", speed(average), humanize.Commaf(onDisk.Seconds()), w.replicas)
+	return stored
 }
 
 // maxCount keeps absurd input from overflowing.
