@@ -25,7 +25,7 @@ import (
 // TestAlerts runs Prometheus against a broker, a connect worker and a dead letter server, and causes every condition
 // that has an alert rule. Each rule must fire, and each dashboard panel must have data. The rules are unchanged
 // except that their "for" durations are removed. TestSlowAlerts has the rules whose conditions take minutes to arise,
-// and package alerts has the rules and panels about lost brokers and workers, apps and slots.
+// and package alerts has the rules and panels about lost brokers and workers, apps, slots and tiered storage.
 func TestAlerts(t *testing.T) {
 	prometheus, promtool := lookPath(t, "prometheus"), lookPath(t, "promtool")
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func TestAlerts(t *testing.T) {
 	targets := []string{admin, fx.causeAlerts(dir, worker), worker, expiringCertificate(t, dir), fx.failingMirror(), fx.failingBackup()}
 	rules = regexp.MustCompile(`- alert: (Mirror(IsStale|Lags|HasNoRunner)|Backup(IsStale|HasNoProcess)|TransactionHangs|ClockIsWrong)`).ReplaceAll(rules, nil)
 	rules = regexp.MustCompile(`- alert: (Broker(Down|Fenced|KeepsRestarting)|NoController|Partitions(Offline|RejectWrites|UnderReplicated)|`+
-		`App(Failed|Down|Lags)|Consumer(Down|Lags)|ConnectWorkerDown|Slot(RetainsWAL|IsNotRead))`).ReplaceAll(rules, nil)
+		`App(Failed|Down|Lags)|Consumer(Down|Lags)|ConnectWorkerDown|Slot(RetainsWAL|IsNotRead)|UploadsLag|RemoteObjectsUnreadable)`).ReplaceAll(rules, nil)
 	if full := fullDisk(t); full != "" {
 		targets = append(targets, full)
 	} else {
@@ -241,10 +241,10 @@ func checkPanels(t *testing.T, promAddr string) {
 	if err := json.Unmarshal(text, &board); err != nil || len(board.Panels) == 0 {
 		t.Fatalf("%d panels, %v", len(board.Panels), err)
 	}
-	needsAppOrSlot := regexp.MustCompile(`streams_|consumer_record_age|backlog_bytes`)
+	testedElsewhere := regexp.MustCompile(`streams_|consumer_record_age|backlog_bytes|remote`)
 	for _, panel := range board.Panels {
 		for _, target := range panel.Targets {
-			if needsAppOrSlot.MatchString(target.Expr) {
+			if testedElsewhere.MatchString(target.Expr) {
 				continue
 			}
 			var resp struct {

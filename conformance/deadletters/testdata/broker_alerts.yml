@@ -15,3 +15,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="TransactionHangs", instance="a"}', value: 1}
           - {labels: '{alertname="ClockIsWrong", instance="b"}', value: 1}
+  - name: uploads that are stuck fire after 20 minutes, and neither a short outage nor a backlog at a restart does
+    interval: 1m
+    input_series:
+      - {series: 'weir_remote_copy_lag_seconds{job="weir", instance="stuck"}', values: 0+60x30}
+      - {series: 'weir_remote_copy_lag_seconds{job="weir", instance="outage"}', values: 0+60x18 0x11}
+      - {series: 'weir_remote_copy_lag_seconds{job="weir", instance="restarted"}', values: 0x17 7200 5000 3000 1000 0x8}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="UploadsLag", instance="stuck"}', value: 1}

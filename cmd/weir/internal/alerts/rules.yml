@@ -83,6 +83,20 @@ groups:
         annotations:
           summary: 'A transaction blocks read_committed consumers in {{ $value }} partitions on {{ $labels.instance }}'
           description: 'Find it with: weir txn find-hanging'
+      # The metric is itself a duration. The wait lets a broker catch up after a restart.
+      - alert: UploadsLag
+        expr: weir_remote_copy_lag_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The uploads of {{ $labels.instance }} to tiered storage are {{ $value | humanizeDuration }} behind'
+          description: 'Its disk fills up until they continue. Find the cause with: weir cluster status'
+      - alert: RemoteObjectsUnreadable
+        expr: weir_remote_unreadable_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} partitions on {{ $labels.instance }} have missing or damaged objects in tiered storage'
+          description: 'Consumers cannot read past them. Check that no lifecycle rule deletes objects. List them with: weir cluster status'
   - name: weir-apps
     rules:
       - alert: AppFailed
