@@ -14,6 +14,8 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/internal/objectstore"
+	"github.com/weirstream/weir/internal/objectstore/s3store"
 )
 
 const adminKey = "weir.admin.listener"
@@ -58,10 +60,19 @@ func (f *serverFlags) config(environ []string) (cfg broker.Config, warnings []st
 		}
 	}
 	more, err = checkImageData(defaults["log.dirs"], dir)
-	cfg.Properties = defaults
+	cfg.Properties, cfg.OpenBucket = defaults, openBucket
 	maps.Copy(cfg.Properties, user)
 	cfg.Properties["log.dirs"] = dir
 	return cfg, append(warnings, more...), err
+}
+
+// openBucket opens the bucket of tiered storage.
+func openBucket(l objectstore.Location) (objectstore.Store, error) {
+	store, err := s3store.New(l)
+	if err != nil {
+		return nil, err
+	}
+	return store, nil
 }
 
 // layers returns the user's settings, highest precedence first.
