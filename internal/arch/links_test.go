@@ -69,13 +69,28 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 		"github.com/cockroachdb/pebble": light + "broker connect registry",
 		"modernc.org/sqlite":            light + "broker streams registry connect/connectors/mysql",
 		"internal/query":                light + "broker streams streams/trial connect registry weirtest",
-		"github.com/minio/minio-go":     light + "broker streams streams/trial connect",
+		"github.com/minio/minio-go":     light + "broker streams streams/trial connect weirtest",
 	} {
 		packages, _ := linking(t, heavy)
+		if len(packages) == 0 {
+			t.Errorf("nothing links %s; correct its path here", heavy)
+		}
 		for path := range strings.FieldsSeq(notIn) {
 			if slices.Contains(packages, path) {
 				t.Errorf("%s links %s, which every program that imports it would have to compile", path, heavy)
 			}
+		}
+	}
+}
+
+func TestOnePackageBuildsS3Clients(t *testing.T) {
+	t.Parallel()
+	const shared = "internal/objectstore/s3store"
+	users, _ := linking(t, shared)
+	packages, _ := linking(t, "github.com/minio/minio-go")
+	for _, path := range packages {
+		if path != shared && !slices.Contains(users, path) {
+			t.Errorf("%s has an S3 client of its own; use %s", path, shared)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,15 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/weirstream/weir/internal/env"
 )
 
 // Dir is a store in a directory, which is created with the first object. Only its owner can read it.
+//
+// A missing directory is an empty store, and Put creates it. So Dir cannot tell that a volume is not mounted, and would write to the disk
+// below the mount point. To make that an error, put Path below the mount point, and do not let the user write to the bare mount point.
 type Dir struct {
 	FS   env.FS
 	Path string
@@ -31,11 +36,25 @@ func (d Dir) file(name string) string { return filepath.Join(d.Path, filepath.Fr
 
 // Put implements [Store].
 func (d Dir) Put(_ context.Context, name string, parts ...[]byte) error {
-	file := d.file(name)
-	if err := d.makeDir(filepath.Dir(file)); err != nil {
+	const maxAttempts = 100
+	if err := d.makeDir(filepath.Clean(d.Path)); err != nil {
 		return err
 	}
-	err := d.write(file+TempSuffix, parts)
+	for attempt := 1; ; attempt++ {
+		// Until the file is in it, a Delete in any process may remove its directory. MkdirAll can report that as ErrExist, and NFS as ESTALE.
+		err := d.put(name, parts)
+		if removed := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.ESTALE); !removed || attempt == maxAttempts {
+			return err
+		}
+	}
+}
+
+func (d Dir) put(name string, parts [][]byte) error {
+	file := d.file(name)
+	err := d.FS.MkdirAll(filepath.Dir(file), 0o700)
+	if err == nil {
+		err = d.write(file+TempSuffix, parts)
+	}
 	if err == nil {
 		err = d.FS.Rename(file+TempSuffix, file)
 	}
@@ -43,13 +62,22 @@ func (d Dir) Put(_ context.Context, name string, parts ...[]byte) error {
 		_ = d.FS.Remove(file + TempSuffix) // to free a full disk; the next start tries again
 		return err
 	}
-	return d.FS.SyncDir(filepath.Dir(file))
+	return d.syncParents(name)
+}
+
+// syncParents makes the path to a file durable. The file must exist, so that no directory is removed and created again after its sync.
+func (d Dir) syncParents(name string) (err error) {
+	for err == nil && name != path.Dir(name) {
+		name = path.Dir(name)
+		err = d.FS.SyncDir(d.file(name))
+	}
+	return err
 }
 
 // makeDir creates a directory durably. It syncs the parent even if the directory exists, which a process may have created just before a crash.
 func (d Dir) makeDir(dir string) error {
 	parent := filepath.Dir(dir)
-	if _, err := d.FS.Stat(parent); errors.Is(err, fs.ErrNotExist) || dir != filepath.Clean(d.Path) && len(dir) > len(filepath.Clean(d.Path)) {
+	if _, err := d.FS.Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {
 		if err := d.makeDir(parent); err != nil {
 			return err
 		}
@@ -90,7 +118,7 @@ func (d Dir) Create(ctx context.Context, name string, data []byte) (err error) {
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if _, err := d.FS.Stat(d.file(name)); err == nil {
-		return errors.Join(ErrExists, d.FS.SyncDir(filepath.Dir(d.file(name)))) // an earlier attempt may have failed just before that
+		return errors.Join(ErrExists, d.syncParents(name)) // an earlier attempt may have failed just before that
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -100,14 +128,14 @@ func (d Dir) Create(ctx context.Context, name string, data []byte) (err error) {
 // Get implements [Store].
 func (d Dir) Get(_ context.Context, name string) ([]byte, error) {
 	data, err := env.ReadFile(d.FS, d.file(name))
-	return data, notFound(err)
+	return data, d.notFound(err)
 }
 
 // ReadAt implements [Store].
 func (d Dir) ReadAt(_ context.Context, name string, buf []byte, position int64) (int, error) {
 	f, err := d.FS.OpenFile(d.file(name), os.O_RDONLY, 0)
 	if err != nil {
-		return 0, notFound(err)
+		return 0, d.notFound(err)
 	}
 	n, err := f.ReadAt(buf, position)
 	if errors.Is(err, io.EOF) {
@@ -116,50 +144,72 @@ func (d Dir) ReadAt(_ context.Context, name string, buf []byte, position int64) 
 	return n, errors.Join(err, f.Close())
 }
 
-func notFound(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return ErrNotFound
+func (d Dir) notFound(err error) error {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	return err
+	if _, err := d.FS.Stat(d.Path); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w, and neither does %s; check that its volume is mounted", ErrNotFound, d.Path)
+	}
+	return ErrNotFound
 }
 
 // List implements [Store].
 func (d Dir) List(ctx context.Context, dir string) (names []string, _ error) {
-	entries, err := d.FS.ReadDir(d.file(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for i := 0; err == nil && i < len(entries); i++ {
-		found := []string{path.Join(dir, entries[i].Name())}
-		if entries[i].IsDir() {
-			found, err = d.List(ctx, found[0])
-		}
-		names = append(names, found...)
-	}
+	err := d.Walk(ctx, dir, func(name string) { names = append(names, name) })
 	slices.Sort(names)
 	return names, err
 }
 
 // Walk implements [Store].
 func (d Dir) Walk(ctx context.Context, dir string, visit func(name string)) error {
-	names, err := d.List(ctx, dir)
-	for _, name := range names {
+	return d.eachEntry(dir, func(e fs.DirEntry) error {
+		name := path.Join(dir, e.Name())
+		if e.IsDir() {
+			return d.Walk(ctx, name, visit)
+		}
 		visit(name)
+		return ctx.Err()
+	})
+}
+
+// eachEntry reads a directory, in steps if the file system can do that. A directory that is missing, or is removed meanwhile, is empty.
+func (d Dir) eachEntry(dir string, visit func(fs.DirEntry) error) error {
+	const step = 1000
+	next := func() ([]fs.DirEntry, error) {
+		entries, err := d.FS.ReadDir(d.file(dir))
+		return entries, cmp.Or(err, io.EOF)
 	}
-	return err
+	if f, err := d.FS.OpenFile(d.file(dir), os.O_RDONLY, 0); err == nil {
+		defer f.Close() //nolint:errcheck // it was only read
+		if stream, ok := f.(fs.ReadDirFile); ok {
+			next = func() ([]fs.DirEntry, error) { return stream.ReadDir(step) }
+		}
+	}
+	for {
+		entries, err := next()
+		for _, e := range entries {
+			if err := visit(e); err != nil {
+				return err
+			}
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 }
 
 // Dirs implements [Store].
 func (d Dir) Dirs(_ context.Context, dir string) (names []string, _ error) {
-	entries, err := d.FS.ReadDir(d.file(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, e := range entries {
+	err := d.eachEntry(dir, func(e fs.DirEntry) error {
 		if e.IsDir() {
 			names = append(names, e.Name())
 		}
-	}
+		return nil
+	})
+	slices.Sort(names)
 	return names, err
 }
 
@@ -177,12 +227,25 @@ func (d Dir) Check(ctx context.Context, dir string, names []string) (unreadable 
 	return "", nil
 }
 
-// Delete implements [Store].
+// Delete implements [Store]. It also removes the directories that become empty, except for Path.
 func (d Dir) Delete(_ context.Context, names ...string) (first error) {
-	for _, name := range names {
+	for i, name := range names {
 		if err := d.FS.Remove(d.file(name)); first == nil && !errors.Is(err, fs.ErrNotExist) {
 			first = err
 		}
+		if i+1 == len(names) || path.Dir(names[i+1]) != path.Dir(name) {
+			d.removeEmptyParents(name)
+		}
 	}
 	return first
+}
+
+// removeEmptyParents ignores errors, since the usual one is that a directory is not empty.
+func (d Dir) removeEmptyParents(name string) {
+	for dir := path.Dir(name); dir != path.Dir(dir); dir = path.Dir(dir) {
+		// Without the separator, Remove would delete a symbolic link to a directory that has objects.
+		if err := d.FS.Remove(d.file(dir) + string(filepath.Separator)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return
+		}
+	}
 }

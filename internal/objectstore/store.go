@@ -24,8 +24,9 @@ type Location struct {
 // Store holds immutable objects. Their names have slashes, as paths do. It is safe for concurrent use.
 type Store interface {
 	// Put writes the concatenation of parts. The object is durable when Put returns nil, and is never visible in part.
+	// The caller may reuse the parts when it returns.
 	Put(ctx context.Context, name string, parts ...[]byte) error
-	// Create is Put, but returns ErrExists instead of replacing an object.
+	// Create is Put, but returns ErrExists instead of replacing an object. That may be its own, if a response was lost.
 	Create(ctx context.Context, name string, data []byte) error
 	// Get returns an object, or ErrNotFound or ErrArchived.
 	Get(ctx context.Context, name string) ([]byte, error)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -21,9 +20,7 @@ type object struct {
 
 // mockStore returns a store whose bucket has the objects, by name below data/. A read fails as that of an archived object does.
 func mockStore(t *testing.T, objects map[string]object) *Store {
-	t.Setenv("AWS_ACCESS_KEY_ID", "testkey")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "testsecret")
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serve(t, func(w http.ResponseWriter, r *http.Request) {
 		name, isObject := strings.CutPrefix(r.URL.Path, "/bucket/main/data/")
 		switch {
 		case !isObject:
@@ -41,13 +38,7 @@ func mockStore(t *testing.T, objects map[string]object) *Store {
 			w.WriteHeader(http.StatusForbidden)
 			fmt.Fprint(w, "<Error><Code>InvalidObjectState</Code><Message>The operation is not valid for the object's storage class</Message></Error>")
 		}
-	}))
-	t.Cleanup(server.Close)
-	s, err := New(Options{URL: "s3://bucket/main", Endpoint: server.URL, Region: "us-east-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
+	})
 }
 
 func TestAnArchivedObjectIsNotBlamedOnTheKeys(t *testing.T) {

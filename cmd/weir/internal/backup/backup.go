@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -52,8 +51,7 @@ func withStore(cmd *cobra.Command, run func(ctx context.Context, s objectstore.S
 func openStore(location string, o s3store.Options) (objectstore.Store, error) {
 	switch {
 	case strings.HasPrefix(location, "s3://"):
-		o.URL, o.Region = location, cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-		o.Endpoint = cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+		o.URL = location
 		return s3store.New(o)
 	case location == "" || strings.Contains(location, ":/") || o != (s3store.Options{}):
 		return nil, fmt.Errorf("%q: %s The S3 flags are only for the latter", location, locationHelp)

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
 	"github.com/weirstream/weir/connect/internal/httpclient"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -171,12 +169,20 @@ func TestHostLimit(t *testing.T) {
 	}
 }
 
-func TestChain(t *testing.T) {
-	c := &chain{providers: []credentials.Provider{&credentials.Static{}}}
-	_, err := c.Retrieve()
-	wantError(t, err, "found no credentials")
-	c.providers = append(c.providers, &credentials.Static{Value: credentials.Value{AccessKeyID: "id", SecretAccessKey: "s"}})
-	if value, err := c.Retrieve(); err != nil || value.AccessKeyID != "id" || c.IsExpired() {
-		t.Errorf("got %q, %v", value.AccessKeyID, err)
+func TestCredentialsOfTheWorker(t *testing.T) {
+	const fromVariables = "aws.access.key.id= aws.secret.access.key= " + providerKey + "=EnvironmentVariableCredentialsProvider"
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"} {
+		t.Setenv(name, "")
+	}
+	b := mustOpen(t, serve(t, fromVariables, func(_ http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); !strings.Contains(got, "worker-id") {
+			t.Errorf("the request is signed with %q", got)
+		}
+	}))
+	wantError(t, b.Check(t.Context()), "found no credentials")
+	t.Setenv("AWS_ACCESS_KEY_ID", "worker-id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "hunter2")
+	if err := b.Check(t.Context()); err != nil {
+		t.Error(err)
 	}
 }

@@ -16,13 +16,14 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/httpclient"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/objectstore/s3store"
 )
 
 // Open returns a client without sending a request. ctx carries the worker's limit on hosts.
 func Open(ctx context.Context, c plugin.Config) (_ *Bucket, err error) {
 	b := &Bucket{
-		name: c.String("s3.bucket.name"), acl: c.String("s3.acl.canned"), conditional: c.Flag("enable.conditional.writes"),
-		partSize: max(int(c.Int("s3.part.size")), minPartSize), timeout: c.Duration("s3.request.timeout.ms"),
+		acl: c.String("s3.acl.canned"), conditional: c.Flag("enable.conditional.writes"),
+		partSize: max(int(c.Int("s3.part.size")), minPartSize),
 	}
 	if b.managedKey, b.customerKey, err = parseEncryption(c); err != nil {
 		return nil, err
@@ -30,26 +31,27 @@ func Open(ctx context.Context, c plugin.Config) (_ *Bucket, err error) {
 	if b.tags, err = parseTags(c); err != nil {
 		return nil, err
 	}
-	endpoint, err := url.Parse(cmp.Or(c.String("store.url"), amazonURL("s3", c)))
-	if err != nil || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, errors.New("store.url must have only a scheme, a host and a port, and s3.region must be the name of a region")
-	}
-	if b.transport, err = newTransport(ctx, c); err != nil {
+	transport, err := newTransport(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	b.roleTransport = httpclient.NewTransport(ctx, httpclient.Options{})
-	options := &minio.Options{
-		Secure: endpoint.Scheme != "http", Region: c.String("s3.region"), Transport: transientStatuses{b.transport},
-		BucketLookup: minio.BucketLookupDNS, MaxRetries: int(c.Int("s3.part.retries")) + 1,
+	config := s3store.Config{
+		Endpoint: cmp.Or(c.String("store.url"), amazonURL("s3", c)), Bucket: c.String("s3.bucket.name"), Region: c.String("s3.region"),
+		Lookup: minio.BucketLookupDNS, Transport: transientStatuses{transport},
+		Attempts: int(c.Int("s3.part.retries")) + 1, Timeout: c.Duration("s3.request.timeout.ms"),
+		Names: s3store.Names{
+			Bucket: "s3.bucket.name", Region: "s3.region", Credentials: "the credentials", Permissions: "s3:PutObject and s3:AbortMultipartUpload",
+		},
 	}
 	if c.Flag("s3.path.style.access.enabled") {
-		options.BucketLookup = minio.BucketLookupPath
+		config.Lookup = minio.BucketLookupPath
 	}
-	if options.Creds, err = b.newCredentials(c); err != nil {
+	if config.Credentials, err = b.newCredentials(c, transport); err != nil {
 		return nil, err
 	}
-	if b.client, err = minio.NewCore(endpoint.Host, options); err != nil {
-		return nil, fmt.Errorf("store.url: %w", err)
+	if b.client, err = s3store.NewClient(config); err != nil || strings.Contains(config.Endpoint, "@") { // the cause may quote a password
+		return nil, errors.New("store.url must have only a scheme, a host and a port, and s3.region must be the name of a region")
 	}
 	b.client.SetS3EnableDualstack(false) // otherwise the SDK uses another host than the one that users allow
 	return b, nil
@@ -118,11 +120,11 @@ func parseTags(c plugin.Config) (map[string]string, error) {
 
 // transientStatuses makes the SDK repeat a request after the same statuses as the other sinks. The SDK's own list is shorter and cannot
 // be changed. 501 is left out, because it is how a store says that it lacks a feature.
-type transientStatuses struct{ http.RoundTripper }
+type transientStatuses struct{ *httpclient.Transport }
 
 // RoundTrip implements [http.RoundTripper].
 func (t transientStatuses) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := t.RoundTripper.RoundTrip(req)
+	resp, err := t.Transport.RoundTrip(req)
 	if err == nil && httpclient.IsTransient(resp.StatusCode) && resp.StatusCode != http.StatusNotImplemented {
 		resp.StatusCode = http.StatusServiceUnavailable // resp.Status keeps the original for the error
 	}
