@@ -47,7 +47,9 @@ func (w *world) fault() string {
 		w.healBroker(i)
 		return fmt.Sprintf("broker %d is healed", i+1)
 	case 11, 12:
-		return w.setClock(i)
+		if !w.rightClocks {
+			return w.setClock(i)
+		}
 	}
 	w.heal()
 	return "all faults are healed"

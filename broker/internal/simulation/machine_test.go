@@ -35,6 +35,8 @@ type machine struct {
 
 	onlyMetadata atomic.Bool  // lag applies only to the metadata log
 	busyUntil    atomic.Int64 // when the syncs in progress finish, in Unix nanoseconds
+
+	onWrite func(name string) // if set, it sees each write to the disk
 }
 
 // runningNode is one run of a broker.
@@ -99,6 +101,9 @@ func (m *machine) diskHook() func(op env.Op) error {
 		}
 		if m.full.Load() && op.Kind == env.OpWrite {
 			return errDiskFull
+		}
+		if m.onWrite != nil && op.Kind == env.OpWrite {
+			m.onWrite(op.Name)
 		}
 		return nil
 	}
@@ -185,7 +190,11 @@ func (w *world) startMachine(m *machine, name string, properties map[string]stri
 	e.FS, e.Clock = m.disk, &m.clock
 	rtt := func(to string) time.Duration { return w.rtt(host, to) }
 	e.Net = poweredNetwork{brokertest.SlowNetwork{Network: w.net.Host(host, e.Clock), RTT: rtt, Stall: w.stall}, m.power}
-	node, err := broker.New(broker.Config{Env: e, Logger: w.log.With(slog.String("n", name)), Properties: properties})
+	config := broker.Config{Env: e, Logger: w.log.With(slog.String("n", name)), Properties: properties}
+	if w.bucket != nil {
+		config.OpenBucket = w.bucket.opener(m)
+	}
+	node, err := broker.New(config)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -30,7 +30,9 @@ func (w *world) report() {
 		trace.Write(slices.Concat([]byte(name), files[name]))
 	}
 	for what, message := range loggedEvents {
-		w.count(what, bytes.Count(files["cluster.log"], []byte(message)))
+		if w.bucket != nil || !strings.HasPrefix(what, "tiered") {
+			w.count(what, bytes.Count(files["cluster.log"], []byte(message)))
+		}
 	}
 	text, _ := json.Marshal(summary{Trace: fmt.Sprintf("%x", trace.Sum(nil)), Counts: w.counts})
 	fmt.Printf("%s%s\n", summaryPrefix, text)
@@ -47,6 +49,10 @@ func (w *world) report() {
 // loggedEvents are counted by their lines in the log.
 var loggedEvents = map[string]string{
 	"expired: segments":                            `msg="segments deleted"`,
+	"tiered: uploads":                              `msg="segments uploaded"`,
+	"tiered: deletions":                            `msg="remote segments deleted"`,
+	"tiered: sweeps that found orphans":            `msg="orphaned objects deleted"`,
+	"tiered: sweeps of deleted topics":             `msg="objects of a deleted topic deleted"`,
 	"compactions":                                  `msg="log compacted"`,
 	"late markers that were rejected":              "marker that arrived late",
 	"late metadata changes that were dropped":      "change that arrived late",

@@ -56,6 +56,9 @@ type world struct {
 	wrongClock    *machine // the last one whose clock was set
 	clockSetAt    time.Time
 	clockCompared bool // it had heard from the others before
+	rightClocks   bool // no random fault sets a clock
+
+	bucket *bucket // nil without tiered storage
 
 	ca        *secure.CA                       // if set, clients use TLS and log in
 	configure func(i int, p map[string]string) // if set, it changes the properties of broker i at each start

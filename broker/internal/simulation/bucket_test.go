@@ -1,0 +1,310 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/weirstream/weir/internal/objectstore"
+)
+
+// bucket is a simulated object store that all brokers share. Each request takes effect at one moment, which may be after its
+// caller has given up. Nothing preempts a goroutine here, so it needs no lock.
+type bucket struct {
+	w         *world
+	rng       *rand.Rand
+	objects   map[string][]byte
+	clusterID string            // brokers may change only the objects below it
+	foreign   map[string][]byte // the objects of other clusters
+	late      sync.WaitGroup    // changes that have yet to take effect
+	reads     int               // of records, that have succeeded
+
+	odds        map[bucketFault]int // one in so many requests has the fault
+	unreachable map[*machine]bool
+	onChange    func(m *machine, name string) // if set, it sees each change when that is sent
+}
+
+// bucketFault is what happens to one request.
+type bucketFault string
+
+const (
+	noBucketFault bucketFault = ""
+	slowRequest   bucketFault = "slow request"
+	failedRequest bucketFault = "failed request"
+	hungRequest   bucketFault = "hung request"
+	lostResponse  bucketFault = "lost response"
+	lateChange    bucketFault = "change after its error"
+)
+
+var bucketFaults = []bucketFault{hungRequest, failedRequest, lostResponse, lateChange, slowRequest}
+
+const (
+	maxBucketDelay = 3 * time.Second  // of a slow request, and again of its response
+	maxLateness    = 25 * time.Second // longer than a failover with the first upload and sweep of the new leader
+	hangTime       = 40 * time.Second // after which the store's client gives up, if its caller has not
+)
+
+var errBucket = errors.New("the simulated bucket fails")
+
+func newBucket(w *world) *bucket {
+	return &bucket{
+		w: w, rng: rand.New(rand.NewPCG(w.seed, 200)), objects: map[string][]byte{}, foreign: map[string][]byte{},
+		odds: map[bucketFault]int{}, unreachable: map[*machine]bool{},
+	}
+}
+
+// fault changes how the bucket behaves, and returns a description of it.
+func (b *bucket) fault() string {
+	switch kind := b.rng.IntN(9); {
+	case kind < len(bucketFaults):
+		b.odds[bucketFaults[kind]] = []int{1, 3, 6, 15}[b.rng.IntN(4)]
+		return fmt.Sprintf("bucket: one in %d is a %s", b.odds[bucketFaults[kind]], bucketFaults[kind])
+	case kind == 5:
+		i := b.rng.IntN(len(b.w.nodes))
+		b.unreachable[b.w.nodes[i]] = true
+		return fmt.Sprintf("bucket: broker %d cannot reach it", i+1)
+	}
+	b.misbehave()
+	return "bucket: each fault is rare"
+}
+
+// misbehave makes each fault so rare that uploads and reads make progress.
+func (b *bucket) misbehave() {
+	b.heal()
+	b.odds = map[bucketFault]int{slowRequest: 20, failedRequest: 60, hungRequest: 500, lostResponse: 60, lateChange: 60}
+}
+
+func (b *bucket) heal() {
+	clear(b.odds)
+	clear(b.unreachable)
+}
+
+// names returns the sorted names of the objects below a directory.
+func (b *bucket) names(dir string) (names []string) {
+	if dir = strings.TrimSuffix(dir, "/"); dir != "" {
+		dir += "/"
+	}
+	for name := range b.objects {
+		if strings.HasPrefix(name, dir) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// put stores an object. Some are also copied to other clusters, where they look like orphans of the same topic.
+func (b *bucket) put(name string, data []byte) {
+	if old, exists := b.objects[name]; exists && string(old) != string(data) {
+		b.w.t.Errorf("overwritten: the object %s", name)
+	}
+	b.objects[name] = data
+	if len(b.foreign) < 40 && b.rng.IntN(10) == 0 {
+		other := []string{"b3RoZXItY2x1c3Rlci0xMg", b.clusterID + "2"}[b.rng.IntN(2)] + strings.TrimPrefix(name, b.clusterID)
+		b.objects[other], b.foreign[other] = data, data
+	}
+}
+
+// checkForeign checks that the objects of other clusters are unchanged.
+func (b *bucket) checkForeign() {
+	for _, name := range slices.Sorted(maps.Keys(b.foreign)) {
+		if data, exists := b.objects[name]; !exists || string(data) != string(b.foreign[name]) {
+			b.w.t.Errorf("foreign-object: %s was changed or deleted", name)
+		}
+	}
+	b.w.count("checked: objects of other clusters", len(b.foreign))
+}
+
+// opener returns the OpenBucket function for the current run of a machine.
+func (b *bucket) opener(m *machine) func(objectstore.Location) (objectstore.Store, error) {
+	client := &bucketClient{bucket: b, machine: m, power: m.power}
+	return func(objectstore.Location) (objectstore.Store, error) { return client, nil }
+}
+
+// bucketClient is the bucket as one run of a broker sees it.
+type bucketClient struct {
+	objectstore.Store // nil: tiered storage must not need the other methods
+	bucket            *bucket
+	machine           *machine
+	power             power
+}
+
+// wait returns an error if the caller gives up or loses power first.
+func (c *bucketClient) wait(ctx context.Context, d time.Duration) error {
+	select {
+	case <-c.power.fails:
+		return errNoPower
+	default:
+	}
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.power.fails:
+		return errNoPower
+	}
+}
+
+// chooseFault returns the fault of a request, and how long the request and its response each travel.
+func (c *bucketClient) chooseFault(changes bool) (bucketFault, time.Duration) {
+	b := c.bucket
+	delay := time.Duration(2+b.rng.IntN(20)) * time.Millisecond
+	if b.unreachable[c.machine] {
+		b.w.count("bucket fault: unreachable from one broker", 1)
+		return failedRequest, delay
+	}
+	for _, fault := range bucketFaults {
+		if b.odds[fault] == 0 || b.rng.IntN(b.odds[fault]) != 0 || !changes && (fault == lateChange || fault == lostResponse) {
+			continue
+		}
+		b.w.count("bucket fault: "+string(fault), 1)
+		if fault == slowRequest {
+			delay += time.Duration(b.rng.Int64N(int64(maxBucketDelay)))
+		} else if fault == hungRequest {
+			delay = hangTime
+		}
+		return fault, delay
+	}
+	return noBucketFault, delay
+}
+
+// request runs the effect of a request, with its faults.
+func (c *bucketClient) request(ctx context.Context, changes bool, effect func() error) error {
+	if err := errors.Join(ctx.Err(), c.wait(ctx, time.Microsecond)); err != nil {
+		return err // it was never sent
+	}
+	b := c.bucket
+	b.w.count("bucket requests", 1)
+	fault, delay := c.chooseFault(changes)
+	if err := c.wait(ctx, delay); err != nil {
+		if changes && fault != failedRequest && b.rng.IntN(3) > 0 {
+			why := map[bool]string{true: "lost power", false: "gave up"}[errors.Is(err, errNoPower)]
+			b.w.count("bucket fault: change after its caller "+why, 1)
+			b.applyLate(effect)
+		}
+		return err
+	}
+	switch fault {
+	case failedRequest, hungRequest:
+		return errBucket
+	case lateChange:
+		b.applyLate(effect)
+		return errBucket
+	case lostResponse:
+		_ = effect() // the caller does not learn the result
+		return errBucket
+	default:
+		result := effect()
+		if err := c.wait(ctx, delay); err != nil {
+			return err
+		}
+		return result
+	}
+}
+
+func (b *bucket) applyLate(effect func() error) {
+	lateness := time.Duration(b.rng.Int64N(int64(maxLateness)))
+	b.late.Go(func() {
+		time.Sleep(lateness)
+		_ = effect() // its caller is gone
+	})
+}
+
+// change is request for a change of one object.
+func (c *bucketClient) change(ctx context.Context, verb, name string, effect func()) error {
+	b, sent := c.bucket, time.Now()
+	if !strings.HasPrefix(name, b.clusterID+"/") {
+		b.w.t.Errorf("foreign-object: %s %s by the cluster %s", verb, name, b.clusterID)
+	}
+	if b.onChange != nil {
+		b.onChange(c.machine, name)
+	}
+	return c.request(ctx, true, func() error {
+		effect()
+		b.w.log.Info("BUCKET", slog.String(verb, name), slog.String("from", c.machine.host()), slog.Duration("after", time.Since(sent)))
+		return nil
+	})
+}
+
+func (c *bucketClient) Put(ctx context.Context, name string, parts ...[]byte) error {
+	data := slices.Concat(parts...)
+	return c.change(ctx, "put", name, func() { c.bucket.put(name, data) })
+}
+
+// Delete sends one request for each object, so it can fail in part.
+func (c *bucketClient) Delete(ctx context.Context, names ...string) error {
+	var all sync.WaitGroup
+	errs := make([]error, len(names))
+	for i, name := range names {
+		all.Go(func() { errs[i] = c.change(ctx, "delete", name, func() { delete(c.bucket.objects, name) }) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// read returns an object without copying it.
+func (c *bucketClient) read(ctx context.Context, name string) (data []byte, err error) {
+	err = c.request(ctx, false, func() error {
+		var exists bool
+		if data, exists = c.bucket.objects[name]; !exists {
+			return fmt.Errorf("%s: %w", name, objectstore.ErrNotFound)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if strings.HasSuffix(name, ".log") {
+		c.bucket.reads++
+	}
+	return data, nil
+}
+
+func (c *bucketClient) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := c.read(ctx, name)
+	return slices.Clone(data), err
+}
+
+func (c *bucketClient) ReadAt(ctx context.Context, name string, buf []byte, position int64) (int, error) {
+	data, err := c.read(ctx, name)
+	return copy(buf, data[min(position, int64(len(data))):]), err
+}
+
+// Walk may visit a part of the objects before it fails.
+func (c *bucketClient) Walk(ctx context.Context, dir string, visit func(name string)) error {
+	var names []string
+	err := c.request(ctx, false, func() error { names = c.bucket.names(dir); return nil })
+	c.bucket.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	if err != nil {
+		names = names[:len(names)/2]
+	}
+	for _, name := range names {
+		visit(name)
+	}
+	return err
+}
+
+func (c *bucketClient) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
+	err = c.Walk(ctx, dir, func(name string) {
+		if base, _, isDir := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(name, dir), "/"), "/"); isDir {
+			dirs = append(dirs, base)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs), nil
+}
+
+func (c *bucketClient) String() string { return bucketURL }
+
+const bucketURL = "s3://simulated/history"
