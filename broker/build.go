@@ -33,6 +33,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/replicamanager"
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/broker/internal/share"
+	"github.com/weirstream/weir/broker/internal/tiered"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/telemetry"
@@ -53,6 +54,7 @@ type components struct {
 	telemetry  *telemetry.Registry
 	quotas     quotas
 	shares     *share.Service
+	tiered     *tiered.Manager
 	files      fileBudget
 	logins     logins
 	claims     claimState
@@ -100,12 +102,12 @@ func (n *Node) build(ctx context.Context) (*components, error) {
 	}
 	cs.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, static: n.settings.static, internal: n.settings.internal}
 	cs.peers = peer.NewClient(n.env, n.brokers.client)
-	cs.followers = cs.newFollowers()
+	cs.followers, cs.tiered = cs.newFollowers(), cs.newTiered()
 	cs.replicas = replicamanager.New(replicamanager.Options{
 		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: cs.configs.topic, Meters: meters.NewTopics(cs.telemetry),
 		Image: func() *metadata.Image { return cs.controller.Image() }, Groups: cs.groupCoordinatorOptions(), Transactions: cs.txnCoordinatorOptions(),
 		Shares: n.shareCoordinatorOptions(), SendShareState: func(req kmsg.Request, done func(any, error)) { cs.shares.Client.Send(req, done) },
-		Followers: cs.followers, SendRequest: cs.sendToBroker, MaxLag: n.settings.cluster.lag,
+		Followers: cs.followers, SendRequest: cs.sendToBroker, MaxLag: n.settings.cluster.lag, Remote: cs.tiered.Reader, Tiered: cs.tiered,
 		HasLease: func() bool { return cs.controller.HasLease() }, BrokerEpoch: func() int64 { return cs.controller.BrokerEpoch() },
 		Propose: func(ctx context.Context, c metadata.Command) (metadata.Result, error) {
 			return cs.controller.Propose(ctx, c)
@@ -244,6 +246,7 @@ func (cs *components) reconcile(ctx context.Context, from, to *metadata.Image) e
 	cs.updateQuotas(from, to)
 	cs.node.applyDynamicTLS(to)
 	cs.dir.SetCleaner(cleanerOptions(current))
+	cs.tiered.SetLimits(remoteLimits(current))
 	cs.warnUnenforcedACLs(from, to)
 	return cs.replicas.Reconcile(ctx, from, to)
 }
@@ -269,7 +272,7 @@ func (cs *components) deps() api.Deps {
 		},
 		Data: data.Deps{
 			NodeID: n.settings.nodeID, RackAware: n.rackAware(), RackWithoutEpoch: n.settings.static["replica.selector.class"] != "",
-			Image: cs.controller.Image, Partitions: cs.replicas, Transactions: cs.replicas.Transactions, SyncMetadata: cs.controller.AwaitCurrent, DeleteOnFollowers: cs.followers.Delete,
+			Image: cs.controller.Image, Partitions: cs.replicas, Transactions: cs.replicas.Transactions, SyncMetadata: cs.controller.AwaitCurrent, DeleteOnFollowers: cs.followers.Delete, Remote: cs.tiered,
 			Authorizer: cs.authorizer, Quota: cs.quotas.Manager, Clock: n.env.Clock, Logger: n.logger, Random: rand.Int32, FetchMaxBytes: int(n.settings.fetchMaxBytes), FetchSessions: disabledIfZero(n.settings.fetchSessions),
 		},
 		Txn: txn.Deps{
@@ -317,6 +320,7 @@ func (cs *components) run(ctx context.Context) (restart bool, err error) {
 	background("coordinators", cs.replicas.Run)
 	background("share groups", cs.shares.Run)
 	background("followers", cs.followers.Run)
+	background("tiered storage", func(ctx context.Context) error { return cs.tiered.Run(ctx, cs.serving) })
 	background("logins", cs.maintainLogins)
 	background("telemetry", cs.telemetry.Run)
 	background("audit log", cs.runAuditLog)

@@ -29,7 +29,9 @@ func (c configs) topic(image *metadata.Image, t *metadata.Topic) (commitlog.Conf
 	p.ReadOnly = t.CheckWriter("")
 	if t.Origin.ReadOnly() {
 		// The mirror deletes what the source deletes. Retention would delete other records, because the segments differ.
-		log.RetentionMs, log.RetentionBytes = -1, -1
+		if p.Remote.RetentionMs, p.Remote.RetentionBytes = -1, -1; !log.Tiered {
+			log.RetentionMs, log.RetentionBytes = -1, -1
+		}
 		if t.Origin.AcceptsWriter(t.Origin.Mirror) {
 			p.Mirror = t.Origin.Mirror
 		}

@@ -28,7 +28,7 @@ func (cs *components) dirStatus(ctx context.Context) extension.DirReport {
 	if err := cs.health(); err != nil {
 		report.Refusal = err.Error()
 	}
-	report.Full, report.LateTransactions = cs.dir.Full(), cs.lateTransactions()
+	report.Full, report.LateTransactions, report.Remote = cs.dir.Full(), cs.lateTransactions(), cs.remoteReport()
 	if skew, wrong := cs.node.clock.Skew(); wrong {
 		report.ClockSkewMs = skew.Milliseconds()
 	}

@@ -50,6 +50,7 @@ type Node struct {
 	env        env.Env
 	clock      *clocks.Clock // that of env
 	logger     *slog.Logger
+	store      objectstore.Store // of tiered storage, or nil
 	ready      chan struct{}
 	brokers    *brokerAccess // set at the start of each run
 	running    atomic.Pointer[components]
@@ -90,6 +91,9 @@ func New(c Config) (*Node, error) {
 	n.env.Clock = n.clock
 	if n.logger == nil {
 		n.logger = slog.New(slog.DiscardHandler)
+	}
+	if n.store, err = n.openStore(c.OpenBucket); err != nil {
+		return nil, err
 	}
 	return n, nil
 }

@@ -53,6 +53,7 @@ type settings struct {
 	group       groupSettings
 	groups      *groupconfig.Resolver
 	share       shareSettings
+	remote      remoteSettings
 	transaction transactionSettings
 	internal    commitlog.Durability // of internal topics
 	// static holds the statically set configs by key. Dynamic configs in the cluster metadata override them.
@@ -177,7 +178,7 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 	}
 	var roleErr error
 	s.role, roleErr = readRole(r)
-	errs = append(errs, roleErr, s.readListeners(r), s.readSeeds(r), s.checkDir(), s.checkSeedsOfRole(), s.checkVoters(), s.checkPolicies(r))
+	errs = append(errs, roleErr, s.readListeners(r), s.readSeeds(r), s.checkDir(), s.checkSeedsOfRole(), s.checkVoters(), s.checkPolicies(r), s.readRemote(r))
 	return s, errors.Join(append(errs, s.checkSASL())...)
 }
 

@@ -33,6 +33,7 @@ type shareSite struct {
 	net        *env.MemNetwork
 	properties map[string]string
 	disks      []env.FS
+	bucket     *testBucket // for an s3:// URL
 	stops      []func()
 	client     *kgo.Client
 	admin      *kadm.Client
@@ -44,7 +45,7 @@ func onShareSite(t *testing.T, nodes int, properties map[string]string, test fun
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := &shareSite{t: t, net: env.NewMemNetwork(), stops: make([]func(), nodes)}
+		s := &shareSite{t: t, net: env.NewMemNetwork(), stops: make([]func(), nodes), bucket: newTestBucket()}
 		var voters []string
 		for i := range nodes {
 			voters, s.disks = append(voters, fmt.Sprintf("%d@n%[1]d:9093", i)), append(s.disks, env.NewMemFS())
@@ -83,7 +84,7 @@ func (s *shareSite) start(i int) {
 	e, p, log := env.Real(), maps.Clone(s.properties), new(testkit.LogBuffer)
 	e.FS, e.Net = s.disks[i], s.net.Host(fmt.Sprint("n", i), e.Clock)
 	p["node.id"], p["listeners"] = fmt.Sprint(i), fmt.Sprintf("C://n%d:9092,B://n%[1]d:9093", i)
-	node, err := broker.New(broker.Config{Dir: "/data", Env: e, Logger: slog.New(slog.NewTextHandler(log, nil)), Properties: p})
+	node, err := broker.New(broker.Config{Dir: "/data", Env: e, Logger: slog.New(slog.NewTextHandler(log, nil)), Properties: p, OpenBucket: s.bucket.open})
 	s.check(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	n := peerNode{node, log, make(chan error, 1)}

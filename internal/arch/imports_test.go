@@ -27,9 +27,9 @@ func repositoryRules() Rules {
 
 			// The layers within a component that must not reach up into the rest of it.
 			"broker/internal/commitlog": list("broker/internal/clocks broker/internal/record"),
-			"broker/internal/partition": append(list("internal/admin/extension"), in("broker/internal/", "clocks commitlog isr machine metadata producer record")...),
+			"broker/internal/partition": append(list("internal/admin/extension"), in("broker/internal/", "clocks commitlog isr machine metadata producer record tiered/remotelog")...),
 			"broker/internal/api": append(list("internal/admin/extension internal/security/acl"), in("broker/internal/",
-				"auth commitlog config/groupconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
+				"auth commitlog config/groupconfig config/topicconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
 			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/schemaformat"), in("streams/internal/", "capability fill grid host untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate"),
@@ -85,7 +85,7 @@ func repositoryRules() Rules {
 func purePackages() (paths []string) {
 	for prefix, names := range map[string]string{
 		"broker/internal/": `commitlog/cleaner commitlog/layout controller/voters fetchsession isr machine machine/field metadata producer record txn
-			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
+			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state tiered/format`,
 		"streams/": `processor serde internal/assign internal/capability internal/fill internal/graph internal/grid internal/host internal/op/custom/timerqueue internal/watermark
 			internal/runtime/commit internal/runtime/global internal/runtime/job internal/runtime/sorter internal/runtime/staleness internal/runtime/task internal/runtime/taskdb`,
 		"connect/":                           "internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",

@@ -33,6 +33,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/quota"
 	"github.com/weirstream/weir/broker/internal/share/client"
 	"github.com/weirstream/weir/broker/internal/share/delivery"
+	"github.com/weirstream/weir/broker/internal/tiered"
 	txns "github.com/weirstream/weir/broker/internal/txn"
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/config"
@@ -121,6 +122,7 @@ func emptyDeps(t *testing.T) Deps {
 	log, authorizer := slog.New(slog.DiscardHandler), auth.AllowAll{}
 	return Deps{
 		Data: data.Deps{
+			Remote:            tiered.New(tiered.Options{}),
 			SyncMetadata:      func(context.Context) error { return nil },
 			DeleteOnFollowers: func(_ context.Context, led []*partition.Partition) []error { return make([]error, len(led)) },
 			Image:             images, Partitions: noPartitions{}, Transactions: noTransactions{}, Authorizer: authorizer, Quota: quota.Unlimited{}, Clock: env.RealClock(),

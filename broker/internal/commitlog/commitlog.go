@@ -74,6 +74,7 @@ type Config struct {
 	FlushMessages      int64 // in PageCache mode; never
 	FlushMs            int64 // in PageCache mode; never
 	Compact, Delete    bool  // cleanup.policy; without Delete, retention removes nothing
+	Tiered             bool  // the retention limits are the local ones of a topic with remote storage
 	MinDirtyRatio      float64
 	MinLagMs           int64 // min.compaction.lag.ms
 	MaxLagMs           int64 // max.compaction.lag.ms; none when not positive, or too long to ever pass

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -464,3 +465,5 @@ func TestMillionCommitsOfTenKeysStaySmall(t *testing.T) {
 		t.Errorf("%d keys, the last is %q", len(v), v["group 9"])
 	}
 }
+
+func (*fakeGuard) RetainFrom() int64 { return math.MaxInt64 }

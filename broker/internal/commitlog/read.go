@@ -29,9 +29,10 @@ func (l *Log) ReadInto(into []byte, from, upTo int64, maxBytes int, minOne bool)
 	return l.readRange(segment.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
 }
 
-// ReadOrdered is Read for one batch, whose offsets it compares to those of its neighbors. No checksum covers a base offset.
-func (l *Log) ReadOrdered(from, upTo int64) (Range, error) {
-	return l.readRange(segment.Query{From: from, UpTo: upTo, MaxBytes: 1, MinOne: true, Ordered: true})
+// ReadOrdered is Read for at least one batch. It compares their offsets to those of their neighbors, because no checksum covers a
+// base offset.
+func (l *Log) ReadOrdered(from, upTo int64, maxBytes int) (Range, error) {
+	return l.readRange(segment.Query{From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: true, Ordered: true})
 }
 
 func (l *Log) readRange(q segment.Query) (Range, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sort"
 
 	"github.com/weirstream/weir/broker/internal/clocks"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -20,7 +21,7 @@ func (l *Log) SetStartOffset(offset int64) error {
 	if err := l.acceptLost(offset); err != nil {
 		return err
 	}
-	raised := l.raiseStart(offset) // before the lock, so that one checkpoint write serves all waiting callers
+	raised := l.RaiseStart(offset) // before the lock, so that one checkpoint write serves all waiting callers
 	l.dir.checkpointMu.Lock()
 	defer l.dir.checkpointMu.Unlock()
 	if offset > l.end.Load() {
@@ -40,8 +41,8 @@ func (l *Log) SetStartOffset(offset int64) error {
 // durableStart returns the start offset that the segment names alone would give after a power failure now.
 func (l *Log) durableStart() int64 { return min(l.firstBase.Load(), (*l.segs.Load())[0].Base) }
 
-// raiseStart advances the log start offset, but not beyond the log end, and reports whether it did.
-func (l *Log) raiseStart(to int64) bool {
+// RaiseStart advances the log start offset, but not beyond the log end, and reports whether it did. It writes nothing.
+func (l *Log) RaiseStart(to int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if to <= l.start.Load() || to > l.end.Load() {
@@ -98,8 +99,8 @@ func (l *Log) retain(scope retentionScope) error {
 	if err != nil || n == 0 {
 		return err
 	}
-	segs := *l.segs.Load()
-	if n == len(segs) {
+	segs, uploaded := *l.segs.Load(), l.deletable()
+	if n == len(segs) && uploaded >= n-1 { // only a closed segment is uploaded
 		if err := l.roll(l.end.Load()); err != nil {
 			err = l.dir.failUnlessFull("roll", err)
 			if n--; n == 0 || !errors.Is(err, ErrNoSpace) {
@@ -107,6 +108,9 @@ func (l *Log) retain(scope retentionScope) error {
 			}
 		}
 		segs = *l.segs.Load() // on a full disk the active segment stays, and deleting the others frees space
+	}
+	if n = min(n, uploaded); n == 0 {
+		return nil
 	}
 	rest := slices.Clone(segs[n:])
 	if err := l.markFirst(rest[0].Base); err != nil {
@@ -127,6 +131,19 @@ func (l *Log) retain(scope retentionScope) error {
 	l.dir.logger.Info("segments deleted", slog.String("log", l.tp.String()),
 		slog.Int("count", n), slog.Int64("start", l.start.Load()))
 	return nil
+}
+
+// deletable counts the oldest segments whose records need no upload. The caller holds mu.
+func (l *Log) deletable() int {
+	segs, guard := *l.segs.Load(), l.guard.Load()
+	if guard == nil {
+		return len(segs)
+	}
+	floor := max((*guard).RetainFrom(), l.start.Load())
+	if floor >= l.end.Load() {
+		return len(segs)
+	}
+	return sort.Search(len(segs)-1, func(i int) bool { return segs[i+1].Base > floor })
 }
 
 // expired counts the oldest segments that can be deleted. The caller holds mu.
@@ -163,22 +180,26 @@ func (l *Log) expired(scope retentionScope) (n int, err error) {
 	return n, nil
 }
 
-// exceedsRetentionMs reports whether the newest record of a segment is older than retention.ms. If the records have no
-// timestamps, it uses the file's modification time.
+// exceedsRetentionMs reports whether the newest record of a segment is older than retention.ms.
 func (l *Log) exceedsRetentionMs(s *segment.Segment, c *Config) (bool, error) {
 	if !c.Delete || c.RetentionMs < 0 || !clocks.Trusted(l.dir.env.Clock) {
 		return false, nil
 	}
-	if err := s.EnsureIndexes(c.IndexIntervalBytes); err != nil {
-		return false, err
+	newest, err := l.newest(s)
+	return err == nil && l.dir.now()-newest > c.RetentionMs, err
+}
+
+// newest returns the largest timestamp of a segment. If its records have none, it returns the file's modification time.
+func (l *Log) newest(s *segment.Segment) (int64, error) {
+	if err := s.EnsureIndexes(l.config.Load().IndexIntervalBytes); err != nil {
+		return 0, err
 	}
-	newest, _ := s.Largest()
-	if newest == record.NoTimestamp {
-		info, err := l.dir.env.FS.Stat(s.Log.Name())
-		if err != nil {
-			return false, fmt.Errorf("age of segment: %w", err)
-		}
-		newest = info.ModTime().UnixMilli()
+	if newest, _ := s.Largest(); newest != record.NoTimestamp {
+		return newest, nil
 	}
-	return l.dir.now()-newest > c.RetentionMs, nil
+	info, err := l.dir.env.FS.Stat(s.Log.Name())
+	if err != nil {
+		return 0, fmt.Errorf("age of segment: %w", err)
+	}
+	return info.ModTime().UnixMilli(), nil
 }

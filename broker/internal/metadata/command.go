@@ -195,7 +195,7 @@ func commands() []commandDecoder {
 		decoderFor[AlterISR](), decoderFor[ElectLeaders](), decoderFor[Reassign](),
 		decoderFor[AlterCredentials](),
 		decoderFor[CreateACLs](), decoderFor[DeleteACLs](),
-		decoderFor[AlterQuotas](), decoderFor[SetOrigins](),
+		decoderFor[AlterQuotas](), decoderFor[SetOrigins](), decoderFor[SetRemoteLog](),
 		decoderFor[StartPlan](), decoderFor[AdvancePlan](), decoderFor[FinishPlan](), decoderFor[ThrottlePlan](), decoderFor[CancelPlan](),
 	}
 }

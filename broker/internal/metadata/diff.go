@@ -13,7 +13,7 @@ type TopicChange struct {
 	Old, New *Topic
 }
 
-// PartitionChange is a partition whose leader, replicas, ISR or epochs differ between two images.
+// PartitionChange is a partition whose leader, replicas, ISR, epochs or remote log differ between two images.
 type PartitionChange struct {
 	Topic     *Topic // in the new image
 	Partition int32
@@ -101,12 +101,16 @@ func (d *Delta) topic(from, to *Topic) {
 		if before == after {
 			continue
 		}
-		// Every change to the replicas or the ISR bumps the partition epoch, but a restored cluster may reuse an epoch.
-		if before.Leader != after.Leader || before.LeaderEpoch != after.LeaderEpoch || before.PartitionEpoch != after.PartitionEpoch ||
-			before.CrashEpoch != after.CrashEpoch || !slices.Equal(before.Replicas, after.Replicas) || !slices.Equal(before.ISR, after.ISR) {
+		if before.differs(after) {
 			d.Changed = append(d.Changed, PartitionChange{Topic: to, Partition: int32(n), Old: *before})
 		}
 	}
+}
+
+// differs compares more than the partition epoch, because a restored cluster may reuse one, and the remote log does not bump it.
+func (p *Partition) differs(q *Partition) bool {
+	return p.Leader != q.Leader || p.LeaderEpoch != q.LeaderEpoch || p.PartitionEpoch != q.PartitionEpoch || p.CrashEpoch != q.CrashEpoch ||
+		!slices.Equal(p.Replicas, q.Replicas) || !slices.Equal(p.ISR, q.ISR) || p.Remote != q.Remote && !reflect.DeepEqual(p.Remote, q.Remote)
 }
 
 // configDiff omits groups: their configs are read when they are used, and a change to a broker reconfigures all its partitions.

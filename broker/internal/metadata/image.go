@@ -63,6 +63,8 @@ type Partition struct {
 	// CrashEpoch is like UncleanEpoch, for the latest broker that restarted after a crash and stayed in the ISR. That broker
 	// lost nothing, unless its directory was replaced with a copy from the same run, which cannot be detected.
 	CrashEpoch int32 `json:"crash_epoch,omitempty"`
+	// Remote is nil unless the partition is or was in tiered storage.
+	Remote *RemoteLog `json:"remote,omitempty"`
 }
 
 // Topic is one topic. It is shared between images and must not be modified. Its partitions are pointers, so that a change

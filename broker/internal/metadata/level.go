@@ -44,8 +44,10 @@ const (
 
 	// LevelMirror added the origins of topics. An older broker would let producers write to a mirrored topic.
 	LevelMirror = extension.MirrorLevel
+	// LevelTiered added the heads of remote logs. An older broker would hide the records that only the store has.
+	LevelTiered = extension.TieredLevel
 	// Level is the highest level that this binary supports.
-	Level = LevelMirror
+	Level = LevelTiered
 	// BaseLevel is the level of a cluster whose weir.version was never raised.
 	BaseLevel = LevelEmptied
 )
@@ -136,6 +138,8 @@ func (ThrottlePlan) level() int16 { return LevelPlans }
 func (CancelPlan) level() int16   { return LevelPlans }
 
 func (SetOrigins) level() int16 { return LevelMirror }
+
+func (SetRemoteLog) level() int16 { return LevelTiered }
 
 func (c CreateTopics) level() int16 {
 	if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Origin != nil }) {

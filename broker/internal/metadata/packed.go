@@ -11,12 +11,13 @@ import (
 
 // packedTopic is a topic in a snapshot from LevelPlans on. docs/internals/file-formats.md describes the encoding of its partitions.
 type packedTopic struct {
-	Name       string            `json:"name"`
-	ID         ID                `json:"id"`
-	Internal   bool              `json:"internal,omitempty"`
-	Partitions []byte            `json:"partitions"`
-	Configs    map[string]string `json:"configs,omitempty"`
-	Origin     *extension.Origin `json:"origin,omitempty"`
+	Name       string             `json:"name"`
+	ID         ID                 `json:"id"`
+	Internal   bool               `json:"internal,omitempty"`
+	Partitions []byte             `json:"partitions"`
+	Configs    map[string]string  `json:"configs,omitempty"`
+	Origin     *extension.Origin  `json:"origin,omitempty"`
+	Remote     map[int]*RemoteLog `json:"remote,omitempty"` // by partition
 }
 
 // A packed partition starts with a bit mask of the fields that follow. A field is left out if it is zero or empty, and the ISR
@@ -34,10 +35,13 @@ func (p *Partition) fields() ([packedNumbers]*int32, [packedLists]*[]int32) {
 
 func packTopic(t *Topic) packedTopic {
 	var b []byte
-	for _, p := range t.Partitions {
-		b = appendPartition(b, p)
+	remote := map[int]*RemoteLog{}
+	for index, p := range t.Partitions {
+		if b = appendPartition(b, p); p.Remote != nil {
+			remote[index] = p.Remote
+		}
 	}
-	return packedTopic{Name: t.Name, ID: t.ID, Internal: t.Internal, Partitions: b, Configs: t.Configs, Origin: t.Origin}
+	return packedTopic{Name: t.Name, ID: t.ID, Internal: t.Internal, Partitions: b, Configs: t.Configs, Origin: t.Origin, Remote: remote}
 }
 
 func appendPartition(b []byte, p *Partition) []byte {
@@ -73,6 +77,7 @@ func (t *packedTopic) unpack() (*Topic, error) {
 		if u.failed {
 			return nil, fmt.Errorf("%w: partition %s-%d is malformed", ErrSnapshot, t.Name, len(topic.Partitions))
 		}
+		p.Remote = t.Remote[len(topic.Partitions)]
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	return topic, nil

@@ -43,7 +43,7 @@ func TestSnapshotFormatFollowsTheLevel(t *testing.T) {
 }
 
 func TestPackingKeepsEveryField(t *testing.T) {
-	if reflect.TypeFor[Topic]().NumField() != reflect.TypeFor[packedTopic]().NumField() {
+	if reflect.TypeFor[Topic]().NumField() != reflect.TypeFor[packedTopic]().NumField()-1 { // Remote has a field of the partitions
 		t.Fatal("Topic and packedTopic have different fields")
 	}
 	rapid.Check(t, func(t *rapid.T) {

@@ -97,7 +97,7 @@ func (p *Partition) appendAndUnlock(b record.Batch, r AppendRequest, c *Config, 
 // rejectedResult returns the result of a rejected append.
 func (p *Partition) rejectedResult(rejected *rejection) AppendResult {
 	return AppendResult{
-		BaseOffset: -1, LogAppendTime: record.NoTimestamp, LogStart: p.log.StartOffset(),
+		BaseOffset: -1, LogAppendTime: record.NoTimestamp, LogStart: p.StartOffset(),
 		RecordErrors: rejected.records, Message: rejected.message,
 	}
 }

@@ -45,7 +45,7 @@ func (p *Partition) AppendMirrored(batches []byte, r MirrorRequest, done Complet
 		w.err = p.notLeaderError() // another leader's log may be longer, or this broker's metadata is behind
 	}
 	w.need = p.log.EndOffset()
-	w.result = AppendResult{BaseOffset: w.need, LogAppendTime: record.NoTimestamp, LogStart: p.log.StartOffset()}
+	w.result = AppendResult{BaseOffset: w.need, LogAppendTime: record.NoTimestamp, LogStart: p.StartOffset()}
 	wait := w.err == nil && p.hw.Load() < w.need
 	if wait {
 		p.queue.push(w)

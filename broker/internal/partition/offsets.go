@@ -2,10 +2,15 @@ package partition
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"sort"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 )
 
 // The special ListOffsets timestamps that select a position instead of a time (KIP-79, 734, 405, 1005).
@@ -37,27 +42,82 @@ func (p *Partition) OffsetForTime(ts int64, readCommitted bool, currentEpoch int
 		}
 		epoch, _ := p.leadership()
 		return limit, -1, epoch, nil
-	case TimeEarliest, TimeEarliestLocal:
-		start := p.log.StartOffset()
-		return start, -1, p.epochAt(start), nil
-	case TimeLatestTiered, TimeEarliestUpload:
-		return -1, -1, -1, nil // nothing is ever tiered
-	case TimeMax:
-		found, ok, err := p.log.MaxTimestamp()
-		if err != nil || !ok || found.Offset >= limit {
-			return -1, -1, -1, cmp.Or(err, endErr)
-		}
-		return found.Offset, found.Timestamp, found.Epoch, nil
+	case TimeEarliest, TimeEarliestLocal, TimeLatestTiered, TimeEarliestUpload:
+		offset, epoch := p.boundary(ts, limit)
+		return offset, -1, epoch, nil
 	}
-	if ts < 0 {
+	if ts < 0 && ts != TimeMax {
 		return -1, -1, -1, kerr.UnsupportedVersion
 	}
-	found, ok, err := p.log.OffsetForTime(ts, limit)
+	found, ok, err := p.searchTime(ts, limit)
 	if err != nil || !ok || found.Offset >= limit {
 		return -1, -1, -1, cmp.Or(err, endErr)
 	}
 	return found.Offset, found.Timestamp, found.Epoch, nil
 }
+
+// boundary returns the offset and leader epoch at which the log or one of its tiers starts or ends, or -1, -1.
+func (p *Partition) boundary(which, limit int64) (offset int64, epoch int32) {
+	start, local, remote := p.starts()
+	switch {
+	case which == TimeEarliest:
+		offset = start
+	case which == TimeEarliestLocal:
+		offset = max(start, local)
+	case which == TimeLatestTiered && !remote.Empty():
+		offset = remote.End - 1
+	case which == TimeEarliestUpload && p.Tiered() && max(start, remote.End) < limit:
+		offset = max(start, remote.End)
+	default:
+		return -1, -1
+	}
+	if offset < local {
+		return offset, remote.EpochAt(offset)
+	}
+	return offset, p.localEpochAt(offset)
+}
+
+// searchTime looks up a timestamp or TimeMax in both tiers.
+func (p *Partition) searchTime(ts, limit int64) (found commitlog.TimeOffset, ok bool, err error) {
+	p.ApplyRemoteStart()
+	for {
+		start, local, remote := p.starts()
+		if start > local {
+			return found, false, kerr.OffsetNotAvailable // a new leader, whose high watermark is stale
+		}
+		if ts == TimeMax {
+			found, ok, err = p.maxTimestamp(remote, start, local)
+		} else if found, ok, err = remote.OffsetForTime(ts, start, local, p.config.Load().maxDecompressed()); !ok && err == nil {
+			found, ok, err = p.log.OffsetForTime(ts, limit)
+		}
+		if err = p.remoteError(remote, err); p.log.StartOffset() == local && !errors.Is(err, errMoved) {
+			return found, ok, err
+		}
+	}
+}
+
+// maxTimestamp returns the first record with the largest timestamp. As in a local log, that may be a deleted record of the first segment.
+func (p *Partition) maxTimestamp(remote *remotelog.Log, start, local int64) (found commitlog.TimeOffset, ok bool, err error) {
+	found, ok, err = p.log.MaxTimestamp()
+	if err != nil || start == local || ok && found.Timestamp > remote.All.MaxTime {
+		return found, ok, err
+	}
+	older, isOlder, err := remote.OffsetForTime(max(0, remote.All.MaxTime), 0, local, p.config.Load().maxDecompressed())
+	if isOlder || err != nil {
+		return older, isOlder, err
+	}
+	return found, ok, nil
+}
+
+// AwaitDownload waits if an error of OffsetForTime says that the remote log is being downloaded. It reports whether the call
+// should be repeated.
+func AwaitDownload(ctx context.Context, err error) (repeat bool) { return remotelog.Await(ctx, err) }
+
+// IsDownloading reports whether AwaitDownload would wait.
+func IsDownloading(err error) bool { return remotelog.IsPending(err) }
+
+// IsStoreError reports whether a read has failed because the store of the remote log does.
+func IsStoreError(err error) bool { return errors.Is(err, remotelog.ErrStore) }
 
 // checkEndKnown returns an error if the partition may have more committed records than this broker knows of. Either it
 // was just elected and its high watermark is stale (KIP-207), or it may no longer be the leader. A client that trusted
@@ -74,9 +134,9 @@ func (p *Partition) checkEndKnown() error {
 	return nil
 }
 
-// epochAt returns the leader epoch in which the record at an offset was or will be appended, or -1 if the log has no
+// localEpochAt returns the leader epoch in which the record at an offset was or will be appended, or -1 if the log has no
 // epochs. End offsets grow with the epoch, so it searches for the first epoch that ends after the offset.
-func (p *Partition) epochAt(offset int64) int32 {
+func (p *Partition) localEpochAt(offset int64) int32 {
 	latest, ok := p.log.LatestEpoch()
 	if !ok {
 		return -1
@@ -98,6 +158,9 @@ func (p *Partition) EpochEnd(currentEpoch, epoch int32) (int32, int64, error) {
 		return -1, -1, err
 	}
 	found, end := p.log.EpochEnd(epoch)
+	if start, local, remote := p.starts(); start < local && end >= 0 && end <= local && epoch < p.localEpochAt(local) {
+		found, end = remote.EpochEnd(epoch, local)
+	}
 	if (end < 0 || end >= p.log.EndOffset()) && p.LeaseExpired() {
 		return -1, -1, p.notLeading() // a consumer would mistake the new leader's later records for truncated ones
 	}
@@ -117,12 +180,12 @@ func DeleteConcurrently(deletions int, f func(i int)) {
 	_ = deleting.Wait() // f records its own errors
 }
 
-// DeleteRecords advances the log start to an offset, -1 for the high watermark, and returns the new log start. It returns
+// CheckDeletion returns the offset before which a request deletes records; -1 means the high watermark. It returns
 // POLICY_VIOLATION if cleanup.policy does not include delete, and OFFSET_OUT_OF_RANGE if the offset is above the high
-// watermark. An offset below the log start changes nothing.
+// watermark.
 //
 // The policy does not apply to a mirrored topic, whose source may have deleted records under an earlier one.
-func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
+func (p *Partition) CheckDeletion(offset int64) (int64, error) {
 	if err := p.checkLeader(-1); err != nil {
 		return -1, err
 	}
@@ -136,10 +199,19 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	if offset < 0 || offset > hw {
 		return -1, kerr.OffsetOutOfRange
 	}
+	return offset, nil
+}
+
+// DeleteRecords advances the start of the local log to the result of CheckDeletion, and returns the new log start. An offset below
+// the start changes nothing. If the partition is Tiered, the caller must have moved the start of the remote log.
+func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
+	if offset, err = p.CheckDeletion(offset); err != nil {
+		return -1, err
+	}
 	if err := p.log.SetStartOffset(offset); err != nil {
 		return -1, err
 	}
 	p.watchers.notify(p)
 	p.replicaWatchers.notify(p) // followers must delete too, or the records would reappear after a leader change
-	return p.log.StartOffset(), nil
+	return p.StartOffset(), nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/producer"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -41,6 +42,9 @@ type Options struct {
 	Coders    *record.Coders // shared by partitions; nil creates a private pool
 	Meter     Meter          // nil counts nothing
 	Faults    Faults         // injected bugs, to test the crash tests
+	// Remote reads the objects in RemoteDir. It may be nil if the partition never has a remote log.
+	Remote    *remotelog.Reader
+	RemoteDir string
 	// MaxLag is how long a follower may lag before the leader proposes to remove it from the ISR.
 	MaxLag time.Duration
 	// HasLease reports whether the broker's lease is valid, so that no other broker can have been elected. Nil means always.
@@ -67,6 +71,7 @@ type Config struct {
 	// ReadOnly is the error for producers while the topic is mirrored. Mirror is then the mirror that may append, if any.
 	ReadOnly error
 	Mirror   string
+	Remote   RemoteConfig
 }
 
 // DefaultMaxDecompressed is the default limit on the decompressed size of one batch.
@@ -104,12 +109,13 @@ type Faults struct {
 // Partition is one partition of a topic. All methods are safe for concurrent use.
 type Partition struct {
 	// The fields that reads use are adjacent, for cache locality.
-	log   *commitlog.Log
-	role  atomic.Uint64 // see packRole
-	hw    atomic.Int64
-	lso   atomic.Int64
-	id    [16]byte
-	meter Meter
+	log    *commitlog.Log
+	role   atomic.Uint64 // see packRole
+	hw     atomic.Int64
+	lso    atomic.Int64
+	id     [16]byte
+	meter  Meter
+	remote atomic.Pointer[remotelog.Log]
 
 	topic   string
 	index   int32
@@ -136,15 +142,17 @@ type Partition struct {
 	availableFor   time.Duration // the clock by which producers expire
 	lastCheckedHW  int64         // the high watermark at the last ProposeISR
 	timer          env.Timer
-	timerAt        time.Time   // when timer fires; zero when it is not armed
-	closed         error       // why the partition was closed
-	failed         error       // the error after which written data may never become durable
-	anyAwaitsFetch atomic.Bool // some follower has not fetched yet
-	stateLost      atomic.Bool // the log was emptied, and the producer state with it; see NeedsCheckpoint
-	markersPurged  atomic.Bool // the leader has removed markers beyond the end of this log
-	moved          *MovedError // the current leader; nil unless this broker is a follower
+	timerAt        time.Time           // when timer fires; zero when it is not armed
+	closed         error               // why the partition was closed
+	failed         error               // the error after which written data may never become durable
+	anyAwaitsFetch atomic.Bool         // some follower has not fetched yet
+	stateLost      atomic.Bool         // the log was emptied, and the producer state with it; see NeedsCheckpoint
+	markersPurged  atomic.Bool         // the leader has removed markers beyond the end of this log
+	moved          *MovedError         // the current leader; nil unless this broker is a follower
+	elected        *metadata.Partition // the state to lead in after ResumeAfterRemoteLog, or nil
 
 	blocked         atomic.Pointer[blockedReaders]
+	unreadable      atomic.Pointer[remotelog.UnreadableError]
 	watchers        watchers
 	replicaWatchers watchers // replication watchers; see WatchEnd
 	reads           followerReads
@@ -171,6 +179,7 @@ func New(o Options) *Partition {
 		p.meter = noMeter{}
 	}
 	p.config.Store(&o.Config)
+	p.remote.Store(&remotelog.Log{Reader: o.Remote, Dir: o.RemoteDir, Waiter: p})
 	hw := max(o.Log.StartOffset(), min(o.Log.CheckpointedHighWatermark(), o.Log.EndOffset()))
 	p.hw.Store(hw)
 	p.log.SetHighWatermark(hw)
@@ -211,6 +220,12 @@ func (p *Partition) Lead(state metadata.Partition) {
 	p.mu.Lock()
 	epoch, leads := p.leadership()
 	if state.LeaderEpoch < epoch || p.closed != nil {
+		p.mu.Unlock()
+		return
+	}
+	if p.elected = nil; !leads && p.lacksUploaded(&state) {
+		p.role.Store(packRole(state.LeaderEpoch, false))
+		p.elected, p.moved = new(state), &MovedError{-1, state.LeaderEpoch}
 		p.mu.Unlock()
 		return
 	}
@@ -295,7 +310,7 @@ func (p *Partition) Follow(leader, epoch int32) {
 		return
 	}
 	p.role.Store(packRole(epoch, false))
-	p.moved = &MovedError{leader, epoch}
+	p.moved, p.elected = &MovedError{leader, epoch}, nil
 	p.queue.fail(p.moved)
 	p.mu.Unlock()
 	p.runCallbacks()
@@ -365,7 +380,8 @@ type Status struct {
 	Leader                                bool
 	Epoch                                 int32
 	Start, End, HighWatermark, LastStable int64
-	Size                                  int64 // bytes of the log
+	Size                                  int64 // bytes of the local log
+	LocalStart, RemoteEnd, RemoteBytes    int64 // the last two are 0 unless the remote log has records
 	Waiting                               int   // appends and other requests waiting for the high watermark
 }
 
@@ -375,9 +391,11 @@ func (p *Partition) Status() Status {
 	waiting := p.queue.len()
 	p.mu.Unlock()
 	epoch, leader := p.leadership()
+	start, local, remote := p.starts()
 	return Status{
-		Leader: leader, Epoch: epoch, Start: p.log.StartOffset(), End: p.log.EndOffset(),
+		Leader: leader, Epoch: epoch, Start: start, End: p.log.EndOffset(),
 		HighWatermark: p.hw.Load(), LastStable: p.LastStable(), Size: p.log.Size(), Waiting: waiting,
+		LocalStart: local, RemoteEnd: remote.All.End, RemoteBytes: remote.All.Bytes,
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 )
 
 // ReadRequest holds the parameters of a read.
@@ -24,6 +26,8 @@ type ReadRequest struct {
 	Into []byte
 	// Rack is set for a consumer that may read from followers.
 	Rack Rack
+	// Peek means that the caller only wants to know whether there are records, and will read them again.
+	Peek bool
 
 	emptyBatches bool // the range may start with them, as for a replica
 }
@@ -37,6 +41,8 @@ type ReadResult struct {
 	// Redirected means that the consumer should read from the follower Replica. Range is then empty.
 	Redirected bool
 	Replica    int32
+	// Remote means that the offset is in the remote log. With Downloading, Range is empty, and the watchers will be notified.
+	Remote, Downloading bool
 }
 
 // Read returns whole batches, starting with the one that contains the offset. It reads up to the last stable offset, the
@@ -62,12 +68,20 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 
 // emptyRead returns a result with the current offsets and no records.
 func (p *Partition) emptyRead() ReadResult {
-	return ReadResult{LastStable: p.LastStable(), HighWatermark: p.hw.Load(), LogStart: p.log.StartOffset()}
+	return ReadResult{LastStable: p.LastStable(), HighWatermark: p.hw.Load(), LogStart: p.StartOffset()}
 }
 
 // readLog implements Read once this replica is known to serve it.
-func (p *Partition) readLog(r ReadRequest) (ReadResult, error) {
-	res := p.emptyRead()
+func (p *Partition) readLog(r ReadRequest) (res ReadResult, err error) {
+	for err = errMoved; errors.Is(err, errMoved); {
+		res, err = p.tryRead(r)
+	}
+	return res, err
+}
+
+func (p *Partition) tryRead(r ReadRequest) (ReadResult, error) {
+	start, local, remote := p.starts()
+	res := ReadResult{LastStable: p.LastStable(), HighWatermark: p.hw.Load(), LogStart: start}
 	end := p.log.EndOffset()
 	if r.Offset < res.LogStart || r.Offset > end {
 		return res, p.outOfRange(r.Offset > end)
@@ -82,23 +96,51 @@ func (p *Partition) readLog(r ReadRequest) (ReadResult, error) {
 	if r.Offset >= limit || r.MaxBytes <= 0 && !r.MinOne {
 		return res, nil
 	}
-	if r.ReadCommitted || r.emptyBatches { // a share group looks them up itself
-		if err := p.log.CheckAborted(r.Offset); err != nil {
-			return res, p.readError(r.Offset, err)
-		}
-	}
 	var err error
-	res.Range, err = p.readRange(r, limit)
-	if errors.Is(err, commitlog.ErrOffsetOutOfRange) {
-		return res, kerr.OffsetOutOfRange // the log start advanced concurrently
-	}
-	if err != nil {
-		return res, p.readError(r.Offset, err)
-	}
-	if r.ReadCommitted && res.Range.Len() > 0 {
-		res.Aborted, err = p.abortedIn(r.Offset, limit, res.Range)
+	if r.Offset < local {
+		err = p.readRemote(remote, local, &r, limit, &res)
+	} else {
+		err = p.readLocal(&r, limit, &res)
 	}
 	return res, err
+}
+
+// readLocal adds the records of the local log up to a limit to a result.
+func (p *Partition) readLocal(r *ReadRequest, limit int64, res *ReadResult) (err error) {
+	if r.ReadCommitted || r.emptyBatches { // a share group looks them up itself
+		if err := p.log.CheckAborted(r.Offset); err != nil {
+			return p.readError(r.Offset, err)
+		}
+	}
+	res.Range, err = p.readRange(r, limit)
+	switch {
+	case errors.Is(err, commitlog.ErrOffsetOutOfRange) && p.Offloaded(r.Offset):
+		return errMoved
+	case errors.Is(err, commitlog.ErrOffsetOutOfRange):
+		return kerr.OffsetOutOfRange // the log was truncated concurrently
+	case err != nil:
+		return p.readError(r.Offset, err)
+	case !r.ReadCommitted || res.Range.Len() == 0:
+		return nil
+	}
+	if res.Aborted, err = p.abortedIn(r.Offset, limit, res.Range); err == nil && p.Offloaded(r.Offset) {
+		res.Range.Release() // the log has forgotten its aborted transactions since the read
+		return errMoved
+	}
+	return err
+}
+
+// readRemote is readLocal for an offset before the local start.
+func (p *Partition) readRemote(remote *remotelog.Log, local int64, r *ReadRequest, limit int64, res *ReadResult) (err error) {
+	q := segment.Query{From: r.Offset, UpTo: limit, MaxBytes: r.MaxBytes, MinOne: r.MinOne, Records: !r.emptyBatches}
+	res.Range, res.Aborted, err = remote.Read(remotelog.Query{Query: q, LocalStart: local, Peek: r.Peek})
+	if res.Remote, res.Downloading = true, remotelog.IsPending(err); res.Downloading {
+		return nil
+	}
+	if err == nil {
+		p.readSucceeded(r.Offset)
+	}
+	return p.remoteError(remote, err)
 }
 
 // readError translates a log error into the error for the client.
@@ -124,7 +166,7 @@ func (p *Partition) outOfRange(beyond bool) error {
 
 // readRange returns the batches up to a limit. A replica also needs the empty batches, because they carry producer
 // sequence numbers.
-func (p *Partition) readRange(r ReadRequest, limit int64) (commitlog.Range, error) {
+func (p *Partition) readRange(r *ReadRequest, limit int64) (commitlog.Range, error) {
 	if r.Replica || r.emptyBatches {
 		return p.log.Read(r.Offset, limit, r.MaxBytes, r.MinOne)
 	}

@@ -3,21 +3,31 @@ package partition
 import (
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 )
 
 // The methods in this file serve share groups, which read batch headers and filter transactions on the broker.
 
 // ReadBatches is Read up to the high watermark, without the offsets of the partition. It does not skip empty batches, because
-// their count may be damaged.
+// their count may be damaged. It returns ErrDownloading instead of an empty range for records in the remote log.
 func (p *Partition) ReadBatches(offset int64, maxBytes int, minOne bool) (commitlog.Range, error) {
 	r, err := p.Read(ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, CurrentEpoch: -1, emptyBatches: true})
+	if r.Downloading {
+		return r.Range, ErrDownloading
+	}
 	return r.Range, err
 }
 
+// ErrDownloading means that the records are in the remote log. The watchers are notified when it is worth trying again.
+var ErrDownloading = metadata.Refuse(kerr.OffsetNotAvailable, "the records are being downloaded")
+
 // CheckOrder returns an error if the base offset of the batch at or after an offset contradicts its neighbors.
 func (p *Partition) CheckOrder(offset int64) error {
-	r, err := p.log.ReadOrdered(offset, p.hw.Load())
+	r, err := p.log.ReadOrdered(offset, p.hw.Load(), 1)
 	if r.Release(); err != nil && !errors.Is(err, commitlog.ErrOffsetOutOfRange) {
 		return p.readError(offset, err)
 	}
@@ -37,13 +47,22 @@ func (p *Partition) OnlyReplica() bool {
 	return p.Leading() && len(p.replicas.State().Replicas) == 1
 }
 
-// Aborted returns the aborted transactions that may have batches from the offset from on, and before upTo.
-func (p *Partition) Aborted(from, upTo int64) []commitlog.AbortedTxn {
-	return p.log.AbortedIn(from, upTo)
+// Aborted returns the aborted transactions that may have batches in [from, end). That end is beyond from, and at most upTo.
+func (p *Partition) Aborted(from, upTo int64) (txns []commitlog.AbortedTxn, end int64, err error) {
+	for err = errMoved; errors.Is(err, errMoved); {
+		txns = p.log.AbortedIn(from, upTo) // first: the log forgets them when its start moves
+		start, local, remote := p.starts()
+		if max(from, start) >= local {
+			return txns, upTo, nil
+		}
+		txns, end, err = remote.Aborted(max(from, start), upTo, local)
+		err = p.remoteError(remote, err)
+	}
+	if remotelog.IsPending(err) {
+		err = ErrDownloading
+	}
+	return txns, end, err
 }
-
-// StartOffset returns the log start offset.
-func (p *Partition) StartOffset() int64 { return p.log.StartOffset() }
 
 // LatestOffset returns the high watermark, or an error if it may be stale.
 func (p *Partition) LatestOffset() (int64, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -38,6 +39,9 @@ type Options struct {
 	Meters  Meters
 	// Followers replicates partitions from their leaders on other brokers.
 	Followers Followers
+	// Remote reads remote logs, and Tiered maintains them.
+	Remote *remotelog.Reader
+	Tiered Tiered
 	// Propose commits a metadata change. BrokerEpoch returns this broker's epoch, or 0 before it is registered.
 	Propose     func(ctx context.Context, c metadata.Command) (metadata.Result, error)
 	BrokerEpoch func() int64
@@ -59,6 +63,14 @@ type Followers interface {
 	// Follow starts fetching from the leader of an epoch. If leader is -1, nothing is fetched.
 	Follow(ctx context.Context, p *partition.Partition, leader, epoch int32)
 	Leave(p *partition.Partition)
+}
+
+// Tiered maintains remote logs. Its methods must not block.
+type Tiered interface {
+	// Changed is called after each change to a partition that is or was tiered.
+	Changed(p *partition.Partition)
+	// TopicsDeleted is called with an image that has lost topics.
+	TopicsDeleted(image *metadata.Image)
 }
 
 // Meters provides the traffic counters of each topic.

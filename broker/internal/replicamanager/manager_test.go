@@ -51,7 +51,7 @@ func newFixture(t testing.TB, fs env.FS) *fixture {
 	host := coordinator.Options{Env: e, Logger: logger, Partitions: 1, Machine: func(int32, int32) machine.Machine { return stubMachine{r} }}
 	r.Replicas = New(Options{
 		Env: e, Dir: r.dir, NodeID: 1, Logger: logger, Meters: r, Groups: host, Transactions: host, Shares: host,
-		Image: func() *metadata.Image { return cmp.Or(r.current.Load(), metadata.Empty()) }, Followers: noFollowers{}, BrokerEpoch: func() int64 { return 0 },
+		Image: func() *metadata.Image { return cmp.Or(r.current.Load(), metadata.Empty()) }, Followers: noFollowers{}, Tiered: noTiers{}, BrokerEpoch: func() int64 { return 0 },
 		Configs: func(*metadata.Image, *metadata.Topic) (commitlog.Config, partition.Config) {
 			return commitlog.Config{Delete: true}, partition.Config{Delete: true}
 		},
@@ -452,3 +452,8 @@ func BenchmarkIdleISRCheck(b *testing.B) {
 		r.proposeISRChanges(b.Context())
 	}
 }
+
+// noTiers is a broker without tiered partitions.
+type noTiers struct{ Tiered }
+
+func (noTiers) TopicsDeleted(*metadata.Image) {}

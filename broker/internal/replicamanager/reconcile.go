@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/producer"
 	sharestate "github.com/weirstream/weir/broker/internal/share/state"
+	"github.com/weirstream/weir/broker/internal/tiered/format"
 )
 
 // role is a node's role for a partition.
@@ -52,6 +53,9 @@ func (r *Replicas) Reconcile(ctx context.Context, from, to *metadata.Image) erro
 	for _, t := range delta.Deleted {
 		r.drop(t, to)
 		r.o.Meters.Forget(t.Name) // also if its replicas were moved away earlier
+	}
+	if len(delta.Deleted) > 0 {
+		r.o.Tiered.TopicsDeleted(to)
 	}
 	if from == nil {
 		r.findLeftovers(to)
@@ -129,6 +133,8 @@ func (r *Replicas) applyRole(ctx context.Context, t *metadata.Topic, p replica) 
 		}
 	}
 	p.log.SetReplicated(r.othersInISR(state))
+	p.SetRemoteLog(state.Remote)
+	defer r.tier(p)
 	c := r.coordinators(t.Name)
 	switch roleOf(state, r.o.NodeID) {
 	case leader:
@@ -157,6 +163,13 @@ func (r *Replicas) applyRole(ctx context.Context, t *metadata.Topic, p replica) 
 		return
 	}
 	r.remove(t.Name, index, p, moved)
+}
+
+// tier reports a change to a partition that is or was tiered.
+func (r *Replicas) tier(p replica) {
+	if p.Tiered() || p.RemoteLog().Seq > 0 {
+		r.o.Tiered.Changed(p.Partition)
+	}
 }
 
 // othersInISR reports whether another broker has all committed records of a partition.
@@ -226,6 +239,7 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	p := partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, NodeID: r.o.NodeID, Log: log, Producers: producers, Env: r.o.Env,
 		Config: partitionConfig, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, HasLease: r.o.HasLease,
+		Remote: r.o.Remote, RemoteDir: format.PartitionDir(image.ClusterID(), t.ID, index),
 	})
 	return replica{Partition: p, log: log, index: index, replaced: replaced}, nil
 }
@@ -330,6 +344,7 @@ func (r *Replicas) configure(t *metadata.Topic, image *metadata.Image) {
 		if !p.absent() {
 			p.log.SetConfig(logConfig)
 			p.SetConfig(partitionConfig)
+			r.tier(p)
 		}
 	}
 }

@@ -13,6 +13,9 @@ import "slices"
 // MirrorLevel is the weir.version from which a cluster has these extensions.
 const MirrorLevel = 8
 
+// TieredLevel is the weir.version from which a cluster has tiered storage.
+const TieredLevel = 9
+
 // OriginState is the stage of a topic between the start of its mirror and its promotion.
 type OriginState string
 

@@ -115,7 +115,8 @@ func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteratio
 			return metadata.ConfigChange{}, err
 		}
 	}
-	return c, cmp.Or(d.checkStores(keys, c, after), d.checkCompactionLags(img, after), d.checkGroupConfigs(s, img, c, after))
+	return c, cmp.Or(d.checkStores(keys, c, after), d.checkCompactionLags(img, after), d.checkTiering(img, img.Config(resource), after),
+		d.checkGroupConfigs(s, img, c, after))
 }
 
 // planKeyChange converts a keyChange to a metadata operation.

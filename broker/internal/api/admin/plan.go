@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -43,7 +44,7 @@ func (d *Deps) plan(img *metadata.Image, assigner *metadata.Assigner, w topicSpe
 	if err := checkConfigs(d.TopicKeys, w.configs); err != nil {
 		return metadata.NewTopic{}, err
 	}
-	if err := d.checkCompactionLags(img, w.configs); err != nil {
+	if err := cmp.Or(d.checkCompactionLags(img, w.configs), d.checkTiering(img, nil, w.configs)); err != nil {
 		return metadata.NewTopic{}, err
 	}
 	assignments := w.replicas

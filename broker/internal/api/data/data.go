@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -23,6 +24,14 @@ type Partitions interface {
 	Partition(topic string, index int32) (*partition.Partition, error)
 }
 
+// Remote is the broker's tiered storage.
+type Remote interface {
+	// DeleteRecords moves the start of a tiered partition's remote log.
+	DeleteRecords(ctx context.Context, p *partition.Partition, offset int64) error
+	// Timeouts returns how long a Fetch and a ListOffsets wait for downloads. They are 0 for a broker without a store.
+	Timeouts() (fetch, listOffsets time.Duration)
+}
+
 // Deps holds the dependencies of the handlers. All fields except the limits are required.
 type Deps struct {
 	NodeID       int32
@@ -34,6 +43,7 @@ type Deps struct {
 	// DeleteOnFollowers makes the followers of the partitions delete the records that were deleted here. It returns one error per
 	// partition: nil if the followers have done so, or else why that was still unconfirmed when ctx was done.
 	DeleteOnFollowers func(ctx context.Context, led []*partition.Partition) []error
+	Remote            Remote
 	Authorizer        route.Authorizer
 	Quota             route.Quota
 	Clock             env.Clock

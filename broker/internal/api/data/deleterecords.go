@@ -77,7 +77,12 @@ func (d *Deps) deleteOnLeader(ctx context.Context, all []*deletion) {
 		if one.upTo < 0 || one.upTo > one.from.HighWatermark() {
 			one.from.AwaitCommit(ctx, deadline)
 		}
-		one.resp.LowWatermark, one.err = one.from.DeleteRecords(one.upTo)
+		if one.upTo, one.err = one.from.CheckDeletion(one.upTo); one.err == nil && one.from.Tiered() {
+			one.err = d.Remote.DeleteRecords(ctx, one.from, one.upTo)
+		}
+		if one.err == nil {
+			one.resp.LowWatermark, one.err = one.from.DeleteRecords(one.upTo)
+		}
 	})
 }
 

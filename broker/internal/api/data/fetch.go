@@ -88,6 +88,7 @@ type fetch struct {
 	registering   bool       // watches are being registered; only delay may complete the wait
 	due           bool       // the wait became due while registering
 	waitID        uint64     // identifies the current wait
+	downloading   bool       // a partition waits for its remote log
 	readableBytes int        // readable bytes across all watches
 	expiry        *waitTimer // the max wait timer; nil until needed
 	watches       []fetchWatch
@@ -109,7 +110,18 @@ func (f *fetch) start() *route.Pending {
 	if f.err = f.sessions.begin(f.deps.Clock.Now(), f.request.session, &f.selected); f.err != nil {
 		return nil
 	}
-	if f.request.maxWait <= 0 || len(f.selected.Partitions) == 0 || f.satisfied() {
+	return f.delayUnlessSatisfied()
+}
+
+func (f *fetch) delayUnlessSatisfied() *route.Pending {
+	remoteWait, _ := f.deps.Remote.Timeouts()
+	if f.downloading = false; max(f.request.maxWait, remoteWait) <= 0 || len(f.selected.Partitions) == 0 || f.satisfied() {
+		return nil
+	}
+	if f.downloading { // the records exist, so even a client that would not wait for new ones expects them
+		f.request.maxWait, f.request.minBytes = max(f.request.maxWait, remoteWait), max(f.request.minBytes, 1)
+	}
+	if f.request.maxWait <= 0 || f.request.minBytes <= 0 {
 		return nil
 	}
 	return f.delay()
@@ -135,7 +147,7 @@ func (f *fetch) satisfied() bool {
 			return true
 		}
 		n, err := f.readable(p, f.readRequest(i))
-		if sum += n; err != nil || sum >= f.request.minBytes {
+		if sum += n; err != nil || sum >= max(f.request.minBytes, 1) {
 			return true
 		}
 	}
@@ -143,12 +155,12 @@ func (f *fetch) satisfied() bool {
 }
 
 // readable estimates how many bytes the fetch can read from a partition. It never overestimates, except that a redirect
-// counts as enough to complete the fetch.
+// and records from the remote log count as enough to complete the fetch.
 func (f *fetch) readable(p *partition.Partition, r partition.ReadRequest) (int, error) {
 	if p.IsFutureEpoch(r.CurrentEpoch) {
 		return 0, nil // the client learned of the election first; the metadata update wakes the fetch
 	}
-	if f.request.minBytes <= 1 {
+	if f.request.minBytes <= 1 && !p.Offloaded(r.Offset) {
 		limit := p.HighWatermark()
 		if r.ReadCommitted {
 			limit = p.LastStable()
@@ -157,17 +169,17 @@ func (f *fetch) readable(p *partition.Partition, r partition.ReadRequest) (int, 
 			return 1, nil
 		}
 	}
-	r.MinOne = true
+	r.MinOne, r.Peek = true, true
 	res, err := p.Read(r)
-	if err != nil {
+	if partition.IsStoreError(err) {
+		return 0, nil // the response reports it; sent at once, it would turn the long poll of the other partitions into a busy loop
+	} else if err != nil {
 		return 0, err
 	}
-	if res.Redirected {
-		return max(f.request.minBytes, 1), nil
-	}
 	n := res.Range.Len()
-	if n > 0 {
-		res.Range.Release()
+	res.Range.Release()
+	if f.downloading = f.downloading || res.Downloading; res.Redirected || res.Remote && n > 0 {
+		return max(f.request.minBytes, 1), nil
 	}
 	return n, nil
 }

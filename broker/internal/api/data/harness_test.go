@@ -116,7 +116,7 @@ func newHarness(t testing.TB, fs env.FS, path string) *harness {
 	}})
 	h.image, _ = metadata.ApplyCommand(h.image, 5, metadata.NewFeatures())
 	h.deps = Deps{
-		Image: h.currentImage, Partitions: h, Transactions: &h.txns, SyncMetadata: h.current, DeleteOnFollowers: h.delete, Authorizer: h, Quota: quota.Unlimited{}, Clock: h.env.Clock,
+		Image: h.currentImage, Partitions: h, Transactions: &h.txns, SyncMetadata: h.current, DeleteOnFollowers: h.delete, Remote: noRemote{}, Authorizer: h, Quota: quota.Unlimited{}, Clock: h.env.Clock,
 		Logger: slog.New(slog.DiscardHandler), Random: func() int32 { h.ids++; return h.ids },
 	}
 	h.table = []route.Route{
@@ -383,3 +383,8 @@ func (c *call) writeTo(conn net.Conn) bool {
 	out.Reset()
 	return true
 }
+
+// noRemote is a broker without tiered storage.
+type noRemote struct{ Remote }
+
+func (noRemote) Timeouts() (fetch, listOffsets time.Duration) { return 0, 0 }

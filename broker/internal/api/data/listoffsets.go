@@ -27,7 +27,7 @@ func ListOffsets(d Deps) route.Route {
 		l := offsetList{deps: &d, version: req.Version, committed: req.IsolationLevel == 1}
 		l.resolve(s, req, resp)
 		if !l.blocks {
-			l.fill()
+			_ = l.fill() // no log is searched
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
@@ -40,9 +40,22 @@ func ListOffsets(d Deps) route.Route {
 					w.from.AwaitCommitOf(ctx, w.end, deadline)
 				}
 			}
-			l.fill()
+			ctx, cancel := context.WithTimeout(ctx, d.remoteTimeout(req))
+			defer cancel()
+			for again := true; again; { // each round starts the next downloads of all partitions
+				again = partition.AwaitDownload(ctx, l.fill())
+			}
 		})
 	})
+}
+
+// remoteTimeout returns how long a request may wait for remote logs (KIP-1075).
+func (d *Deps) remoteTimeout(req *kmsg.ListOffsetsRequest) time.Duration {
+	if req.Version >= 10 && req.TimeoutMillis > 0 {
+		return time.Duration(req.TimeoutMillis) * time.Millisecond
+	}
+	_, timeout := d.Remote.Timeouts()
+	return timeout
 }
 
 // catchUpTimeout limits the wait for the high watermark to catch up when the disk is slow to sync.
@@ -115,18 +128,24 @@ func (l *offsetList) addQuery(
 	return nil
 }
 
-// fill looks up the offsets and fills the response.
-func (l *offsetList) fill() {
-	for _, w := range l.queries {
+// fill looks up the offsets and fills the response. It keeps the queries that wait for a download, and returns the error of one.
+func (l *offsetList) fill() (download error) {
+	queries := l.queries
+	l.queries = nil
+	for _, w := range queries {
 		offset, timestamp, epoch, err := w.from.OffsetForTime(w.requested.Timestamp, l.committed, w.requested.CurrentLeaderEpoch)
 		if err == nil {
 			w.resp.Offset, w.resp.Timestamp, w.resp.LeaderEpoch = offset, timestamp, epoch
+		}
+		if partition.IsDownloading(err) {
+			download, err, l.queries = err, kerr.RequestTimedOut, append(l.queries, w)
 		}
 		if errors.Is(err, kerr.OffsetNotAvailable) && l.version < 5 {
 			err = kerr.LeaderNotAvailable // OFFSET_NOT_AVAILABLE was added in version 5
 		}
 		w.resp.ErrorCode = route.LogCode(l.deps.Logger, err)
 	}
+	return download
 }
 
 // offsetRules returns the first version that supports a timestamp (MaxInt16 for an unknown negative one), whether the

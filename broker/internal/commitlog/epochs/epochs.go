@@ -46,6 +46,13 @@ func (h *History) Latest() (int32, bool) {
 	return h.list[len(h.list)-1].Epoch, true
 }
 
+// List returns a copy of the history.
+func (h *History) List() []layout.EpochStart {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.list)
+}
+
 // End returns the largest known epoch that is not above the given one, and its end offset in a log that ends at logEnd.
 func (h *History) End(epoch int32, logEnd int64) (int32, int64) {
 	h.mu.Lock()

@@ -15,9 +15,15 @@ type Range struct {
 	handle env.File
 	pos    int64
 	n      int
-	data   []byte  // instead of the file
-	window *window // holds the bytes; nil for the caller's buffer
+	data   []byte // instead of the file
+	holder Holder // of data; nil for the caller's buffer
 }
+
+// Holder is a cache whose bytes stay valid until Release.
+type Holder interface{ Release() }
+
+// Shared returns a range of bytes that h holds. It takes over the caller's reference.
+func Shared(b []byte, h Holder) Range { return Range{n: len(b), data: b, holder: h} }
 
 // Copied returns a range that holds a copy of b.
 func Copied(b []byte) Range {
@@ -34,7 +40,7 @@ func (r Range) Len() int { return r.n }
 func (r Range) InMemory() bool { return r.data != nil }
 
 // InCallerBuffer reports whether the batches were copied into the buffer that the caller supplied.
-func (r Range) InCallerBuffer() bool { return r.data != nil && r.window == nil }
+func (r Range) InCallerBuffer() bool { return r.data != nil && r.holder == nil }
 
 // ReadAt implements io.ReaderAt. off is relative to the start of the range.
 func (r Range) ReadAt(p []byte, off int64) (int, error) {
@@ -72,20 +78,20 @@ func (r Range) File() (f *os.File, pos int64, ok bool) {
 	return nil, 0, false
 }
 
-// Release drops the reference to the file or window. The range must not be used afterwards.
+// Release drops the reference to the file or cache. The range must not be used afterwards.
 func (r Range) Release() {
 	if r.file != nil {
 		r.file.Release()
 	}
-	if r.window != nil {
-		r.window.release()
+	if r.holder != nil {
+		r.holder.Release()
 	}
 }
 
 // Range returns n bytes at pos: from the read-ahead window, in the scanner's caller buffer if they fit, or else in the file.
 func (s *Segment) Range(sc *Scanner, pos int64, n int) (Range, error) {
 	if held := sc.windowBytes(pos, n); held != nil {
-		return Range{n: n, data: held, window: sc.window}, nil
+		return Shared(held, sc.window), nil
 	}
 	held, err := sc.callerBytes(pos, n)
 	if err != nil {

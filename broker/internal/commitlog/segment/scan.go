@@ -124,7 +124,7 @@ func (s *Scanner) Close() {
 		s.file.Release()
 	}
 	if s.window != nil {
-		s.window.release()
+		s.window.Release()
 	}
 	s.src, s.file, s.open, s.buf, s.callerBuf, s.window = nil, nil, false, nil, nil, nil
 	s.pool.scans.Put(s)

@@ -56,23 +56,28 @@ func (v *View) searchTime(s *Segment, ts, upTo int64) (found TimeOffset, ok bool
 	return TimeOffset{}, false, err
 }
 
-// searchBatch returns the first record of a batch that matches want. If a client wrote undecodable records, the batch header
-// is used instead, so that a timestamp search does not fail on them.
+// searchBatch reads a batch for SearchBatch.
 func (v *View) searchBatch(sc *Scanner, p BatchInfo, want func(record.Record) bool) (found TimeOffset, ok bool, err error) {
 	buf := make([]byte, p.Size)
 	if err := sc.ReadFull(buf, p.Pos); err != nil {
 		return found, false, err
 	}
-	b := record.Batch(buf)
-	for r, err := range b.Records(v.MaxDecompressed) {
+	found, ok = SearchBatch(buf, v.Start, v.MaxDecompressed, want)
+	return found, ok, nil
+}
+
+// SearchBatch returns the first record of a batch that matches want. If a client wrote undecodable records, the batch header
+// is used instead, so that a timestamp search does not fail on them. start is the log start offset.
+func SearchBatch(b record.Batch, start int64, maxDecompressed int, want func(record.Record) bool) (found TimeOffset, ok bool) {
+	for r, err := range b.Records(maxDecompressed) {
 		if err != nil {
-			return TimeOffset{Offset: max(p.Base, v.Start), Timestamp: b.MaxTimestamp(), Epoch: p.Epoch}, true, nil
+			return TimeOffset{Offset: max(b.BaseOffset(), start), Timestamp: b.MaxTimestamp(), Epoch: b.LeaderEpoch()}, true
 		}
 		if want(r) {
-			return TimeOffset{Offset: r.Offset, Timestamp: r.Timestamp, Epoch: p.Epoch}, true, nil
+			return TimeOffset{Offset: r.Offset, Timestamp: r.Timestamp, Epoch: b.LeaderEpoch()}, true
 		}
 	}
-	return found, false, nil
+	return found, false
 }
 
 // MaxTimestamp returns the first record that has the largest timestamp of the log; ok is false when no record has

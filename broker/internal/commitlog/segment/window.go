@@ -72,8 +72,8 @@ func (ws *windows) evict() *window {
 	return nil
 }
 
-// release drops a reference. The last one returns the window to the pool.
-func (w *window) release() {
+// Release drops a reference. The last one returns the window to the pool.
+func (w *window) Release() {
 	if w.refs.Add(-1) > 0 {
 		return
 	}
@@ -110,7 +110,7 @@ func (s *Segment) windowAt(pos int64, n int) *window {
 	if s.window.Load() == w && w.from(pos, n) != nil {
 		return w
 	}
-	w.release()
+	w.Release()
 	return nil
 }
 
@@ -128,18 +128,18 @@ func (s *Segment) readAhead(sc *Scanner, pos int64, n int) *window {
 	}
 	w.at, w.bytes = pos, w.bytes[:size]
 	if sc.ReadFull(w.bytes, pos) != nil {
-		w.release()
+		w.Release()
 		return nil
 	}
 	w.refs.Add(1)
 	if old := s.window.Swap(w); old != nil {
-		old.release()
+		old.Release()
 	}
 	if s.positions.truncations.Load() != sc.truncations {
 		if s.window.CompareAndSwap(w, nil) {
-			w.release()
+			w.Release()
 		}
-		w.release()
+		w.Release()
 		return nil
 	}
 	return w
@@ -154,7 +154,7 @@ func (s *Segment) invalidate() {
 // dropWindow releases the segment's window.
 func (s *Segment) dropWindow() {
 	if w := s.window.Swap(nil); w != nil {
-		w.release()
+		w.Release()
 	}
 }
 
@@ -191,7 +191,7 @@ func Prefetch(segs []*Segment, from []int64) {
 	for _, w := range windows {
 		if w != nil {
 			w.pool.sink.Store(sum)
-			w.release()
+			w.Release()
 		}
 	}
 }

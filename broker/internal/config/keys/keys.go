@@ -29,6 +29,7 @@ func Broker() (*config.Set, error) {
 	keys = append(keys, interBrokerKeys()...)
 	keys = append(keys, storageKeys()...)
 	keys = append(keys, cleanerKeys()...)
+	keys = append(keys, remoteKeys()...)
 	keys = append(keys, topicDefaultKeys()...)
 	keys = append(keys, groupKeys()...)
 	keys = append(keys, groupconfig.BrokerKeys()...)

@@ -21,9 +21,9 @@ func TestKeysOfKafka44AreAccepted(t *testing.T) {
 		keys   func() (*config.Set, error)
 		values map[string]string
 	}{
-		{Topic, map[string]string{"max.decompressed.message.bytes": "2147483639", "remote.copy.lag.ms": "0", "remote.copy.lag.bytes": "-1"}},
+		{Topic, map[string]string{"max.decompressed.message.bytes": "2147483639"}},
 		{Broker, map[string]string{
-			"max.decompressed.message.bytes": "1000000", "log.remote.copy.lag.ms": "-1", "group.streams.assignors": "sticky",
+			"max.decompressed.message.bytes": "1000000", "group.streams.assignors": "sticky",
 			"listener.name.client.sasl.oauthbearer.allow.unverified.issuer": "true", "group.consumer.assignor.offload.enable": "false",
 		}},
 		{groupconfig.Keys, map[string]string{

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 // Topic returns all topic configs.
 func Topic() (*config.Set, error) {
-	return config.NewSet(append(supportedTopicKeys(), ignoredTopicKeys()...)...)
+	return config.NewSet(slices.Concat(supportedTopicKeys(), remoteTopicKeys(), ignoredTopicKeys())...)
 }
 
 func supportedTopicKeys() []config.Key {
@@ -54,18 +55,10 @@ func codecNames() []string {
 // ignoredTopicKeys returns the topic configs that are accepted, stored and described, but have no effect.
 func ignoredTopicKeys() []config.Key {
 	const levels = "recompression uses the codec's default level"
-	const tiered = "tiered storage is not part of Weir"
 	return []config.Key{
 		{Name: "compression.gzip.level", Type: config.Int, Default: "-1", Min: new(int64(-1)), Max: new(int64(9)), Validate: checkGzipLevel, Synonyms: []string{"compression.gzip.level"}, Ignored: levels},
 		{Name: "compression.lz4.level", Type: config.Int, Default: "9", Min: new(int64(1)), Max: new(int64(17)), Synonyms: []string{"compression.lz4.level"}, Ignored: levels},
 		{Name: "compression.zstd.level", Type: config.Int, Default: "3", Min: new(int64(-131072)), Max: new(int64(22)), Synonyms: []string{"compression.zstd.level"}, Ignored: levels},
-		{Name: "remote.storage.enable", Type: config.Bool, Default: "false", Validate: checkTieredStorage, Ignored: tiered},
-		{Name: "remote.log.copy.disable", Type: config.Bool, Default: "false", Ignored: tiered},
-		{Name: "remote.log.delete.on.disable", Type: config.Bool, Default: "false", Ignored: tiered},
-		{Name: "local.retention.ms", Type: config.Long, Default: "-2", Min: new(int64(-2)), Synonyms: []string{"log.local.retention.ms"}, Ignored: tiered},
-		{Name: "local.retention.bytes", Type: config.Long, Default: "-2", Min: new(int64(-2)), Synonyms: []string{"log.local.retention.bytes"}, Ignored: tiered},
-		{Name: "remote.copy.lag.ms", Type: config.Long, Default: "0", Min: new(int64(-1)), Synonyms: []string{"log.remote.copy.lag.ms"}, Ignored: tiered},
-		{Name: "remote.copy.lag.bytes", Type: config.Long, Default: "-1", Min: new(int64(-1)), Synonyms: []string{"log.remote.copy.lag.bytes"}, Ignored: tiered},
 		{
 			Name: "max.decompressed.message.bytes", Type: config.Int, Default: "2147483639", Min: new(int64(1)), Max: new(int64(2147483639)),
 			Synonyms: []string{"max.decompressed.message.bytes"},
@@ -77,14 +70,6 @@ func ignoredTopicKeys() []config.Key {
 func checkGzipLevel(value string) string {
 	if value == "0" {
 		return "want 1 to 9, or -1 for the default"
-	}
-	return ""
-}
-
-// checkTieredStorage rejects enabling tiered storage instead of ignoring it, because the user would rely on it.
-func checkTieredStorage(value string) string {
-	if strings.EqualFold(value, "true") {
-		return "tiered storage is not supported"
 	}
 	return ""
 }

@@ -68,7 +68,7 @@ func (v Values) Log(internal bool) commitlog.Config {
 	if internal {
 		segment = max(segment, minInternalSegmentBytes)
 	}
-	return commitlog.Config{
+	c := commitlog.Config{
 		SegmentBytes:       segment,
 		SegmentMs:          v.int("segment.ms"),
 		SegmentJitterMs:    v.int("segment.jitter.ms"),
@@ -88,6 +88,8 @@ func (v Values) Log(internal bool) commitlog.Config {
 		MaxLagMs:           v.int("max.compaction.lag.ms"),
 		DeleteRetentionMs:  v.int("delete.retention.ms"),
 	}
+	v.applyTiering(&c)
+	return c
 }
 
 // Partition returns the configuration of a partition. Internal topics always use deep batch validation.
@@ -106,6 +108,7 @@ func (v Values) Partition(internal bool) partition.Config {
 		DeepValidation:  internal || v.is("weir.batch.validation", "deep"),
 		Recompress:      recompress,
 		Codec:           codec,
+		Remote:          v.remote(),
 		MaxDecompressed: int(min(max(maxBytes, minBatchLimit)*maxCompressionRatio, partition.DefaultMaxDecompressed)),
 	}
 }

@@ -3,11 +3,13 @@ package delivery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/group/settings"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/share/inflight"
 	"github.com/weirstream/weir/broker/internal/share/state"
@@ -43,7 +45,7 @@ type Fetch struct {
 	began   time.Time
 	since   uint64 // the manager's sequence number when the request arrived, or its last wait ended
 	started bool   // the partitions have been visited before
-	loading bool   // at the last visit, a partition waited for its coordinator
+	loading bool   // at the last visit, a partition waited for its coordinator or its remote log
 }
 
 const (
@@ -172,7 +174,11 @@ func (f *Fetch) visit(e *entry, now time.Time, read func(l *loaded) error) error
 		return nil
 	}
 	l.window.Settings = f.Settings
-	return read(l)
+	if err := read(l); !errors.Is(err, partition.ErrDownloading) {
+		return err
+	}
+	f.loading = true
+	return nil
 }
 
 // attach checks that the member may read a partition from this broker, and connects the entry to its share-partition.

@@ -53,7 +53,7 @@ type Log interface {
 	ReadBatches(offset int64, maxBytes int, minOne bool) (commitlog.Range, error)
 	Suspect(offset int64)
 	CheckOrder(offset int64) error
-	Aborted(from, upTo int64) []commitlog.AbortedTxn
+	Aborted(from, upTo int64) (txns []commitlog.AbortedTxn, end int64, err error)
 	Fetched(bytes int)
 	WatchFunc(advanced func()) (cancel func())
 }

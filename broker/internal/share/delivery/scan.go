@@ -38,6 +38,9 @@ func (s *scanner) scan(a *inflight.Acquisition, next, limit int64) error {
 		if err != nil || b.LastOffset() >= limit {
 			return err
 		}
+		if err := s.loadAborted(b); err != nil {
+			return err
+		}
 		skip := b.IsControl() || b.Count() == 0 || s.isAborted(b)
 		if err := s.verifyChecksum(b, at, next, skip); err != nil {
 			return err
@@ -114,15 +117,19 @@ func reportDamage(p Log, offset int64) error {
 	return kerr.CorruptMessage
 }
 
+// loadAborted looks up the aborted transactions that isAborted needs for a batch.
+func (s *scanner) loadAborted(b record.Batch) (err error) {
+	if s.window.Settings.ReadCommitted && b.IsTransactional() && b.LastOffset() >= s.abortedTo {
+		s.aborted, s.abortedTo, err = s.log.Aborted(b.LastOffset(), b.LastOffset()+abortedAhead)
+	}
+	return err
+}
+
 func (s *scanner) isAborted(b record.Batch) bool {
 	if !s.window.Settings.ReadCommitted || !b.IsTransactional() {
 		return false
 	}
 	offset := b.BaseOffset()
-	if offset >= s.abortedTo {
-		s.abortedTo = offset + abortedAhead
-		s.aborted = s.log.Aborted(offset, s.abortedTo)
-	}
 	// Retention may have deleted the batch since the read, and with it the knowledge that it was aborted.
 	return b.LastOffset() < s.log.StartOffset() || slices.ContainsFunc(s.aborted, func(t commitlog.AbortedTxn) bool {
 		return t.First <= b.LastOffset() && offset <= t.Last && t.ProducerID == b.ProducerID()

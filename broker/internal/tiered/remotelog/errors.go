@@ -1,0 +1,91 @@
+package remotelog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// ErrStore wraps the error of a store that fails or cannot be reached. Clients retry it.
+var ErrStore = fmt.Errorf("remote storage: %w", quiet{kerr.KafkaStorageError})
+
+// quiet has a protocol error's code without its description, which would mislead in a log.
+type quiet struct{ code *kerr.Error }
+
+func (quiet) Error() string   { return "the request failed" }
+func (q quiet) Unwrap() error { return q.code }
+
+// UnreadableError reports records whose object is missing, damaged or archived.
+type UnreadableError struct {
+	Object   string // its location; empty if no object has the records
+	From, To int64  // the offsets that it affects
+	Err      error
+}
+
+// Error names the object, and says what to do.
+func (e *UnreadableError) Error() string {
+	if e.Object == "" {
+		return fmt.Sprintf("offsets %d to %d were lost before they were uploaded; delete the records before offset %d", e.From, e.To-1, e.To)
+	}
+	return fmt.Sprintf("cannot read offsets %d to %d from %s: %v; check that all brokers use the same store, and restore the object, "+
+		"or delete the records before offset %d", e.From, e.To-1, e.Object, e.Err, e.To)
+}
+
+// Unwrap returns the error that clients receive.
+func (*UnreadableError) Unwrap() error { return kerr.CorruptMessage }
+
+// Waiter is told when a read that returned a *Pending is worth repeating.
+type Waiter interface {
+	// Downloaded is called without any lock of this package. It must not block.
+	Downloaded()
+}
+
+// Pending is the error of a read that has to wait for a download.
+type Pending struct {
+	done    chan struct{}
+	waiters map[Waiter]bool // guarded by the cache's mutex, until the cache has let go of the Pending
+}
+
+func newPending() *Pending { return &Pending{done: make(chan struct{}), waiters: map[Waiter]bool{}} }
+
+// Error implements error.
+func (*Pending) Error() string { return "the records are being downloaded" }
+
+// Unwrap returns an error that clients retry.
+func (*Pending) Unwrap() error { return kerr.OffsetNotAvailable }
+
+func (p *Pending) with(r request) *Pending {
+	if r.access != readAhead {
+		p.waiters[r.waiter] = true
+	}
+	return p
+}
+
+func (p *Pending) end() {
+	close(p.done)
+	for w := range p.waiters {
+		w.Downloaded()
+	}
+}
+
+// IsPending reports whether err is a *Pending.
+func IsPending(err error) bool {
+	_, ok := errors.AsType[*Pending](err)
+	return ok
+}
+
+// Await waits if err is a *Pending, and reports whether the read that returned it should be repeated.
+func Await(ctx context.Context, err error) (repeat bool) {
+	p, ok := errors.AsType[*Pending](err)
+	if !ok {
+		return false
+	}
+	select {
+	case <-p.done:
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,124 @@
+// Package remotelog reads the part of a log that is in tiered storage. No read blocks: one that needs a download starts it and
+// returns a *Pending. All objects are immutable, so nothing in the caches is ever invalidated.
+package remotelog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstream/weir/broker/internal/tiered/format"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
+)
+
+// Options configures a Reader. All fields are required.
+type Options struct {
+	Store      objectstore.Store
+	Clock      env.Clock
+	CacheBytes int64
+	// SyncMetadata blocks until this broker has applied all metadata that the cluster committed before the call.
+	SyncMetadata  func(ctx context.Context) error
+	Bytes, Errors Meter
+}
+
+// Meter counts events.
+type Meter interface{ Mark(n int64) }
+
+// Reader downloads and caches the objects of all partitions of a broker. It is safe for concurrent use.
+type Reader struct {
+	o       Options
+	blocks  cache
+	indexes cache // with manifests and pages, so that a scan of records does not evict them
+	pacer   Pacer // for blocks
+	threads atomic.Int64
+
+	mu        sync.Mutex      // orders the start of downloads with Close
+	ctx       context.Context //nolint:containedctx // downloads outlive the reads that start them
+	cancel    context.CancelFunc
+	downloads sync.WaitGroup
+}
+
+// NewReader returns a reader, which must be closed.
+func NewReader(o Options) *Reader {
+	r := &Reader{o: o, pacer: Pacer{Clock: o.Clock}}
+	r.threads.Store(1)
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.initCache(&r.indexes, o.CacheBytes/8)
+	r.initCache(&r.blocks, o.CacheBytes-r.indexes.limit)
+	return r
+}
+
+func (r *Reader) initCache(c *cache, limit int64) {
+	c.clock, c.limit, c.start = r.o.Clock, limit, r.start
+	c.threads, c.entries = &r.threads, map[key]*entry{}
+}
+
+// SetLimits sets how many blocks are downloaded at a time, and how many bytes in a second.
+func (r *Reader) SetLimits(threads, rate int64) {
+	r.threads.Store(threads)
+	r.pacer.SetRate(rate)
+}
+
+func (r *Reader) start(download func(ctx context.Context)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx.Err() == nil {
+		r.downloads.Go(func() { download(r.ctx) })
+	}
+}
+
+// Close ends the downloads. Later reads that need one stay pending.
+func (r *Reader) Close() {
+	r.mu.Lock()
+	r.cancel()
+	r.mu.Unlock()
+	r.downloads.Wait()
+}
+
+// CachedBytes returns how much of the cache is in use.
+func (r *Reader) CachedBytes() int64 { return r.blocks.bytes() + r.indexes.bytes() }
+
+const (
+	downloadTimeout  = 30 * time.Second
+	downloadAttempts = 3
+)
+
+// download calls get for an object with the records from one offset to another, and translates its error.
+func (r *Reader) download(ctx context.Context, k key, from, to int64, get func(ctx context.Context, name string) error) error {
+	name := path.Join(k.dir, k.name)
+	var err error
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		if err = r.attempt(ctx, name, get); err == nil {
+			return nil
+		}
+		r.o.Errors.Mark(1)
+		if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrArchived) || attempt == downloadAttempts {
+			break
+		}
+		env.Sleep(ctx, r.o.Clock, time.Duration(attempt)*100*time.Millisecond)
+	}
+	switch {
+	case ctx.Err() != nil:
+		err = ctx.Err()
+	case errors.Is(err, objectstore.ErrNotFound):
+		// Retention may have deleted it. With current metadata, no reader asks for such an object and gets this error.
+		if syncErr := r.attempt(ctx, name, func(ctx context.Context, _ string) error { return r.o.SyncMetadata(ctx) }); syncErr != nil {
+			break
+		}
+		fallthrough
+	case errors.Is(err, objectstore.ErrArchived), errors.Is(err, format.ErrDamaged):
+		return &UnreadableError{Object: r.o.Store.String() + "/" + name, From: from, To: to, Err: err}
+	}
+	return fmt.Errorf("%w: read %s/%s: %w", ErrStore, r.o.Store, name, err)
+}
+
+func (r *Reader) attempt(ctx context.Context, name string, get func(ctx context.Context, name string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	defer cancel()
+	return get(ctx, name)
+}

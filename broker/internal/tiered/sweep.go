@@ -1,0 +1,166 @@
+package tiered
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path"
+	"time"
+
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/tiered/format"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// sweepDue reports whether to look for orphans. An earlier leader may have left some, and its last request may arrive at any time.
+func (t *task) sweepDue() bool {
+	return t.hasOrphans.Load() || t.sweptEpoch != t.epoch || t.m.o.Env.Clock.Now().Sub(t.sweptAt) >= t.m.o.SweepInterval
+}
+
+// sweep deletes the objects of the partition that its head does not reach.
+//
+// It commits the head again between the listing and the deletion. That proves that no successor had uploaded anything by then, and
+// that no earlier proposal with an unknown outcome can still take effect.
+func (t *task) sweep(ctx context.Context) (err error) {
+	t.hasOrphans.Store(false)
+	defer func() {
+		if err != nil {
+			t.hasOrphans.Store(true)
+		}
+	}()
+	remote := t.p.RemoteLog()
+	live, err := liveIDs(ctx, remote)
+	if err != nil {
+		return err
+	}
+	var orphans []string
+	err = t.m.walk(ctx, remote.Dir, func(name string) {
+		if n, ok := format.ParseName(name); ok && !live[n.ID] {
+			orphans = append(orphans, name)
+		}
+	})
+	if err == nil && len(orphans) > 0 {
+		if err = t.commit(ctx, remote, remote.RemoteLog); err == nil {
+			err = t.m.deleteObjects(ctx, remote.Dir, orphans)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if t.sweptAt, t.sweptEpoch = t.m.o.Env.Clock.Now(), t.epoch; len(orphans) > 0 {
+		t.logger.Info("orphaned objects deleted", slog.Int("count", len(orphans)))
+	}
+	return nil
+}
+
+// liveIDs returns the IDs in the names of the objects that a remote log consists of.
+func liveIDs(ctx context.Context, remote *remotelog.Log) (map[string]bool, error) {
+	live := map[string]bool{}
+	if n, ok := format.ParseName(remote.Manifest); ok {
+		live[n.ID] = true
+	}
+	pages, err := eachSegment(ctx, remote, func(s format.Entry) { live[s.ID] = true })
+	for _, page := range pages {
+		live[page.ID] = true
+	}
+	return live, err
+}
+
+// eachSegment visits the segments of a remote log in order, and returns its pages.
+func eachSegment(ctx context.Context, remote *remotelog.Log, visit func(format.Entry)) (pages []format.Entry, _ error) {
+	m, err := remote.LoadManifest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range m.Pages {
+		page, err := remote.LoadPage(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range page.Segments {
+			visit(s)
+		}
+	}
+	for _, s := range m.Segments {
+		visit(s)
+	}
+	return m.Pages, nil
+}
+
+// runTopicSweeps deletes the objects of deleted topics while it is this broker's turn: after a deletion, when it takes over, and
+// periodically, for an upload that was still under way.
+func (m *Manager) runTopicSweeps(ctx context.Context) {
+	clock := m.o.Env.Clock
+	due, stop := env.Every(clock, m.o.Interval)
+	defer stop()
+	var sweptAt time.Time
+	for {
+		image := m.o.Cluster.Image()
+		if image.Version() < m.lastDeletion.Load() && env.Sleep(ctx, clock, 20*time.Millisecond) {
+			continue
+		}
+		switch {
+		case !m.sweepsTopics(image):
+			sweptAt = time.Time{}
+		case clock.Now().Sub(sweptAt) >= m.o.SweepInterval:
+			if deleted, err := m.sweepTopics(ctx, image); err != nil && ctx.Err() == nil {
+				m.o.Logger.Warn("cannot delete the objects of deleted topics, will retry", slog.Any("err", err))
+			} else if deleted == 0 { // otherwise it looks once more
+				sweptAt = clock.Now()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.deletion:
+			sweptAt = time.Time{}
+		case <-due:
+		}
+	}
+}
+
+// sweepsTopics reports whether this is the first live broker that can hold replicas. Two brokers that both think so do no harm.
+func (m *Manager) sweepsTopics(image *metadata.Image) bool {
+	for _, b := range image.Brokers() {
+		if !b.Fenced && b.Role != metadata.ControllerOnly {
+			return b.ID == m.o.NodeID
+		}
+	}
+	return false
+}
+
+// sweepTopics returns how many objects it has deleted. A topic that the metadata does not know is left alone, because the metadata
+// may be the part that was lost.
+func (m *Manager) sweepTopics(ctx context.Context, image *metadata.Image) (deleted int, _ error) {
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	dirs, err := m.o.Store.Dirs(limited, image.ClusterID())
+	for _, name := range dirs {
+		if id, ok := format.ParseTopicDir(name); ok && image.WasDeleted(id) {
+			n, failed := m.deleteDir(ctx, path.Join(image.ClusterID(), name))
+			if deleted, err = deleted+n, errors.Join(err, failed); n > 0 && failed == nil {
+				m.o.Logger.Info("objects of a deleted topic deleted", slog.String("id", metadata.ID(id).String()), slog.Int("count", n))
+			}
+		}
+	}
+	return deleted, err
+}
+
+// deleteDir deletes the objects below a directory, and counts them.
+func (m *Manager) deleteDir(ctx context.Context, dir string) (count int, failed error) {
+	var names []string
+	flush := func() {
+		if failed == nil {
+			failed = m.deleteObjects(ctx, dir, names)
+		}
+		count, names = count+len(names), names[:0]
+	}
+	err := m.walk(ctx, dir, func(name string) {
+		if names = append(names, name); len(names) == maxDeletions {
+			flush()
+		}
+	})
+	flush()
+	return count, errors.Join(err, failed)
+}

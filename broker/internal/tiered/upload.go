@@ -1,0 +1,169 @@
+package tiered
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/broker/internal/clocks"
+	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/tiered/format"
+)
+
+const (
+	// blockBytes is the most that a block has, unless it is one batch. It is the default of max.partition.fetch.bytes.
+	blockBytes = 1 << 20
+	// partBytes is about the size of a part, and so the memory of an upload.
+	partBytes = 8 << 20
+	// A round commits after this many segments or bytes, so that partitions take turns, and a failure wastes little.
+	roundSegments = 256
+	roundBytes    = 256 << 20
+)
+
+// due returns the offset at which uploads continue, and the segments from there on that are due.
+func (t *task) due(c partition.RemoteConfig) (from int64, due []commitlog.SegmentInfo, err error) {
+	log := t.p.Log()
+	from = max(t.p.RemoteLog().End, log.StartOffset())
+	closed, bytes, err := log.SegmentsFrom(from)
+	return from, dueSegments(closed, bytes, t.p.LastStable(), clocks.Timestamp(t.m.o.Env.Clock), c), err
+}
+
+// upload copies some of the segments that are due, and adds them to the remote log. It records those before a failed one too.
+func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
+	from, due, err := t.due(c)
+	if err != nil || len(due) == 0 {
+		return err
+	}
+	if _, err := t.p.RemoteLog().LoadManifest(ctx); err != nil {
+		return err // the segments could not be recorded
+	}
+	var epochs []metadata.EpochStart // first: DeleteRecords removes epochs from the log
+	for _, e := range t.p.Log().Epochs() {
+		epochs = append(epochs, metadata.EpochStart(e))
+	}
+	var uploaded []format.Entry
+	for i, bytes := 0, int64(0); i < min(len(due), roundSegments) && bytes < roundBytes && err == nil; i++ {
+		var s format.Entry
+		if s, err = t.uploadSegment(ctx, from, due[i]); err == nil && s.Parts > 0 {
+			uploaded, from, bytes = append(uploaded, s), s.End, bytes+s.Bytes
+		}
+	}
+	if errors.Is(err, commitlog.ErrOffsetOutOfRange) && from < t.p.RemoteLog().Start { // DeleteRecords has overtaken it
+		t.hasOrphans.Store(true)
+		err = nil
+	}
+	if len(uploaded) > 0 {
+		err = errors.Join(err, t.record(ctx, uploaded, epochs))
+	}
+	return err
+}
+
+// record appends uploaded segments to the remote log. DeleteRecords may move its start at any time, which must not waste them.
+func (t *task) record(ctx context.Context, uploaded []format.Entry, epochs []metadata.EpochStart) error {
+	for {
+		remote := t.p.RemoteLog()
+		for ; len(uploaded) > 0 && uploaded[0].End <= remote.End; uploaded = uploaded[1:] {
+			t.hasOrphans.Store(true)
+		}
+		if len(uploaded) == 0 {
+			return nil
+		}
+		d, err := t.newDraft(ctx, remote)
+		if err != nil {
+			return err
+		}
+		d.segments, d.head.End = append(d.segments, uploaded...), uploaded[len(uploaded)-1].End
+		d.head = d.head.WithEpochs(epochs)
+		if err = t.publish(ctx, d); err == nil {
+			t.logger.Info("segments uploaded", slog.Int("count", len(uploaded)), slog.Int64("end", d.head.End))
+		}
+		if !errors.Is(err, errChanged) || t.p.RemoteLog().Seq == remote.Seq {
+			return err
+		}
+		t.hasOrphans.Store(true)
+	}
+}
+
+// segmentUpload is a segment that is being uploaded.
+type segmentUpload struct {
+	format.Entry
+	index format.Index
+	part  []byte // the blocks of the next part
+}
+
+// uploadSegment writes the objects for the records from an offset to the end of a local segment. If that has no batches left, the
+// result has no parts.
+func (t *task) uploadSegment(ctx context.Context, from int64, local commitlog.SegmentInfo) (_ format.Entry, err error) {
+	log, dir := t.p.Log(), t.p.RemoteLog().Dir
+	u := segmentUpload{part: make([]byte, 0, min(local.Bytes, partBytes+blockBytes))}
+	u.Span = metadata.Span{Base: from, End: from, MaxTime: record.NoTimestamp, Time: local.Time}
+	if u.ID, err = t.m.newID(); err != nil {
+		return u.Entry, err
+	}
+	if err := log.CheckAborted(from); err != nil {
+		return u.Entry, err
+	}
+	for _, txn := range log.AbortedIn(from, local.End) { // before the reads, which fail if the log has forgotten some since
+		u.index.Aborted = append(u.index.Aborted, format.Aborted(txn))
+	}
+	for more := true; more; {
+		if more, err = u.addBlock(log, local.End); err != nil {
+			return u.Entry, fmt.Errorf("read offset %d for an upload: %w", u.End, err)
+		}
+		if len(u.part) == 0 || more && len(u.part) < partBytes {
+			continue
+		}
+		if !t.p.Leads(t.epoch) {
+			return u.Entry, kerr.NotLeaderForPartition
+		}
+		if err := t.m.put(ctx, path.Join(dir, u.PartName(u.Parts)), u.part); err != nil {
+			return u.Entry, err
+		}
+		u.Parts, u.part = u.Parts+1, u.part[:0]
+	}
+	if u.Parts == 0 {
+		return u.Entry, nil
+	}
+	return u.Entry, t.m.putEncoded(ctx, dir, u.IndexName(), u.index)
+}
+
+// addBlock adds the next batches before an offset to the part, and reports whether there were any. It verifies them, because the
+// upload is about to become the only copy.
+func (u *segmentUpload) addBlock(log *commitlog.Log, upTo int64) (bool, error) {
+	r, err := log.ReadOrdered(u.End, upTo, blockBytes)
+	defer r.Release()
+	if err != nil || r.Len() == 0 {
+		return false, err
+	}
+	at := len(u.part)
+	u.part = slices.Grow(u.part, r.Len())[:at+r.Len()]
+	data := u.part[at:]
+	if _, err := r.ReadAt(data, 0); err != nil {
+		return false, err
+	}
+	block := format.Block{MaxTime: record.NoTimestamp, Part: u.Parts, Position: int64(at), Bytes: len(data), Checksum: format.Checksum(data)}
+	for len(data) > 0 {
+		var b record.Batch
+		if b, data, err = record.Split(data); err == nil {
+			err = b.Intact()
+		}
+		if err != nil {
+			log.Suspect(u.End)
+			return false, err
+		}
+		if block.End = b.NextOffset(); b.Count() > 0 {
+			block.MaxTime = max(block.MaxTime, b.MaxTimestamp())
+		}
+	}
+	u.index.Blocks = append(u.index.Blocks, block)
+	u.End, u.Bytes, u.MaxTime = block.End, u.Bytes+int64(block.Bytes), max(u.MaxTime, block.MaxTime)
+	return true, nil
+}

@@ -1,0 +1,213 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/objectstore"
+)
+
+// testBucket is a store in memory. Its hook may delay a request or fail it.
+type testBucket struct {
+	objectstore.Dir
+	hook  atomic.Pointer[func(ctx context.Context, op, name string) error]
+	reads atomic.Int64 // of blocks
+}
+
+func newTestBucket() *testBucket {
+	return &testBucket{Dir: objectstore.Dir{FS: env.NewMemFS(), Path: "/bucket"}}
+}
+
+func (b *testBucket) open(objectstore.Location) (objectstore.Store, error) { return b, nil }
+
+func (b *testBucket) before(ctx context.Context, op, name string) error {
+	if hook := b.hook.Load(); hook != nil {
+		return (*hook)(ctx, op, name)
+	}
+	return nil
+}
+
+func (b *testBucket) on(hook func(ctx context.Context, op, name string) error) { b.hook.Store(&hook) }
+
+var errBucketDown = errors.New("the bucket is down")
+
+// fail makes all requests fail.
+func (b *testBucket) fail() {
+	b.on(func(context.Context, string, string) error { return errBucketDown })
+}
+
+func (b *testBucket) heal() { b.hook.Store(nil) }
+
+func (b *testBucket) Put(ctx context.Context, name string, parts ...[]byte) error {
+	if err := b.before(ctx, "put", name); err != nil {
+		return err
+	}
+	return b.Dir.Put(ctx, name, parts...)
+}
+
+func (b *testBucket) Get(ctx context.Context, name string) ([]byte, error) {
+	if err := b.before(ctx, "get", name); err != nil {
+		return nil, err
+	}
+	return b.Dir.Get(ctx, name)
+}
+
+func (b *testBucket) ReadAt(ctx context.Context, name string, buf []byte, position int64) (int, error) {
+	if err := b.before(ctx, "get", name); err != nil {
+		return 0, err
+	}
+	if len(buf) >= record.HeaderSize {
+		b.reads.Add(1)
+	}
+	return b.Dir.ReadAt(ctx, name, buf, position)
+}
+
+func (b *testBucket) Walk(ctx context.Context, dir string, visit func(string)) error {
+	if err := b.before(ctx, "list", dir); err != nil {
+		return err
+	}
+	return b.Dir.Walk(ctx, dir, visit)
+}
+
+func (b *testBucket) Delete(ctx context.Context, names ...string) error {
+	if err := b.before(ctx, "delete", names[0]); err != nil {
+		return err
+	}
+	return b.Dir.Delete(ctx, names...)
+}
+
+// tieredSite is a shareSite whose topic t is on broker 0, has a segment for each record of write, and keeps none on disk.
+type tieredSite struct {
+	*shareSite
+	base int64 // the timestamp of offset 0
+}
+
+func onTieredSite(t *testing.T, nodes int, properties map[string]string, test func(t *testing.T, s tieredSite)) {
+	t.Helper()
+	all := map[string]string{
+		"weir.remote.storage.url": "s3://bucket", "remote.log.manager.task.interval.ms": "1000", "log.retention.check.interval.ms": "1000",
+		"log.segment.bytes": "1024", "log.local.retention.bytes": "1", "log.segment.delete.delay.ms": "0",
+	}
+	maps.Copy(all, properties)
+	onShareSite(t, nodes, all, func(t *testing.T, site *shareSite) { //nolint:thelper // the test itself
+		s := tieredSite{site, time.Now().UnixMilli()}
+		if nodes > 1 {
+			s.place("t", 0)
+		}
+		s.set("remote.storage.enable=true")
+		test(t, s)
+	})
+}
+
+// trySet changes configs of t, given as KEY=VALUE, in one request.
+func (s tieredSite) trySet(configs ...string) error {
+	var ops []kadm.AlterConfig
+	for _, c := range configs {
+		name, value, _ := strings.Cut(c, "=")
+		ops = append(ops, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	resp, err := s.admin.AlterTopicConfigs(s.t.Context(), ops, "t")
+	s.check(err)
+	return resp[0].Err
+}
+
+func (s tieredSite) set(configs ...string) {
+	s.t.Helper()
+	s.check(s.trySet(configs...))
+}
+
+// valueAt is larger than half a segment.
+func valueAt(offset int64) string { return fmt.Sprintf("%0600d", offset) }
+
+// write appends the records with the offsets in [from, to). Their timestamps ascend.
+func (s tieredSite) write(node int, from, to int64) {
+	s.t.Helper()
+	r := s.dial(node)
+	for offset := from; offset < to; offset++ {
+		if got := r.mustProduce("t", batchFrom(record.Options{}, rec{s.base + offset, nil, []byte(valueAt(offset))})); got != offset {
+			s.t.Fatalf("a record got offset %d, want %d", got, offset)
+		}
+	}
+}
+
+// settle lets uploads and retention happen.
+func (tieredSite) settle() { time.Sleep(4 * time.Second) }
+
+func (s tieredSite) list(node int, which int64) kmsg.ListOffsetsResponseTopicPartition {
+	s.t.Helper()
+	return call[*kmsg.ListOffsetsResponse](s.dial(node), listOffsetsRequest("t", 11, which)).Topics[0].Partitions[0]
+}
+
+// wantStarts checks the log start offset and the local one.
+func (s tieredSite) wantStarts(node int, start, local int64) {
+	s.t.Helper()
+	if a, b := s.list(node, -2), s.list(node, -4); a.Offset != start || b.Offset != local {
+		s.t.Fatalf("the log starts at %d, and locally at %d (errors %d, %d); want %d and %d", a.Offset, b.Offset, a.ErrorCode, b.ErrorCode, start, local)
+	}
+}
+
+// wantRecords reads the records in [from, to), with fetches that would not wait for new ones.
+func (s tieredSite) wantRecords(node int, from, to int64) {
+	s.t.Helper()
+	r := s.dial(node)
+	for from < to {
+		got := r.fetch("t", from)
+		all := batches(s.t, got.RecordBatches)
+		if len(all) == 0 {
+			s.t.Fatalf("offset %d: no records, %v", from, kerr.ErrorForCode(got.ErrorCode))
+		}
+		for _, b := range all {
+			if b.BaseOffset() != from || values(s.t, []record.Batch{b})[0] != valueAt(from) {
+				s.t.Fatalf("offset %d: got the record of offset %d", from, b.BaseOffset())
+			}
+			from++
+		}
+	}
+}
+
+// objects returns the names of the objects with a suffix.
+func (s tieredSite) objects(suffix string) []string {
+	s.t.Helper()
+	names, err := s.bucket.List(s.t.Context(), "")
+	s.check(err)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, suffix) })
+}
+
+// wantSegments checks that the bucket has n segments of one part, a manifest if there are any, and nothing else.
+func (s tieredSite) wantSegments(n int) {
+	s.t.Helper()
+	if all := s.objects(""); len(s.objects(".log")) != n || len(s.objects(".index")) != n || len(all)-len(s.objects(".page")) != 2*n+min(n, 1) {
+		s.t.Fatalf("want %d segments in the bucket, which has %d objects: %v", n, len(all), all[:min(len(all), 20)])
+	}
+}
+
+func (s tieredSite) restart(node int) {
+	s.stops[node]()
+	s.start(node)
+}
+
+func (s tieredSite) report(node int) extension.RemoteReport {
+	s.t.Helper()
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Version = 4
+	extension.RequestDirReports(req)
+	report, err := extension.ReadDirReport(&call[*kmsg.DescribeLogDirsResponse](s.dial(node), req).Dirs[0])
+	if s.check(err); report.Remote == nil {
+		s.t.Fatal("no report on remote storage")
+	}
+	return *report.Remote
+}

@@ -1,0 +1,250 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/env"
+)
+
+func TestOutageOfTheStoreKeepsSegmentsAndIsReported(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		s.bucket.fail()
+		s.write(0, 3, 6)
+		time.Sleep(20 * time.Second)
+		s.wantStarts(0, 0, 2)
+		wantCode(t, "history", s.dial(0).fetch("t", 0).ErrorCode, kerr.KafkaStorageError)
+		if r := s.report(0); r.LagBytes < 3*600 || r.LagMs < 18_000 || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], errBucketDown.Error()) {
+			t.Errorf("report: %+v", r)
+		}
+		s.dial(0).deleteRecords("t", 1, nil)
+		s.bucket.heal()
+		s.settle()
+		s.wantStarts(0, 1, 5)
+		s.wantSegments(4)
+		if s.wantRecords(0, 1, 6); fmt.Sprint(s.report(0)) != "{0 0 []}" {
+			t.Errorf("report: %+v", s.report(0))
+		}
+	})
+}
+
+func TestRecordsExpireEvenDuringAnOutage(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.set("retention.ms=20000")
+		s.write(0, 0, 3)
+		s.settle()
+		s.bucket.fail()
+		s.write(0, 3, 6)
+		time.Sleep(12 * time.Second)
+		s.wantStarts(0, 0, 2)
+		time.Sleep(12 * time.Second)
+		s.wantStarts(0, 6, 6)
+		s.bucket.heal()
+		s.settle()
+		s.wantSegments(0)
+	})
+}
+
+func TestLocalRetentionUploadsTheActiveSegment(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.set("local.retention.ms=5000")
+		s.write(0, 0, 1)
+		time.Sleep(10 * time.Second)
+		s.restart(0)
+		s.wantStarts(0, 0, 1)
+		s.wantRecords(0, 0, 1)
+		if last, next := s.list(0, -5), s.list(0, -6); last.Offset != 0 || last.LeaderEpoch != 0 || next.Offset != -1 {
+			t.Errorf("the latest tiered offset is %+v, and the earliest pending one %+v", last, next)
+		}
+	})
+}
+
+func TestCopyLagDelaysUploads(t *testing.T) {
+	onTieredSite(t, 1, map[string]string{"log.local.retention.bytes": "-2"}, func(t *testing.T, s tieredSite) {
+		s.set("remote.copy.lag.ms=20000", "remote.copy.lag.bytes=1500")
+		s.write(0, 0, 5)
+		s.settle()
+		if s.wantSegments(2); s.report(0).LagBytes != 0 {
+			t.Errorf("report: %+v", s.report(0))
+		}
+		time.Sleep(20 * time.Second)
+		s.wantSegments(4)
+	})
+}
+
+func TestTurningTieringOffAndOn(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 4)
+		s.settle()
+		for _, refused := range []string{
+			"remote.storage.enable=false", "cleanup.policy=compact", "remote.log.copy.disable=true", "local.retention.ms=-1",
+			"local.retention.ms=604800001", "remote.copy.lag.bytes=2",
+		} {
+			if err := s.trySet(refused); !errors.Is(err, kerr.InvalidConfig) {
+				t.Errorf("%s: %v", refused, err)
+			}
+		}
+		s.set("remote.log.copy.disable=true", "local.retention.bytes=-2")
+		s.write(0, 4, 6)
+		s.settle()
+		s.wantSegments(3)
+		s.wantRecords(0, 0, 6)
+		s.set("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+		s.settle()
+		s.wantSegments(0)
+		s.dial(0).deleteRecords("t", 4, nil)
+		s.wantStarts(0, 4, 4)
+		s.set("remote.storage.enable=true", "remote.log.copy.disable=false", "local.retention.bytes=1")
+		s.settle()
+		s.wantStarts(0, 4, 5)
+		s.wantRecords(0, 4, 6)
+	})
+}
+
+func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
+	onTieredSite(t, 3, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 5)
+		s.settle()
+		s.bucket.fail()
+		first := s.list(0, -2)
+		s.place("t", 1)
+		s.wantStarts(1, 0, 4)
+		if got := s.list(1, -2); got.LeaderEpoch != first.LeaderEpoch {
+			t.Errorf("the first record has epoch %d, want %d", got.LeaderEpoch, first.LeaderEpoch)
+		}
+		s.write(1, 5, 7)
+		s.bucket.heal()
+		s.settle()
+		s.wantStarts(1, 0, 6)
+		s.wantRecords(1, 0, 7)
+	})
+}
+
+func TestLeaderThatLostItsLogContinuesAfterTheBucket(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.write(0, 0, 5)
+		s.settle()
+		s.stops[0]()
+		s.check(s.disks[0].RemoveAll("/data/t-0"))
+		s.start(0)
+		s.settle()
+		s.write(0, 4, 7) // the active segment was in no bucket
+		s.settle()
+		s.wantStarts(0, 0, 6)
+		s.wantRecords(0, 0, 7)
+		s.wantSegments(6)
+	})
+}
+
+func TestOldMetadataAdoptsTheNewestManifest(t *testing.T) {
+	for _, uploaded := range []int64{0, 3} {
+		t.Run(fmt.Sprint(uploaded), func(t *testing.T) {
+			onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+				s.write(0, 0, uploaded)
+				s.settle()
+				s.stops[0]()
+				old, _ := s.disks[0].(*env.MemFS).Crash(env.KeepAll, 0)
+				s.start(0)
+				s.write(0, uploaded, 8)
+				s.settle()
+				s.stops[0]()
+				s.replaceDir(old, "/data/t-0")
+				s.disks[0] = old
+				s.start(0)
+				s.settle()
+				s.wantStarts(0, 0, 7)
+				s.wantRecords(0, 0, 8)
+				s.wantSegments(7)
+			})
+		})
+	}
+}
+
+// replaceDir copies a directory of broker 0 to another disk.
+func (s tieredSite) replaceDir(to env.FS, dir string) {
+	s.t.Helper()
+	entries, err := s.disks[0].ReadDir(dir)
+	s.check(errors.Join(err, to.RemoveAll(dir), to.MkdirAll(dir, 0o750)))
+	for _, e := range entries {
+		data, err := env.ReadFile(s.disks[0], dir+"/"+e.Name())
+		s.check(errors.Join(err, env.WriteFile(to, dir+"/"+e.Name(), data)))
+	}
+}
+
+func TestDeposedLeaderDeletesNothingOfItsSuccessor(t *testing.T) {
+	onTieredSite(t, 3, nil, func(_ *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		resume, first := make(chan struct{}), make(chan struct{}, 1)
+		first <- struct{}{}
+		s.bucket.on(func(_ context.Context, op, _ string) error {
+			if op == "list" {
+				select {
+				case <-first:
+					<-resume
+				default:
+				}
+			}
+			return nil
+		})
+		s.place("t", 0, 1)
+		s.restart(0) // whoever leads now sweeps with the head of three records
+		s.settle()
+		s.place("t", 2)
+		s.write(2, 3, 8)
+		s.settle()
+		close(resume)
+		s.settle()
+		s.wantSegments(7)
+		s.wantRecords(2, 0, 8)
+	})
+}
+
+func TestBrokerWithoutItsStoreKeepsEverything(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		delete(s.properties, "weir.remote.storage.url")
+		s.restart(0)
+		s.write(0, 3, 6)
+		time.Sleep(10 * time.Second)
+		s.wantStarts(0, 0, 2)
+		if got := s.report(0).Problems; !strings.Contains(fmt.Sprint(got), "weir.remote.storage.url") {
+			t.Errorf("problems: %v", got)
+		}
+	})
+}
+
+func TestDownloadRateIsLimited(t *testing.T) {
+	onTieredSite(t, 1, map[string]string{"remote.log.manager.fetch.max.bytes.per.second": "6700"}, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 31)
+		s.settle()
+		began := time.Now()
+		if s.wantRecords(0, 0, 30); time.Since(began) < 2800*time.Millisecond || time.Since(began) > 4*time.Second {
+			t.Errorf("30 records of a tenth of the rate took %v", time.Since(began))
+		}
+	})
+}
+
+func TestInvalidRemoteStorageIsRefused(t *testing.T) {
+	t.Parallel()
+	for want, properties := range map[string]map[string]string{
+		"absolute path":  {"weir.remote.storage.url": "gs://bucket"},
+		"no S3 client":   {"weir.remote.storage.url": "s3://bucket"},
+		"data directory": {"weir.remote.storage.url": "/data/remote"},
+		"contradicts":    {"weir.remote.storage.url": "/remote", "remote.log.storage.system.enable": "false"},
+	} {
+		if _, err := broker.New(broker.Config{Dir: "/data", Properties: properties}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", properties, err, want)
+		}
+	}
+}
