@@ -11,6 +11,7 @@ import (
 	apiadmin "github.com/weirstream/weir/broker/internal/api/admin"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -72,7 +73,12 @@ func (cs *components) logDirs() []apiadmin.LogDir {
 		dir.Total, dir.Usable = total, free
 	}
 	cs.replicas.Each(func(q *partition.Partition) {
-		dir.Partitions = append(dir.Partitions, apiadmin.LogSize{Topic: q.Topic(), Partition: q.Index(), Bytes: q.Status().Size})
+		status := q.Status()
+		size := apiadmin.LogSize{Topic: q.Topic(), Partition: q.Index(), Bytes: status.Size}
+		if q.Tiered() {
+			size.Remote = &extension.RemoteLog{Bytes: status.RemoteBytes, LocalStart: status.LocalStart}
+		}
+		dir.Partitions = append(dir.Partitions, size)
 	})
 	return []apiadmin.LogDir{dir}
 }
