@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
@@ -247,4 +248,22 @@ func TestInvalidRemoteStorageIsRefused(t *testing.T) {
 			t.Errorf("%v: %v, want %q", properties, err, want)
 		}
 	}
+}
+
+func TestSlowDownloadDoesNotLookLikeAnEmptyLog(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		s.bucket.on(func(context.Context, string, string) error { time.Sleep(2 * time.Second); return nil })
+		r, req := s.dial(0), fetchRequest("t", 12, 0, 1<<20)
+		req.MinBytes = 0
+		wantCode(t, "a probe", call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0].ErrorCode, kerr.OffsetNotAvailable)
+		req.MinBytes, req.MaxWaitMillis = 1<<20, 500
+		wantCode(t, "a consumer", call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0].ErrorCode, nil)
+		began := time.Now()
+		req.MaxWaitMillis = 15_000
+		if got := call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0]; len(got.RecordBatches) == 0 || time.Since(began) > 4*time.Second {
+			t.Errorf("got %d bytes after %v", len(got.RecordBatches), time.Since(began))
+		}
+	})
 }

@@ -79,6 +79,7 @@ type fetch struct {
 	session  *route.Session
 	request  fetchRequest
 	err      error // top-level error
+	probe    bool  // see maxProbeWait
 	throttle int32 // for request_percentage, in milliseconds
 	selected fetchsession.Fetch
 	response fetchResponse
@@ -113,8 +114,14 @@ func (f *fetch) start() *route.Pending {
 	return f.delayUnlessSatisfied()
 }
 
+// maxProbeWait is the longest wait of a probe: a fetch of one partition, without a session, from a client that wants to know whether
+// there are records. Released versions of Weir's clients take an empty response to it for the end of a compacted log, and skip to the
+// high watermark. So a probe gets a retriable error if its download takes too long.
+const maxProbeWait = 100 * time.Millisecond
+
 func (f *fetch) delayUnlessSatisfied() *route.Pending {
 	remoteWait, _ := f.deps.Remote.Timeouts()
+	f.probe = len(f.selected.Partitions) == 1 && f.selected.ID == 0 && f.request.maxWait <= maxProbeWait
 	if f.downloading = false; max(f.request.maxWait, remoteWait) <= 0 || len(f.selected.Partitions) == 0 || f.satisfied() {
 		return nil
 	}

@@ -228,6 +228,9 @@ func (f *fetch) findAndTouch(fi *finder, first, end int) {
 // read reads the partition.
 func (fp *fetchPartition) read(r partition.ReadRequest) {
 	res, err := fp.from.Read(r)
+	if res.Downloading && fp.fetch.probe {
+		err = partition.ErrDownloading
+	}
 	if err != nil {
 		fp.fail(err)
 		return
