@@ -1,9 +1,12 @@
 package broker_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -264,6 +268,41 @@ func TestSlowDownloadDoesNotLookLikeAnEmptyLog(t *testing.T) {
 		req.MaxWaitMillis = 15_000
 		if got := call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0]; len(got.RecordBatches) == 0 || time.Since(began) > 4*time.Second {
 			t.Errorf("got %d bytes after %v", len(got.RecordBatches), time.Since(began))
+		}
+	})
+}
+
+// TestLargeSegmentsAreReadLikeLocalOnes covers what the simulation's small segments do not: several blocks and parts, batches that
+// are larger than a block, and a cache that holds a fraction of the log.
+func TestLargeSegmentsAreReadLikeLocalOnes(t *testing.T) {
+	properties := map[string]string{"log.segment.bytes": "12000000", "message.max.bytes": "3000000", "weir.remote.storage.cache.bytes": "4000000"}
+	onTieredSite(t, 1, properties, func(t *testing.T, s tieredSite) {
+		r, rng, end := s.dial(0), rand.New(rand.NewPCG(1, 2)), int64(0)
+		r.create("local", 1)
+		for size := 0; size < 26_000_000; {
+			records := make([]rec, 1+rng.IntN(3))
+			for i := range records {
+				records[i] = rec{s.base + end + rng.Int64N(50), nil, make([]byte, []int{10, 100, 5000, 70_000, 900_000}[rng.IntN(13)/3])}
+			}
+			b := batchFrom(record.Options{}, records...)
+			r.mustProduce("local", b)
+			end, size = r.mustProduce("t", b)+int64(len(records)), size+len(b)
+		}
+		if s.settle(); len(s.objects(".1.log")) != 2 || s.list(0, -4).Offset == 0 {
+			t.Fatalf("objects: %v", s.objects(""))
+		}
+		for range 100 {
+			offset, limit := rng.Int64N(end), int32(1)<<rng.IntN(23)
+			got := call[*kmsg.FetchResponse](r, fetchRequest("t", 12, offset, limit)).Topics[0].Partitions[0].RecordBatches
+			want := call[*kmsg.FetchResponse](r, fetchRequest("local", 12, offset, limit)).Topics[0].Partitions[0].RecordBatches
+			if len(got) == 0 || !bytes.HasPrefix(want, got) {
+				t.Fatalf("offset %d with a limit of %d: got %d bytes, want a prefix of %d", offset, limit, len(got), len(want))
+			}
+			time.Sleep(3 * time.Second) // blocks that were read in part stay in the cache for a while
+			if got, want := r.list("t", s.base+offset), r.list("local", s.base+offset); !reflect.DeepEqual(got, want) {
+				t.Fatalf("time %d: got %+v, want %+v", offset, got, want)
+			}
+			time.Sleep(3 * time.Second)
 		}
 	})
 }
