@@ -29,7 +29,7 @@ func TestAbortedRecordsStayAbortedInTheBucket(t *testing.T) {
 		time.Sleep(time.Second)
 		s.write(0, 5, 7)
 		s.settle()
-		s.restart(0)
+		s.restart()
 		s.wantStarts(0, 0, 6)
 		got := s.dial(0).fetchCommitted(0).AbortedTransactions
 		if len(got) != 1 || got[0].ProducerID != p.ProducerID || got[0].FirstOffset != 0 {
@@ -46,7 +46,7 @@ func TestReaderOutlivesItsObjects(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
 		s.write(0, 0, 5)
 		s.settle()
-		s.restart(0)
+		s.restart()
 		s.bucket.on(func(_ context.Context, op, name string) error {
 			if op == "get" && strings.Contains(name, "/00000000000000000000-") {
 				time.Sleep(8 * time.Second)
@@ -60,8 +60,8 @@ func TestReaderOutlivesItsObjects(t *testing.T) {
 		s.dial(0).deleteRecords("t", 2, nil)
 		wantCode(t, "fetch", r.receive(req, id).(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode, kerr.OffsetOutOfRange)
 		time.Sleep(10 * time.Second)
-		if s.wantRecords(0, 2, 8); len(s.report(0).Problems) > 0 {
-			t.Error(s.report(0))
+		if s.wantRecords(0, 2, 8); len(s.report().Problems) > 0 {
+			t.Error(s.report())
 		}
 	})
 }
@@ -136,7 +136,7 @@ func TestLookupByTimeDownloadsOneBlock(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
 		s.write(0, 0, 600)
 		s.settle()
-		s.restart(0)
+		s.restart()
 		for _, offset := range []int64{0, 255, 256, 590} {
 			before := s.bucket.reads.Load()
 			if got := s.list(0, s.base+offset); got.Offset != offset || s.bucket.reads.Load() != before+1 {
@@ -219,7 +219,7 @@ func TestLookupInAHangingStoreBlocksNobodyElse(t *testing.T) {
 		s.write(0, 0, 3)
 		s.settle()
 		s.bucket.on(func(ctx context.Context, _, _ string) error { <-ctx.Done(); return ctx.Err() })
-		s.restart(0)
+		s.restart()
 		r, req, began := s.dial(0), listOffsetsRequest("t", 10, s.base), time.Now()
 		req.TimeoutMillis = 5000
 		id := r.send(req)
@@ -264,17 +264,17 @@ func TestUnreadableObjectIsNamedAndNeverSkipped(t *testing.T) {
 					if s.check(s.bucket.Put(t.Context(), name, bad)); damage == "missing" {
 						s.check(s.bucket.Delete(t.Context(), name))
 					}
-					s.restart(0)
+					s.restart()
 					wantCode(t, "fetch", s.dial(0).fetch("t", 0).ErrorCode, kerr.CorruptMessage)
 					wantCode(t, "lookup", s.list(0, 0).ErrorCode, kerr.CorruptMessage)
-					if s.settle(); !strings.Contains(fmt.Sprint(s.report(0).Problems), name) {
-						t.Errorf("the report does not name %s: %v", name, s.report(0))
+					if s.settle(); !strings.Contains(fmt.Sprint(s.report().Problems), name) {
+						t.Errorf("the report does not name %s: %v", name, s.report())
 					}
 					s.check(s.bucket.Put(t.Context(), name, good))
 					s.dial(0).fetch("t", 0) // it may get the last error
 					s.settle()
-					if s.wantRecords(0, 0, 4); len(s.report(0).Problems) > 0 {
-						t.Error(s.report(0))
+					if s.wantRecords(0, 0, 4); len(s.report().Problems) > 0 {
+						t.Error(s.report())
 					}
 					s.wantSegments(3)
 				})

@@ -195,17 +195,17 @@ func (s tieredSite) wantSegments(n int) {
 	}
 }
 
-func (s tieredSite) restart(node int) {
-	s.stops[node]()
-	s.start(node)
+func (s tieredSite) restart() {
+	s.stops[0]()
+	s.start(0)
 }
 
-func (s tieredSite) report(node int) extension.RemoteReport {
+func (s tieredSite) report() extension.RemoteReport {
 	s.t.Helper()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version = 4
 	extension.RequestDirReports(req)
-	report, err := extension.ReadDirReport(&call[*kmsg.DescribeLogDirsResponse](s.dial(node), req).Dirs[0])
+	report, err := extension.ReadDirReport(&call[*kmsg.DescribeLogDirsResponse](s.dial(0), req).Dirs[0])
 	if s.check(err); report.Remote == nil {
 		s.t.Fatal("no report on remote storage")
 	}

@@ -28,7 +28,7 @@ func TestOutageOfTheStoreKeepsSegmentsAndIsReported(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		s.wantStarts(0, 0, 2)
 		wantCode(t, "history", s.dial(0).fetch("t", 0).ErrorCode, kerr.KafkaStorageError)
-		if r := s.report(0); r.LagBytes < 3*600 || r.LagMs < 18_000 || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], errBucketDown.Error()) {
+		if r := s.report(); r.LagBytes < 3*600 || r.LagMs < 18_000 || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], errBucketDown.Error()) {
 			t.Errorf("report: %+v", r)
 		}
 		s.dial(0).deleteRecords("t", 1, nil)
@@ -36,8 +36,8 @@ func TestOutageOfTheStoreKeepsSegmentsAndIsReported(t *testing.T) {
 		s.settle()
 		s.wantStarts(0, 1, 5)
 		s.wantSegments(4)
-		if s.wantRecords(0, 1, 6); fmt.Sprint(s.report(0)) != "{0 0 []}" {
-			t.Errorf("report: %+v", s.report(0))
+		if s.wantRecords(0, 1, 6); fmt.Sprint(s.report()) != "{0 0 []}" {
+			t.Errorf("report: %+v", s.report())
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestLocalRetentionUploadsTheActiveSegment(t *testing.T) {
 		s.set("local.retention.ms=5000")
 		s.write(0, 0, 1)
 		time.Sleep(10 * time.Second)
-		s.restart(0)
+		s.restart()
 		s.wantStarts(0, 0, 1)
 		s.wantRecords(0, 0, 1)
 		if last, next := s.list(0, -5), s.list(0, -6); last.Offset != 0 || last.LeaderEpoch != 0 || next.Offset != -1 {
@@ -78,8 +78,8 @@ func TestCopyLagDelaysUploads(t *testing.T) {
 		s.set("remote.copy.lag.ms=20000", "remote.copy.lag.bytes=1500")
 		s.write(0, 0, 5)
 		s.settle()
-		if s.wantSegments(2); s.report(0).LagBytes != 0 {
-			t.Errorf("report: %+v", s.report(0))
+		if s.wantSegments(2); s.report().LagBytes != 0 {
+			t.Errorf("report: %+v", s.report())
 		}
 		time.Sleep(20 * time.Second)
 		s.wantSegments(4)
@@ -202,7 +202,7 @@ func TestDeposedLeaderDeletesNothingOfItsSuccessor(t *testing.T) {
 			return nil
 		})
 		s.place("t", 0, 1)
-		s.restart(0) // whoever leads now sweeps with the head of three records
+		s.restart() // whoever leads now sweeps with the head of three records
 		s.settle()
 		s.place("t", 2)
 		s.write(2, 3, 8)
@@ -219,11 +219,11 @@ func TestBrokerWithoutItsStoreKeepsEverything(t *testing.T) {
 		s.write(0, 0, 3)
 		s.settle()
 		delete(s.properties, "weir.remote.storage.url")
-		s.restart(0)
+		s.restart()
 		s.write(0, 3, 6)
 		time.Sleep(10 * time.Second)
 		s.wantStarts(0, 0, 2)
-		if got := s.report(0).Problems; !strings.Contains(fmt.Sprint(got), "weir.remote.storage.url") {
+		if got := s.report().Problems; !strings.Contains(fmt.Sprint(got), "weir.remote.storage.url") {
 			t.Errorf("problems: %v", got)
 		}
 	})
@@ -304,5 +304,21 @@ func TestLargeSegmentsAreReadLikeLocalOnes(t *testing.T) {
 			}
 			time.Sleep(3 * time.Second)
 		}
+	})
+}
+
+func TestNothingIsUploadedToAStoreWithoutTheManifest(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		s.check(s.bucket.FS.Rename("/bucket", "/unmounted"))
+		s.write(0, 3, 6)
+		s.settle()
+		s.wantStarts(0, 0, 2)
+		s.wantSegments(0)
+		s.check(s.bucket.FS.Rename("/unmounted", "/bucket"))
+		s.settle()
+		s.wantStarts(0, 0, 5)
+		s.wantRecords(0, 0, 6)
 	})
 }

@@ -74,22 +74,23 @@ func (r *RemoteLog) EpochEnd(epoch int32, until int64) (found int32, end int64) 
 }
 
 // WithStart returns the head without the records before an offset, which may lie beyond its end.
-func (r RemoteLog) WithStart(start int64) RemoteLog {
+func (r *RemoteLog) WithStart(start int64) RemoteLog {
+	next := *r
 	switch {
 	case start >= r.End:
 		return RemoteLog{Seq: r.Seq, Start: start, End: start}
 	case start <= r.Start:
-		return r
+		return next
 	}
 	if n := r.epochsUpTo(start); n > 0 {
-		r.Epochs = slices.Concat([]EpochStart{{r.Epochs[n-1].Epoch, start}}, r.Epochs[n:])
+		next.Epochs = slices.Concat([]EpochStart{{r.Epochs[n-1].Epoch, start}}, r.Epochs[n:])
 	}
-	r.Start = start
-	return r
+	next.Start = start
+	return next
 }
 
-// WithEpochs returns the head with those of the epochs that are new and start before its end.
-func (r RemoteLog) WithEpochs(epochs []EpochStart) RemoteLog {
+// AddEpochs updates the epochs after a change of the end. It adds those that are new and start before it.
+func (r *RemoteLog) AddEpochs(epochs []EpochStart) {
 	all := slices.Clone(r.Epochs[:r.epochsUpTo(r.End-1)])
 	for _, e := range epochs {
 		if e.Start >= r.End || len(all) > 0 && e.Epoch <= all[len(all)-1].Epoch {
@@ -101,7 +102,6 @@ func (r RemoteLog) WithEpochs(epochs []EpochStart) RemoteLog {
 		all = append(all, e)
 	}
 	r.Epochs = all
-	return r
 }
 
 // SetRemoteLog replaces the head of a remote log. It is a compare-and-swap that only the current leader can win, so neither a

@@ -34,9 +34,10 @@ func TestOnlyTheLeaderReplacesTheHeadThatItKnows(t *testing.T) {
 }
 
 func TestEpochsFollowTheRemoteLog(t *testing.T) {
-	r := RemoteLog{Start: 5, End: 25}.WithEpochs([]EpochStart{{0, 0}, {1, 3}, {3, 10}, {4, 25}})
+	r := RemoteLog{Start: 5, End: 25}
+	r.AddEpochs([]EpochStart{{0, 0}, {1, 3}, {3, 10}, {4, 25}})
 	r.End = 40
-	r = r.WithEpochs([]EpochStart{{3, 20}, {4, 25}, {7, 35}})
+	r.AddEpochs([]EpochStart{{3, 20}, {4, 25}, {7, 35}})
 	if got := fmt.Sprint(r.Epochs, r.WithStart(12).Epochs, r.WithStart(41)); got != fmt.Sprint("[{1 5} {3 10} {4 25} {7 35}] [{3 12} {4 25} {7 35}] ", RemoteLog{Start: 41, End: 41}) {
 		t.Error(got)
 	}

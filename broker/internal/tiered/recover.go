@@ -76,7 +76,8 @@ func (t *task) adopt(ctx context.Context, remote, newer *remotelog.Log, local in
 	if err != nil {
 		return err
 	}
-	d.head = d.head.WithEpochs(nil).WithStart(max(remote.Start, newer.Start))
+	d.head.AddEpochs(nil)
+	d.head = d.head.WithStart(max(remote.Start, newer.Start))
 	t.hasOrphans.Store(true)
 	t.logger.Warn("the store has a newer manifest than the metadata, adopting it", slog.String("manifest", newer.Manifest))
 	return t.publish(ctx, d)

@@ -56,11 +56,10 @@ func (t *task) run(ctx context.Context) error {
 	if t.epoch, leads = t.p.LeaderEpoch(); !leads {
 		return nil
 	}
-	err := t.maintain(ctx)
-	if ctx.Err() != nil || !t.p.Leads(t.epoch) {
-		return nil
+	if err := t.maintain(ctx); ctx.Err() == nil && t.p.Leads(t.epoch) { // otherwise a failure is no news
+		return err
 	}
-	return err
+	return nil
 }
 
 func (t *task) maintain(ctx context.Context) (err error) {

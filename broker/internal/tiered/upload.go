@@ -42,8 +42,8 @@ func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
 	if err != nil || len(due) == 0 {
 		return err
 	}
-	if _, err := t.p.RemoteLog().LoadManifest(ctx); err != nil {
-		return err // the segments could not be recorded
+	if err := t.p.RemoteLog().CheckManifest(ctx); err != nil {
+		return err // the segments could not be recorded, or would go to a directory that is not mounted
 	}
 	var epochs []metadata.EpochStart // first: DeleteRecords removes epochs from the log
 	for _, e := range t.p.Log().Epochs() {
@@ -81,7 +81,7 @@ func (t *task) record(ctx context.Context, uploaded []format.Entry, epochs []met
 			return err
 		}
 		d.segments, d.head.End = append(d.segments, uploaded...), uploaded[len(uploaded)-1].End
-		d.head = d.head.WithEpochs(epochs)
+		d.head.AddEpochs(epochs)
 		if err = t.publish(ctx, d); err == nil {
 			t.logger.Info("segments uploaded", slog.Int("count", len(uploaded)), slog.Int64("end", d.head.End))
 		}

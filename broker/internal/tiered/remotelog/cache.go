@@ -38,7 +38,7 @@ type cache struct {
 	loaded  list.List // of *entry, least recently used first
 	queue   []download
 	running int64
-	room    *Pending // for the readers that found no room
+	room    *PendingError // for the readers that found no room
 }
 
 // key identifies an object, or a block within one.
@@ -54,7 +54,7 @@ type entry struct {
 	value any
 
 	size      int64
-	pending   *Pending // nil once the download has ended
+	pending   *PendingError // nil once the download has ended
 	err       error
 	touched   time.Time
 	element   *list.Element
@@ -82,7 +82,7 @@ type request struct {
 	download func(ctx context.Context) (value any, size int64, err error)
 }
 
-// get returns an entry with a reference, which the caller releases. If the value is not there yet, the error is a *Pending.
+// get returns an entry with a reference, which the caller releases. If the value is not there yet, the error is a *PendingError.
 func (c *cache) get(r request) (*entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,7 +156,7 @@ func (c *cache) evict(limit int64, now time.Time) {
 }
 
 // finish stores the result of a download, and returns who waits for it.
-func (c *cache) finish(e *entry, value any, size int64, err error) (waiting *Pending) {
+func (c *cache) finish(e *entry, value any, size int64, err error) (waiting *PendingError) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	waiting, e.pending = e.pending, nil
@@ -184,7 +184,7 @@ func (c *cache) forget(failed *entry) {
 	}
 }
 
-// awaitRoom returns a Pending that ends soon. Room also appears as time passes, so there is no one event to wait for.
+// awaitRoom returns a PendingError that ends soon. Room also appears as time passes, so there is no one event to wait for.
 func (c *cache) awaitRoom(r request) error {
 	if c.room == nil {
 		room := newPending()

@@ -36,49 +36,51 @@ func (e *UnreadableError) Error() string {
 // Unwrap returns the error that clients receive.
 func (*UnreadableError) Unwrap() error { return kerr.CorruptMessage }
 
-// Waiter is told when a read that returned a *Pending is worth repeating.
+// Waiter is told when a read that returned a *PendingError is worth repeating.
 type Waiter interface {
 	// Downloaded is called without any lock of this package. It must not block.
 	Downloaded()
 }
 
-// Pending is the error of a read that has to wait for a download.
-type Pending struct {
+// PendingError is the error of a read that has to wait for a download.
+type PendingError struct {
 	done    chan struct{}
-	waiters map[Waiter]bool // guarded by the cache's mutex, until the cache has let go of the Pending
+	waiters map[Waiter]bool // guarded by the cache's mutex, until the cache has let go of the PendingError
 }
 
-func newPending() *Pending { return &Pending{done: make(chan struct{}), waiters: map[Waiter]bool{}} }
+func newPending() *PendingError {
+	return &PendingError{done: make(chan struct{}), waiters: map[Waiter]bool{}}
+}
 
 // Error implements error.
-func (*Pending) Error() string { return "the records are being downloaded" }
+func (*PendingError) Error() string { return "the records are being downloaded" }
 
 // Unwrap returns an error that clients retry.
-func (*Pending) Unwrap() error { return kerr.OffsetNotAvailable }
+func (*PendingError) Unwrap() error { return kerr.OffsetNotAvailable }
 
-func (p *Pending) with(r request) *Pending {
+func (p *PendingError) with(r request) *PendingError {
 	if r.access != readAhead {
 		p.waiters[r.waiter] = true
 	}
 	return p
 }
 
-func (p *Pending) end() {
+func (p *PendingError) end() {
 	close(p.done)
 	for w := range p.waiters {
 		w.Downloaded()
 	}
 }
 
-// IsPending reports whether err is a *Pending.
+// IsPending reports whether err is a *PendingError.
 func IsPending(err error) bool {
-	_, ok := errors.AsType[*Pending](err)
+	_, ok := errors.AsType[*PendingError](err)
 	return ok
 }
 
-// Await waits if err is a *Pending, and reports whether the read that returned it should be repeated.
+// Await waits if err is a *PendingError, and reports whether the read that returned it should be repeated.
 func Await(ctx context.Context, err error) (repeat bool) {
-	p, ok := errors.AsType[*Pending](err)
+	p, ok := errors.AsType[*PendingError](err)
 	if !ok {
 		return false
 	}

@@ -69,6 +69,17 @@ func (l *Log) LoadManifest(ctx context.Context) (*format.Manifest, error) {
 	}
 }
 
+// CheckManifest returns an error unless the manifest is readable, and still in the store.
+func (l *Log) CheckManifest(ctx context.Context) error {
+	if _, err := l.LoadManifest(ctx); err != nil || l.Manifest == "" {
+		return err
+	}
+	return l.Reader.download(ctx, key{dir: l.Dir, name: l.Manifest}, l.Start, l.End, func(ctx context.Context, name string) error {
+		_, err := l.Reader.o.Store.ReadAt(ctx, name, make([]byte, 1), 0)
+		return err
+	})
+}
+
 // LoadPage waits for a page, which the caller must not modify.
 func (l *Log) LoadPage(ctx context.Context, e format.Entry) (*format.Page, error) {
 	for {

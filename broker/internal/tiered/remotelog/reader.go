@@ -1,5 +1,5 @@
 // Package remotelog reads the part of a log that is in tiered storage. No read blocks: one that needs a download starts it and
-// returns a *Pending. All objects are immutable, so nothing in the caches is ever invalidated.
+// returns a *PendingError. All objects are immutable, so nothing in the caches is ever invalidated.
 package remotelog
 
 import (
@@ -47,7 +47,7 @@ type Reader struct {
 func NewReader(o Options) *Reader {
 	r := &Reader{o: o, pacer: Pacer{Clock: o.Clock}}
 	r.threads.Store(1)
-	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.ctx, r.cancel = context.WithCancel(context.Background()) //nolint:forbidigo // Close ends it
 	r.initCache(&r.indexes, o.CacheBytes/8)
 	r.initCache(&r.blocks, o.CacheBytes-r.indexes.limit)
 	return r
