@@ -146,8 +146,7 @@ func (s *Status) checkRemoteStorage(b *Broker) {
 	}
 	for _, problem := range b.Remote.Problems {
 		s.warn(fmt.Sprintf("tiered storage fails on broker %d: %s", b.Node, problem),
-			"check that the broker can reach the store and has its permissions; if an object is missing or damaged, restore it, "+
-				"or give up its records with kafka-delete-records")
+			"check the store, and the broker's weir.remote.storage.* keys and credentials; kafka-delete-records gives up records that are lost")
 	}
 }
 
