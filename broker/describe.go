@@ -33,6 +33,7 @@ func Metrics() []metric.Description {
 	meters.NewServer(r, api.Table(api.Deps{})[:1]).Refused("reason")
 	(&components{telemetry: r, replicas: new(replicamanager.Replicas)}).registerGauges(0, nil)
 	(&components{telemetry: r}).newAuthorizer(aclSettings{}, nil)
+	(&components{telemetry: r}).registerTieredMetrics()
 	new(share.Service).RegisterMetrics(r)
 	newQuotas(nil, r)
 	registerExpiry(r, "", "", nil)

@@ -73,12 +73,11 @@ func (n *Node) openStore(openBucket func(objectstore.Location) (objectstore.Stor
 
 // newTiered returns the manager of tiered storage, and registers its metrics.
 func (cs *components) newTiered() *tiered.Manager {
-	const prefix = "kafka_server_brokertopicmetrics_remote"
-	n, r := cs.node, cs.telemetry
+	n := cs.node
 	if n.store == nil && strings.EqualFold(n.settings.static[remoteEnableKey], "true") {
 		n.logger.Warn("tiered storage is off, because it needs "+remoteURLKey+" instead of a plugin", slog.String("config", remoteEnableKey))
 	}
-	m := tiered.New(tiered.Options{
+	return tiered.New(tiered.Options{
 		Env: n.env, Logger: n.logger, NodeID: n.settings.nodeID, Store: n.store, CacheBytes: n.settings.remote.cacheBytes,
 		Interval: n.settings.remote.interval, SweepInterval: n.settings.remote.sweepInterval,
 		Cluster: tiered.Cluster{
@@ -88,27 +87,32 @@ func (cs *components) newTiered() *tiered.Manager {
 			},
 			Sync: func(ctx context.Context) error { return cs.controller.AwaitCurrent(ctx) },
 		},
-		Meters: tiered.Meters{
-			CopyBytes:    r.Meter(prefix+"copybytes", "Bytes uploaded to remote storage.", nil),
-			CopyErrors:   r.Meter(prefix+"copyerrors", "Failed uploads to remote storage.", nil),
-			FetchBytes:   r.Meter(prefix+"fetchbytes", "Bytes of records downloaded from remote storage.", nil),
-			FetchErrors:  r.Meter(prefix+"fetcherrors", "Failed downloads from remote storage.", nil),
-			DeleteErrors: r.Meter(prefix+"deleteerrors", "Failed requests to delete objects in remote storage.", nil),
-		},
+		Meters: cs.registerTieredMetrics(),
 	})
+}
+
+func (cs *components) registerTieredMetrics() tiered.Meters {
+	const prefix = "kafka_server_brokertopicmetrics_remote"
+	r := cs.telemetry
 	r.Gauge(prefix+"copylagbytes", "Bytes of the segments that this node should have uploaded.", nil,
-		func() float64 { return float64(m.Status().LagBytes) })
+		func() float64 { return float64(cs.tiered.Status().LagBytes) })
 	r.Gauge(prefix+"copylagsegments", "Segments that this node should have uploaded.", nil,
-		func() float64 { return float64(m.Status().LagSegments) })
+		func() float64 { return float64(cs.tiered.Status().LagSegments) })
 	r.Gauge(prefix+"logsizebytes", "Bytes in remote storage of the partitions that this node leads.", nil,
-		func() float64 { return float64(m.Status().Bytes) })
+		func() float64 { return float64(cs.tiered.Status().Bytes) })
 	r.Gauge("weir_remote_copy_lag_seconds", "For how long the oldest segment has been waiting for its upload.", nil,
-		func() float64 { return m.Status().Lag.Seconds() })
+		func() float64 { return cs.tiered.Status().Lag.Seconds() })
 	r.Gauge("weir_remote_unreadable_partitions", "Partitions led by this node with a missing or damaged object in remote storage.", nil,
-		func() float64 { return float64(m.Status().Unreadable) })
+		func() float64 { return float64(cs.tiered.Status().Unreadable) })
 	r.Gauge("weir_remote_cache_bytes", "Memory that the cache of remote storage uses.", nil,
-		func() float64 { return float64(m.Reader.CachedBytes()) })
-	return m
+		func() float64 { return float64(cs.tiered.Reader.CachedBytes()) })
+	return tiered.Meters{
+		CopyBytes:    r.Meter(prefix+"copybytes", "Bytes uploaded to remote storage.", nil),
+		CopyErrors:   r.Meter(prefix+"copyerrors", "Failed uploads to remote storage.", nil),
+		FetchBytes:   r.Meter(prefix+"fetchbytes", "Bytes of records downloaded from remote storage.", nil),
+		FetchErrors:  r.Meter(prefix+"fetcherrors", "Failed downloads from remote storage.", nil),
+		DeleteErrors: r.Meter(prefix+"deleteerrors", "Failed requests to delete objects in remote storage.", nil),
+	}
 }
 
 // remoteLimits reads the dynamic configs of tiered storage.

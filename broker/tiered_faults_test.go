@@ -243,6 +243,15 @@ func TestLargestTimestampMayBeInTheBucket(t *testing.T) {
 		if got := s.list(0, -3); got.Offset != 2 || got.Timestamp != s.base+1000 {
 			t.Errorf("got %+v", got)
 		}
+		s.bucket.on(func(_ context.Context, op, _ string) error { // the manifest keeps the deleted segments
+			if op == "put" {
+				return errBucketDown
+			}
+			return nil
+		})
+		if s.dial(0).deleteRecords("t", 3, nil); s.list(0, -3).Offset != 5 {
+			t.Errorf("after DeleteRecords: %+v", s.list(0, -3))
+		}
 	})
 }
 

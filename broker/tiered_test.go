@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,10 +25,12 @@ func TestOutageOfTheStoreKeepsSegmentsAndIsReported(t *testing.T) {
 		s.write(0, 0, 3)
 		s.settle()
 		s.bucket.fail()
+		if wantCode(t, "history", s.dial(0).fetch("t", 0).ErrorCode, kerr.KafkaStorageError); len(s.report().Problems) != 1 {
+			t.Errorf("report: %+v", s.report())
+		}
 		s.write(0, 3, 6)
 		time.Sleep(20 * time.Second)
 		s.wantStarts(0, 0, 2)
-		wantCode(t, "history", s.dial(0).fetch("t", 0).ErrorCode, kerr.KafkaStorageError)
 		if r := s.report(); r.LagBytes < 3*600 || r.LagMs < 18_000 || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], errBucketDown.Error()) {
 			t.Errorf("report: %+v", r)
 		}
@@ -97,6 +100,10 @@ func TestTurningTieringOffAndOn(t *testing.T) {
 			if err := s.trySet(refused); !errors.Is(err, kerr.InvalidConfig) {
 				t.Errorf("%s: %v", refused, err)
 			}
+		}
+		if resp, err := s.admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.local.retention.ms", Value: new("-1")}}); err != nil ||
+			!errors.Is(resp[0].Err, kerr.InvalidRequest) {
+			t.Errorf("a default above the retention: %v, %v", resp, err)
 		}
 		s.set("remote.log.copy.disable=true", "local.retention.bytes=-2")
 		s.write(0, 4, 6)

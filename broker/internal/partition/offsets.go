@@ -102,7 +102,11 @@ func (p *Partition) maxTimestamp(remote *remotelog.Log, start, local int64) (fou
 	if err != nil || start == local || ok && found.Timestamp > remote.All.MaxTime {
 		return found, ok, err
 	}
-	older, isOlder, err := remote.OffsetForTime(max(0, remote.All.MaxTime), 0, local, p.config.Load().maxDecompressed())
+	ts, base, err := remote.MaxTime()
+	if err != nil || ts < 0 || ok && found.Timestamp > ts {
+		return found, ok, err
+	}
+	older, isOlder, err := remote.OffsetForTime(ts, base, local, p.config.Load().maxDecompressed())
 	if isOlder || err != nil {
 		return older, isOlder, err
 	}

@@ -110,6 +110,9 @@ func (m *Manager) Status() (s Status) {
 			failing = append(failing, describe(failure))
 		}
 	}
+	if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
+		failing = append(failing, err.Error())
+	}
 	slices.Sort(s.Problems)
 	slices.Sort(failing)
 	if s.Problems = append(s.Problems, failing...); len(s.Problems) > maxProblems {

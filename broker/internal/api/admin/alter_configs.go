@@ -116,7 +116,7 @@ func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteratio
 		}
 	}
 	return c, cmp.Or(d.checkStores(keys, c, after), d.checkCompactionLags(img, after), d.checkTiering(img, img.Config(resource), after),
-		d.checkGroupConfigs(s, img, c, after))
+		d.checkTieringDefaults(img, c, after), d.checkGroupConfigs(s, img, c, after))
 }
 
 // planKeyChange converts a keyChange to a metadata operation.

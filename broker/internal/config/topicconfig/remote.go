@@ -65,6 +65,11 @@ func (v Values) CheckTiering(wasTiered bool) error {
 	case v.hasCleanupPolicy("compact"):
 		return errors.New("a compacted topic cannot have remote.storage.enable=true; it needs cleanup.policy=delete")
 	}
+	return v.CheckTieringLimits()
+}
+
+// CheckTieringLimits compares the local retention with the total one, and with the copy lag.
+func (v Values) CheckTieringLimits() error {
 	return cmp.Or(v.checkLimits("bytes"), v.checkLimits("ms"))
 }
 

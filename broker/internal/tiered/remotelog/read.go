@@ -140,6 +140,22 @@ func (l *Log) OffsetForTime(ts, from, upTo int64, maxDecompressed int) (found se
 	return found, false, nil
 }
 
+// MaxTime returns the largest timestamp, and the offset at which the first segment begins. It leaves out the segments before the
+// start, which the head still counts just after DeleteRecords.
+func (l *Log) MaxTime() (ts, base int64, _ error) {
+	if l.First.End > l.Start {
+		return l.All.MaxTime, l.First.Base, nil
+	}
+	ts, base = record.NoTimestamp, l.End
+	for s, err := range l.segments(l.Start, l.End, math.MinInt64, read) {
+		if err != nil {
+			return 0, 0, err
+		}
+		ts, base = max(ts, s.MaxTime), min(base, s.Base)
+	}
+	return ts, base, nil
+}
+
 func (l *Log) searchSegment(s format.Entry, ts, from, upTo int64, maxDecompressed int) (found segment.TimeOffset, ok bool, _ error) {
 	x, err := l.index(s, read)
 	if err != nil {

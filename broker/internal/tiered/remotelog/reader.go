@@ -36,6 +36,7 @@ type Reader struct {
 	indexes cache // with manifests and pages, so that a scan of records does not evict them
 	pacer   Pacer // for blocks
 	threads atomic.Int64
+	failure atomic.Pointer[failure]
 
 	mu        sync.Mutex      // orders the start of downloads with Close
 	ctx       context.Context //nolint:containedctx // downloads outlive the reads that start them
@@ -94,6 +95,7 @@ func (r *Reader) download(ctx context.Context, k key, from, to int64, get func(c
 	var err error
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		if err = r.attempt(ctx, name, get); err == nil {
+			r.failure.Store(nil)
 			return nil
 		}
 		r.o.Errors.Mark(1)
@@ -114,7 +116,22 @@ func (r *Reader) download(ctx context.Context, k key, from, to int64, get func(c
 	case errors.Is(err, objectstore.ErrArchived), errors.Is(err, format.ErrDamaged):
 		return &UnreadableError{Object: r.o.Store.String() + "/" + name, From: from, To: to, Err: err}
 	}
-	return fmt.Errorf("%w: read %s/%s: %w", ErrStore, r.o.Store, name, err)
+	err = fmt.Errorf("%w: read %s/%s: %w", ErrStore, r.o.Store, name, err)
+	r.failure.Store(&failure{err, r.o.Clock.Now()})
+	return err
+}
+
+type failure struct {
+	err error
+	at  time.Time
+}
+
+// Failure returns the error of the last download if the store has failed it, and readers are probably still waiting.
+func (r *Reader) Failure() error {
+	if f := r.failure.Load(); f != nil && r.o.Clock.Now().Sub(f.at) < (downloadAttempts+1)*downloadTimeout {
+		return f.err
+	}
+	return nil
 }
 
 func (r *Reader) attempt(ctx context.Context, name string, get func(ctx context.Context, name string) error) error {
