@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -229,20 +230,22 @@ func (d Dir) Check(ctx context.Context, dir string, names []string) (unreadable 
 
 // Delete implements [Store]. It also removes the directories that become empty, except for Path.
 func (d Dir) Delete(_ context.Context, names ...string) (first error) {
-	for i, name := range names {
+	dirs := map[string]bool{}
+	for _, name := range names {
 		if err := d.FS.Remove(d.file(name)); first == nil && !errors.Is(err, fs.ErrNotExist) {
 			first = err
 		}
-		if i+1 == len(names) || path.Dir(names[i+1]) != path.Dir(name) {
-			d.removeEmptyParents(name)
-		}
+		dirs[path.Dir(name)] = true
+	}
+	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
+		d.removeIfEmpty(dir)
 	}
 	return first
 }
 
-// removeEmptyParents ignores errors, since the usual one is that a directory is not empty.
-func (d Dir) removeEmptyParents(name string) {
-	for dir := path.Dir(name); dir != path.Dir(dir); dir = path.Dir(dir) {
+// removeIfEmpty continues with the parents. It ignores errors, since the usual one is that a directory is not empty.
+func (d Dir) removeIfEmpty(dir string) {
+	for ; dir != path.Dir(dir); dir = path.Dir(dir) {
 		// Without the separator, Remove would delete a symbolic link to a directory that has objects.
 		if err := d.FS.Remove(d.file(dir) + string(filepath.Separator)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return

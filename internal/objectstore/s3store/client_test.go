@@ -69,8 +69,15 @@ func TestReadAtChecksTheRange(t *testing.T) {
 		position int64
 		want     string
 	}{
-		{"same", 2, "2345"}, {"same", 8, "89"}, {"same", 10, ""}, {"bytes=2-9", 2, "2345"},
-		{"", 0, "0123"}, {"", 2, refused}, {"", 12, refused}, {"bytes=0-3", 2, refused}, {"bytes=2-3", 2, refused},
+		{"same", 2, "2345"},
+		{"same", 8, "89"},
+		{"same", 10, ""},
+		{"bytes=2-9", 2, "2345"},
+		{"", 0, "0123"},
+		{"", 2, refused},
+		{"", 12, refused},
+		{"bytes=0-3", 2, refused},
+		{"bytes=2-3", 2, refused},
 	} {
 		s, buf := serve(t, func(w http.ResponseWriter, r *http.Request) {
 			if c.served != "same" {

@@ -59,7 +59,7 @@ func New(o Options) (*Store, error) {
 	client, err := NewClient(Config{
 		Endpoint: o.Endpoint, Bucket: bucket, Region: cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 		Credentials: credentials.New(chain), Transport: transport, Attempts: 4, Timeout: requestTimeout,
-		Names: Names{
+		Names: Names{ //nolint:gosec // the names of variables
 			Bucket: "the URL", Region: "the region", Credentials: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
 			Permissions: "and to write s3:PutObject and s3:DeleteObject",
 		},
