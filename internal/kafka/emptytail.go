@@ -20,7 +20,7 @@ func SkipEmptyTail(ctx context.Context, cl *kgo.Client, topic string, partition 
 // Tail is [SkipEmptyTail] with a choice of isolation level. If committed is set, aborted records are skipped too. It
 // also returns the high watermark, or -1 if that is not known yet.
 func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool) (skipTo, end int64, err error) {
-	raw, err := fetchAt(ctx, cl, topic, partition, next, committed)
+	raw, leader, err := fetchAt(ctx, cl, topic, partition, next, committed)
 	if raw == nil {
 		return next, -1, err
 	}
@@ -35,7 +35,7 @@ func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, ne
 	case read.Err != nil || len(read.Records) > 0: // the reader will get the records, or the error
 	case after > next:
 		next = after
-	case len(raw.RecordBatches) == 0 && readable > next:
+	case len(raw.RecordBatches) == 0 && readable > next && ConfirmGap(ctx, leader, topic, partition, next) == nil:
 		next = readable
 	}
 	return next, raw.HighWatermark, nil //nolint:nilerr // the reader reports a batch that cannot be read
@@ -45,14 +45,14 @@ func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, ne
 // caller retries.
 func fetchAt(
 	ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool,
-) (*kmsg.FetchResponseTopicPartition, error) {
+) (*kmsg.FetchResponseTopicPartition, *kgo.Broker, error) {
 	topics, err := kadm.NewClient(cl).ListTopicsWithInternal(ctx, topic)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	leader, ok := topics[topic].Partitions[partition]
 	if !ok || leader.Leader < 0 {
-		return nil, nil // no leader yet
+		return nil, nil, nil // no leader yet
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MaxBytes, req.SessionEpoch = 100, 1<<20, -1
@@ -64,13 +64,14 @@ func fetchAt(
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, next, 1<<20
 	reqTopic.Partitions = append(reqTopic.Partitions, part)
 	req.Topics = append(req.Topics, reqTopic)
-	raw, err := cl.Broker(int(leader.Leader)).Request(ctx, req)
+	broker := cl.Broker(int(leader.Leader))
+	raw, err := broker.Request(ctx, req)
 	if err != nil {
-		return nil, fmt.Errorf("read %s-%d: %w", topic, partition, err)
+		return nil, nil, fmt.Errorf("read %s-%d: %w", topic, partition, err)
 	}
 	resp, ok := raw.(*kmsg.FetchResponse)
 	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return &resp.Topics[0].Partitions[0], nil
+	return &resp.Topics[0].Partitions[0], broker, nil
 }

@@ -29,7 +29,7 @@ func LastBatch(ctx context.Context, cl *kgo.Client, topic string, partition int3
 	if end <= 0 {
 		return NoBatch, nil
 	}
-	raw, err := fetchAt(ctx, cl, topic, partition, end-1, false)
+	raw, leader, err := fetchAt(ctx, cl, topic, partition, end-1, false)
 	switch {
 	case err != nil:
 		return NoBatch, err
@@ -40,7 +40,7 @@ func LastBatch(ctx context.Context, cl *kgo.Client, topic string, partition int3
 		}
 		return NoBatch, err
 	case len(raw.RecordBatches) <= attributesByte:
-		return NoBatch, nil
+		return NoBatch, ConfirmGap(ctx, leader, topic, partition, end-1)
 	case raw.RecordBatches[attributesByte]&transactionalFlag != 0:
 		return TransactionalBatch, nil
 	}

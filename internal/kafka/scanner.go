@@ -89,6 +89,7 @@ func (s *Scanner) Last(ctx context.Context, from, to, n int64) (int64, error) {
 }
 
 // Fetch reads at an offset, and retries transient errors. to is an offset up to which the partition is known to be readable.
+// Like a consumer, it waits without a limit while the broker reads from tiered storage.
 func (s *Scanner) Fetch(ctx context.Context, at, to int64) (Chunk, error) {
 	for deadline := time.Now().Add(scanRetryTimeout); ; {
 		chunk, err := s.fetch(ctx, at, to)
@@ -96,7 +97,7 @@ func (s *Scanner) Fetch(ctx context.Context, at, to int64) (Chunk, error) {
 			return chunk, nil
 		}
 		brokerErr, isBrokerErr := errors.AsType[*kerr.Error](err)
-		if isBrokerErr && !brokerErr.Retriable || time.Now().After(deadline) {
+		if isBrokerErr && !brokerErr.Retriable || time.Now().After(deadline) && !errors.Is(err, ErrDownloading) {
 			return Chunk{}, fmt.Errorf("%s-%d: %w", s.Topic, s.Partition, err)
 		}
 		s.Metadata = kadm.TopicDetail{}
@@ -115,6 +116,9 @@ func (s *Scanner) fetch(ctx context.Context, at, to int64) (Chunk, error) {
 			return Chunk{Next: start}, nil
 		}
 	}
+	if errors.Is(err, kerr.OffsetNotAvailable) {
+		err = cmp.Or(ConfirmGap(ctx, s.leader(), s.Topic, s.Partition, at), err)
+	}
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -127,7 +131,10 @@ func (s *Scanner) fetch(ctx context.Context, at, to int64) (Chunk, error) {
 	case err != nil || chunk.Next > at:
 		return chunk, err
 	case len(raw.RecordBatches) == 0 && readable >= to:
-		return Chunk{Next: to}, nil // compaction has removed the rest
+		if at < readable {
+			err = ConfirmGap(ctx, s.leader(), s.Topic, s.Partition, at)
+		}
+		return Chunk{Next: to}, err // compaction has removed the rest
 	}
 	return Chunk{}, kerr.OffsetNotAvailable // a new leader's high watermark has not caught up yet
 }
@@ -207,11 +214,12 @@ func (s *Scanner) request(ctx context.Context, at int64) (*kmsg.FetchResponseTop
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.Partition, at, cmp.Or(s.MaxBytes, 1<<20)
 	req := kmsg.NewPtrFetchRequest()
+	req.MinBytes = 1 // so that it waits for tiered storage, which has its own limit in place of MaxWaitMillis
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.Topic, TopicID: s.Metadata.ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	if s.Committed {
 		req.IsolationLevel = 1
 	}
-	resp, err := req.RequestWith(ctx, s.Client.Broker(int(s.Metadata.Partitions[s.Partition].Leader)))
+	resp, err := req.RequestWith(ctx, s.leader())
 	if err != nil {
 		return nil, err
 	}
@@ -219,5 +227,9 @@ func (s *Scanner) request(ctx context.Context, at int64) (*kmsg.FetchResponseTop
 		return nil, fmt.Errorf("the fetch response is missing the partition (error code %d); try again", resp.ErrorCode)
 	}
 	raw := &resp.Topics[0].Partitions[0]
-	return raw, kerr.ErrorForCode(raw.ErrorCode)
+	return raw, FetchError(raw.ErrorCode)
+}
+
+func (s *Scanner) leader() *kgo.Broker {
+	return s.Client.Broker(int(s.Metadata.Partitions[s.Partition].Leader))
 }

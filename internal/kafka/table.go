@@ -218,7 +218,7 @@ func (t *Table) clearDenial(ctx context.Context, failed error, partition int32, 
 	if !isDenial(failed) {
 		return false
 	}
-	if resp, err := fetchAt(ctx, t.cl, t.topic, partition, next, true); resp == nil || err != nil {
+	if resp, _, err := fetchAt(ctx, t.cl, t.topic, partition, next, true); resp == nil || err != nil {
 		return false
 	}
 	t.mu.Lock()

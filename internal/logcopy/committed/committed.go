@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/logcopy/batch"
@@ -41,6 +42,9 @@ var ErrStop = errors.New("stop")
 // retryTimeout is long enough for the election of a leader.
 const retryTimeout = 30 * time.Second
 
+// downloadPause is the pause between two fetches from tiered storage, in case the broker does not wait.
+const downloadPause = 10 * time.Millisecond
+
 // The sizes of the fetches of a read. The first is small, because many reads are short.
 const (
 	firstFetchBytes = 128 << 10
@@ -64,7 +68,11 @@ type Reader struct {
 func (r *Reader) fetch(ctx context.Context, at, to int64, committed bool, maxBytes int32) (result *kmsg.FetchResponseTopicPartition, err error) {
 	var gone error // which no retry brings back
 	err = kafka.Retry(ctx, retryTimeout, func() error {
-		switch result, err = r.fetchOnce(ctx, at, to, committed, maxBytes); {
+		result, err = r.fetchOnce(ctx, at, to, committed, maxBytes)
+		for errors.Is(err, kafka.ErrDownloading) && env.Sleep(ctx, env.RealClock(), downloadPause) { // a slow store is not a failure
+			result, err = r.fetchOnce(ctx, at, to, committed, maxBytes)
+		}
+		switch {
 		case errors.Is(err, kerr.OffsetOutOfRange):
 			gone = fmt.Errorf("%w at offset %d since the read began", ErrDeleted, at)
 		case err != nil:
@@ -94,10 +102,14 @@ func (r *Reader) fetchOnce(ctx context.Context, at, to int64, committed bool, ma
 	switch {
 	case result == nil:
 		return nil, kerr.OffsetNotAvailable
+	case result.ErrorCode == kerr.OffsetNotAvailable.Code:
+		return nil, cmp.Or[error](kafka.ConfirmGap(ctx, fetcher.Broker, r.Log.Topic, r.Log.Index, at), kerr.OffsetNotAvailable)
 	case result.ErrorCode != 0:
-		return nil, kerr.ErrorForCode(result.ErrorCode)
+		return nil, kafka.FetchError(result.ErrorCode)
 	case len(result.RecordBatches) == 0 && (result.HighWatermark < to || committed && result.LastStableOffset < to):
 		return nil, kerr.OffsetNotAvailable // a new leader has not caught up yet
+	case len(result.RecordBatches) == 0 && at < result.HighWatermark:
+		return result, kafka.ConfirmGap(ctx, fetcher.Broker, r.Log.Topic, r.Log.Index, at)
 	}
 	return result, nil
 }

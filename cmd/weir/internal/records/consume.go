@@ -258,7 +258,7 @@ func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *
 		}
 		if len(records) == 0 {
 			idle = min(2*idle, maxIdle)
-			ranges.skipEmptyTails(ctx)
+			s.checkEnds(ctx, ranges)
 		} else {
 			idle = minIdle
 		}

@@ -241,21 +241,22 @@ func (rs *ranges) endAtEndTime(ctx context.Context) {
 
 // skipEmptyTails finishes the partitions that have no records left for this consumer. The client does not report
 // aborted or compacted offsets, so it fetches from the broker directly. After an error the next call retries.
-func (rs *ranges) skipEmptyTails(ctx context.Context) {
+func (rs *ranges) skipEmptyTails(ctx context.Context) error {
 	if !rs.bounded {
-		return
+		return nil
 	}
 	// Other members of the group read some of the partitions.
-	if rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = max(r.next, offset) }) != nil {
-		return
+	if err := rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = max(r.next, offset) }); err != nil {
+		return err
 	}
 	for _, r := range rs.partitions {
 		next, err := r.First(ctx, r.next, r.end, func(*kgo.Record) bool { return true })
 		if err != nil || next < r.end {
-			return // the command cannot exit yet, so the other partitions do not matter
+			return err // the command cannot exit yet, so the other partitions do not matter
 		}
 		r.next = max(r.next, r.end)
 	}
+	return nil
 }
 
 func (rs *ranges) done() bool {

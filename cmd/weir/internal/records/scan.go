@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/recordfilter"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/schema/readable"
 )
 
@@ -65,6 +66,15 @@ func (s *scan) timeLeft() time.Duration {
 		return math.MaxInt64
 	}
 	return s.timeout - time.Since(s.began)
+}
+
+// checkEnds runs after a poll without records. It reports a partition that its broker cannot read, which the client retries silently.
+func (s *scan) checkEnds(ctx context.Context, rs *ranges) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeLeft())
+	defer cancel()
+	if err := rs.skipEmptyTails(ctx); kafka.IsUnreadable(err) {
+		s.c.Noticef("%v; trying again\n", err)
+	}
 }
 
 func (s *scan) timedOut(hasEnd bool) error {
