@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/backup/chain"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/logcopy/batch"
 )
@@ -179,7 +180,7 @@ func (c *copier) fetch(ctx context.Context, session *logcopy.Fetcher, fetches []
 		if result := r.body.Result; r.p.version == r.version && (result != nil || !throttled) {
 			f, err := response, err
 			if f.Unchanged = result == nil; result != nil {
-				f.Batches, f.Start, f.End, err = result.RecordBatches, result.LogStartOffset, result.HighWatermark, kerr.ErrorForCode(result.ErrorCode)
+				f.Batches, f.Start, f.End, err = result.RecordBatches, result.LogStartOffset, result.HighWatermark, kafka.FetchError(result.ErrorCode)
 			}
 			c.read(ctx, r.p, f, err)
 		}
@@ -206,6 +207,8 @@ func (c *copier) read(ctx context.Context, p *partition, f chain.Fetched, err er
 		c.noteRestart(p, caughtUp)
 	case p.Next > from:
 		c.packer.add(ctx, p.ID, from, p.Next, batches)
+	case kafka.IsUnreadable(p.err) && !p.SyncedSince(f.Sent): // the broker only tries its tiered storage again, which may fail as before
+		return
 	}
 	if p.CaughtUp {
 		p.restarts = 0

@@ -49,12 +49,13 @@ func describeTopic(source *logcopy.Topic, configs []kadm.Config) format.Topic {
 		Name: source.Name, ID: source.ID.Topic, Sources: source.Origin.Sources, Replicas: source.Replicas,
 		Configs: map[string]string{}, Defaults: map[string]string{},
 	}
+	isTiered := logcopy.ValuesOf(configs)[logcopy.TieredKey] == "true"
 	for _, c := range configs {
 		switch {
 		case c.Value == nil:
 		case c.Source == kmsg.ConfigSourceDynamicTopicConfig:
 			t.Configs[c.Key] = *c.Value
-		case logcopy.DecidesContent(c.Key):
+		case logcopy.DecidesContent(c.Key) || isTiered && strings.HasPrefix(c.Key, "local.retention."):
 			t.Defaults[c.Key] = *c.Value
 		}
 	}

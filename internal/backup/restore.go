@@ -191,15 +191,15 @@ func (r *Restore) setConfigs(ctx context.Context, topics []PlannedTopic) error {
 				stored = append(stored, kadm.Config{Key: key, Value: &value})
 			}
 		}
-		changes, skipped := logcopy.PlanConfigs(stored, described[t.Name].Configs)
+		var skipped []string
 		if err = described[t.Name].Err; err == nil {
-			err = logcopy.AlterConfigs(ctx, r.cl, t.Name, changes)
+			skipped, err = logcopy.CopyConfigs(ctx, r.cl, t.Name, stored, described[t.Name].Configs, true)
 		}
 		if err != nil {
 			return fmt.Errorf("set the configs of topic %s: %w", t.Name, err)
 		}
 		if len(skipped) > 0 {
-			notes = append(notes, fmt.Sprintf("these configs of topic %s do not apply to this cluster: %s", t.Name, strings.Join(skipped, ", ")))
+			notes = append(notes, fmt.Sprintf("these configs of topic %s do not apply to this cluster: %s", t.Name, logcopy.SkippedText(skipped)))
 		}
 	}
 	r.Warnings = append(r.Warnings, notes...)

@@ -80,8 +80,8 @@ func CompactionOf(configs []kadm.Config) Compaction {
 	return r
 }
 
-// PlanConfigs returns the changes that give the target's topic the configs of the source's, and the overrides that it cannot have.
-func PlanConfigs(source, target []kadm.Config) (changes []kadm.AlterConfig, skipped []string) {
+// planConfigs returns the changes that give the target's topic the configs of the source's, and the overrides that it cannot have.
+func planConfigs(source, target []kadm.Config) (changes []kadm.AlterConfig, skipped []string) {
 	for _, from := range source {
 		override := from.Source == kmsg.ConfigSourceDynamicTopicConfig
 		at := slices.IndexFunc(target, func(c kadm.Config) bool { return c.Key == from.Key })
@@ -106,7 +106,11 @@ func PlanConfigs(source, target []kadm.Config) (changes []kadm.AlterConfig, skip
 
 // belongsToCluster reports whether a config names brokers or storage of the source.
 func belongsToCluster(key string) bool {
-	return strings.HasSuffix(key, ".throttled.replicas") || strings.HasPrefix(key, "remote.") || strings.HasPrefix(key, "local.retention.")
+	return strings.HasSuffix(key, ".throttled.replicas") || isAboutTiering(key)
+}
+
+func isAboutTiering(key string) bool {
+	return strings.HasPrefix(key, "remote.") || strings.HasPrefix(key, "local.retention.")
 }
 
 // DecidesContent reports whether a config decides which records a topic keeps or accepts. These follow even if the source has them

@@ -18,6 +18,9 @@ import (
 // configInterval is how often the configs of a topic are compared.
 const configInterval = 3 * time.Second
 
+// tieringInterval is how often a target that has refused tiered storage is asked again, since it may have got a store.
+const tieringInterval = time.Minute
+
 // configState is what a job knows about the configs of a topic.
 type configState struct {
 	applied bool // they have been copied at least once. Until then, the target might compact a topic that the source does not.
@@ -25,6 +28,8 @@ type configState struct {
 	rules   cursor.Rules
 	skipped []string
 	err     error
+
+	tieringTried time.Time
 }
 
 // syncConfigs copies the configs of the topics that were last checked more than maxAge ago.
@@ -62,18 +67,29 @@ func (j *job) copyConfigs(ctx context.Context, topics []*topic) error {
 	}
 	for _, t := range topics {
 		from, to := source[t.name], target[t.name]
-		changes, skipped := logcopy.PlanConfigs(from.Configs, to.Configs)
+		skipped, tried := []string(nil), j.lastTiering(t)
+		tier := j.clock.Now().Sub(tried) >= tieringInterval
+		if tier && logcopy.ValuesOf(from.Configs)[logcopy.TieredKey] == "true" {
+			tried = j.clock.Now()
+		}
 		if err = cmp.Or(inSource(from.Err), inTarget(to.Err)); err == nil {
-			err = inTarget(logcopy.AlterConfigs(ctx, j.target.cl, t.name, changes))
+			skipped, err = logcopy.CopyConfigs(ctx, j.target.cl, t.name, from.Configs, to.Configs, tier)
+			err = inTarget(err)
 		}
 		c := logcopy.CompactionOf(from.Configs)
 		rules := cursor.Rules{
 			Compacted: c.Compacted, TombstoneRetention: c.TombstoneRetention, EmptyTails: c.EmptyTails,
 			SkipDeleted: j.selection.SkipsDeleted(t.name) || logcopy.TrimmedByOwner(t.name, from.Configs),
 		}
-		j.setConfigs(t, configState{applied: true, checked: j.clock.Now(), rules: rules, skipped: skipped}, err)
+		j.setConfigs(t, configState{applied: true, checked: j.clock.Now(), tieringTried: tried, rules: rules, skipped: skipped}, err)
 	}
 	return nil
+}
+
+func (j *job) lastTiering(t *topic) time.Time {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return t.configs.tieringTried
 }
 
 func (j *job) setConfigs(t *topic, c configState, err error) {

@@ -10,7 +10,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 )
@@ -71,32 +75,65 @@ func (p *promoter) checkRetention(ctx context.Context, expiry *logcopy.Expiry) e
 		}
 	}
 	adm := kadm.NewClient(p.target.cl)
-	sizes, sizeErr := readSizes(ctx, adm, sized)
+	sizes, sizeErr := readSizes(ctx, p.target.cl, sized)
 	firsts, timeErr := kafka.Check(adm.ListOffsetsAfterMilli(ctx, 0, all.Topics()...))
 	all.Each(func(topic string, index int32) {
-		tp, first := logcopy.TopicPartition{Topic: topic, Index: index}, int64(-1)
-		if o, ok := firsts.Lookup(topic, index); ok && o.Err == nil {
-			first = o.Timestamp
+		tp := logcopy.TopicPartition{Topic: topic, Index: index}
+		first, ok := firsts.Lookup(topic, index)
+		if !ok || first.Err != nil {
+			first = kadm.ListedOffset{Timestamp: -1}
 		}
-		expiry.Check(tp, limits[topic], sizes[tp], first, time.Now())
+		size := sizes[tp].local
+		if remote := sizes[tp].remote; remote.LocalStart > first.Offset { // segments in both places count twice, which is the safe side
+			size += remote.Bytes
+		}
+		expiry.Check(tp, limits[topic], size, first.Timestamp, time.Now())
 	})
 	return cmp.Or(err, sizeErr, timeErr)
 }
 
+// replicaSize is the size of a replica on disk and in tiered storage.
+type replicaSize struct {
+	local  int64
+	remote extension.RemoteLog
+}
+
 // readSizes returns the size of the largest replica of each partition, since any of them may lead.
-func readSizes(ctx context.Context, adm *kadm.Client, partitions kadm.TopicsSet) (map[logcopy.TopicPartition]int64, error) {
-	sizes := map[logcopy.TopicPartition]int64{}
+func readSizes(ctx context.Context, cl *kgo.Client, partitions kadm.TopicsSet) (sizes map[logcopy.TopicPartition]replicaSize, err error) {
 	if len(partitions) == 0 {
-		return sizes, nil
+		return nil, nil
 	}
-	dirs, err := adm.DescribeAllLogDirs(ctx, partitions)
-	dirs.Each(func(dir kadm.DescribedLogDir) {
-		dir.Topics.Each(func(replica kadm.DescribedLogDirPartition) {
-			tp := logcopy.TopicPartition{Topic: replica.Topic, Index: replica.Partition}
-			sizes[tp] = max(sizes[tp], replica.Size)
-		})
-	})
+	req, sizes := kmsg.NewPtrDescribeLogDirsRequest(), map[logcopy.TopicPartition]replicaSize{}
+	for _, t := range partitions.Sorted() {
+		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
+	}
+	extension.RequestRemoteLogs(req)
+	m, err := kadm.NewClient(cl).BrokerMetadata(ctx)
+	for _, broker := range m.Brokers { // the client would drop the private field if it split the request
+		resp, failed := req.RequestWith(ctx, cl.Broker(int(broker.NodeID)))
+		if failed == nil {
+			failed = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), addSizes(sizes, resp.Dirs))
+		}
+		err = cmp.Or(err, failed)
+	}
 	return sizes, err
+}
+
+func addSizes(sizes map[logcopy.TopicPartition]replicaSize, dirs []kmsg.DescribeLogDirsResponseDir) error {
+	for _, dir := range dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				tp, size := logcopy.TopicPartition{Topic: t.Topic, Index: p.Partition}, replicaSize{local: p.Size}
+				if _, err := extension.Read(&p.UnknownTags, &size.remote); err != nil {
+					return err
+				}
+				if size.local >= sizes[tp].local {
+					sizes[tp] = size
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // renewOffsets commits the mirror's offsets in the promoted topics once more, so that their retention counts from the promotion.

@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/mirror/cursor"
 )
@@ -143,7 +142,7 @@ func (s *slot) convert(f cursor.Fetched, err error) (cursor.Chunk, error) {
 	r := s.Result
 	s.Result = nil // it holds the whole response
 	if f.Unchanged = r == nil; r != nil {
-		err = kerr.ErrorForCode(r.ErrorCode)
+		err = kafka.FetchError(r.ErrorCode)
 		f.Batches, f.Aborted, f.Start, f.Stable, f.End = r.RecordBatches, r.AbortedTransactions, r.LogStartOffset, r.LastStableOffset, r.HighWatermark
 	}
 	if err != nil {
@@ -198,6 +197,7 @@ func (j *job) settled(p *partition) {
 	case p.InFlight():
 	case p.WantsAudit():
 		env.Notify(j.audit)
+	case kafka.IsUnreadable(p.err) && p.Copied < p.SourceEnd: // the source only tries its tiered storage again, which may fail as before
 	default:
 		p.err, p.failures = nil, 0
 	}

@@ -28,7 +28,7 @@ type Topic struct {
 	Sources    []extension.Source `json:"sources,omitempty"` // if it was mirrored or restored itself
 	Replicas   int16              `json:"replicas"`
 	Configs    map[string]string  `json:"configs,omitempty"`  // its overrides
-	Defaults   map[string]string  `json:"defaults,omitempty"` // the brokers' values of the configs that decide which records it keeps
+	Defaults   map[string]string  `json:"defaults,omitempty"` // the brokers' values of the configs that decide which records it keeps, and where
 	Partitions []Partition        `json:"partitions"`
 }
 

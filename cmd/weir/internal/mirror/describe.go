@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/mirror"
 )
 
@@ -171,7 +172,7 @@ func topicProblems(t mirrorstate.TopicStatus) (lines []string) {
 		lines = append(lines, fmt.Sprintf("note: the source deleted %d offsets of topic %s before they were copied", skipped, t.Name))
 	}
 	if len(t.SkippedConfigs) > 0 {
-		lines = append(lines, fmt.Sprintf("note: these configs of topic %s do not apply to the target: %s", t.Name, strings.Join(t.SkippedConfigs, ", ")))
+		lines = append(lines, fmt.Sprintf("note: these configs of topic %s do not apply to the target: %s", t.Name, logcopy.SkippedText(t.SkippedConfigs)))
 	}
 	return lines
 }
