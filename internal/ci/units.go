@@ -192,6 +192,7 @@ func simulationUnits() (units []unit) {
 	add("groups", "TestGroupsSurviveFaults", "-seeds 100", true)
 	add("replay", "TestSeedsReplay", "-seeds 100", true)
 	add("others", "'TestClustersGrowAndShrink|TestClusterIsSecuredByRollingRestarts'", "-seeds 100", true)
+	add("tiered", "'TestTieredStorageSurvivesFaults|TestUploadsSurviveUncleanElections'", "-seeds 50", true)
 	for first := 1; first <= 200; first += 50 {
 		add(fmt.Sprintf("apps/%d-%d", first, first+49), "TestAppsEqualSQL", fmt.Sprint("-seeds 50 -first-seed ", first), first == 1)
 		units[len(units)-1].builds = "internal/testing/apporacle" // a build tag hides the import

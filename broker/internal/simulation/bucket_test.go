@@ -106,6 +106,7 @@ func (b *bucket) put(name string, data []byte) {
 		b.w.t.Errorf("overwritten: the object %s", name)
 	}
 	b.objects[name] = data
+	b.w.count("bucket: written *"+name[strings.Index(name, "."):], 1)
 	if len(b.foreign) < 40 && b.rng.IntN(10) == 0 {
 		other := []string{"b3RoZXItY2x1c3Rlci0xMg", b.clusterID + "2"}[b.rng.IntN(2)] + strings.TrimPrefix(name, b.clusterID)
 		b.objects[other], b.foreign[other] = data, data
@@ -168,7 +169,8 @@ func (c *bucketClient) chooseFault(changes bool) (bucketFault, time.Duration) {
 		b.w.count("bucket fault: "+string(fault), 1)
 		if fault == slowRequest {
 			delay += time.Duration(b.rng.Int64N(int64(maxBucketDelay)))
-		} else if fault == hungRequest {
+		}
+		if fault == hungRequest {
 			delay = hangTime
 		}
 		return fault, delay

@@ -24,7 +24,7 @@ type twins struct {
 	name          string
 	tiered, local *observedLog
 	segmentBytes  int
-	readers       clientGroup // of their tails
+	readers       *clientGroup // of their tails
 }
 
 func (t *twins) logs() []*observedLog { return []*observedLog{t.tiered, t.local} }
@@ -53,11 +53,21 @@ func (x *tiering) createTwins(name string, limits retentionLimits, tieredConfigs
 	maps.Copy(configs, tieredConfigs)
 	t.tiered = x.createLog(name, limits, configs)
 	t.tiered.tiered = true
-	t.readers.ctx, t.readers.stop = context.WithCancel(x.ctx)
-	for _, log := range t.logs() {
-		t.readers.wg.Go(func() { x.observe(t.readers.ctx, log) })
-	}
+	x.startObserving(t, t.logs()...)
 	return t
+}
+
+func (x *tiering) startObserving(t *twins, logs ...*observedLog) {
+	readers := newClientGroup(x.ctx)
+	for _, log := range logs {
+		readers.wg.Go(func() { x.observe(readers.ctx, log) })
+	}
+	t.readers = readers
+}
+
+func newClientGroup(parent context.Context) *clientGroup {
+	ctx, stop := context.WithCancel(parent)
+	return &clientGroup{ctx: ctx, stop: stop}
 }
 
 // createLog creates a topic, and waits until all running brokers know it. Some requests have only the name of a topic.
@@ -168,7 +178,7 @@ type writer struct {
 	rng     *rand.Rand
 	topics  []*twins
 	written int
-	bulk    bool // it writes large, uncompressed records, and hardly pauses
+	bulk    int // if set, its batches have about this size without compression, and it hardly pauses
 }
 
 func (x *tiering) newWriter(name string, topics ...*twins) *writer {
@@ -177,7 +187,7 @@ func (x *tiering) newWriter(name string, topics ...*twins) *writer {
 
 func (w *writer) options() []kgo.Opt {
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.SnappyCompression(), kgo.SnappyCompression(), kgo.Lz4Compression()}
-	if w.bulk {
+	if w.bulk > 0 {
 		codecs = codecs[:1]
 	}
 	return []kgo.Opt{kgo.ProducerBatchCompression(codecs[w.rng.IntN(len(codecs))]), kgo.ProducerLinger(5 * time.Millisecond), kgo.UnknownTopicRetries(-1)}
@@ -196,12 +206,12 @@ func (w *writer) timestamp(t *twins) time.Time {
 
 // send writes one batch to both twins.
 func (w *writer) send(ctx context.Context, c *kgo.Client, t *twins) error {
-	padding := map[bool]int{false: 100, true: 100 << 10}[w.bulk]
 	var records []*kgo.Record
-	for range 1 + w.rng.IntN(6) {
+	n := 1 + w.rng.IntN(6)
+	for range n {
 		w.written++
 		key, at := fmt.Append(nil, w.name, "-", w.written), w.timestamp(t)
-		value := []byte(strings.Repeat("x", w.rng.IntN(padding)))
+		value := []byte(strings.Repeat("x", max(w.rng.IntN(100), w.bulk/n)))
 		for _, log := range t.logs() {
 			records = append(records, &kgo.Record{Topic: log.topic, Key: key, Value: value, Timestamp: at})
 		}
@@ -218,7 +228,7 @@ func (w *writer) send(ctx context.Context, c *kgo.Client, t *twins) error {
 
 // pauseFor sleeps for a random time below a limit, and reports whether ctx is still active.
 func (w *writer) pauseFor(ctx context.Context, limit time.Duration) bool {
-	if w.bulk {
+	if w.bulk > 0 {
 		limit /= 20
 	}
 	select {
@@ -230,10 +240,10 @@ func (w *writer) pauseFor(ctx context.Context, limit time.Duration) bool {
 }
 
 // produce writes to each topic in turn, with an idempotent producer.
-func (w *writer) produce(ctx context.Context) {
+func (w *writer) produce(group *clientGroup) {
 	c := w.x.client(w.options()...)
 	defer func() { c.Close() }()
-	for i := 0; w.pauseFor(ctx, 700*time.Millisecond); i++ {
+	for i := 0; w.pauseFor(group.ctx, 700*time.Millisecond); i++ {
 		t := w.topics[i%len(w.topics)]
 		first := w.written + 1
 		if err := w.send(w.x.ctx, c, t); err != nil { // only after a long outage
@@ -248,11 +258,11 @@ func (w *writer) produce(ctx context.Context) {
 }
 
 // transact runs transactions. A third are aborted or abandoned, and a fourth are so long that they span segments.
-func (w *writer) transact(ctx context.Context) {
+func (w *writer) transact(group *clientGroup) {
 	version := txnVersion(w.rng.IntN(2))
-	for ctx.Err() == nil {
+	for group.ctx.Err() == nil {
 		c := w.x.transactor(w.name, append(w.options(), version...)...)
-		for w.pauseFor(ctx, 2*time.Second) && w.transaction(c) == nil {
+		for w.pauseFor(group.ctx, 2*time.Second) && w.transaction(c) == nil {
 		}
 		c.Close()
 	}
@@ -340,6 +350,17 @@ func (x *tiering) probeAll(ctx context.Context) {
 	}
 }
 
+// consume reads both twins from their starts with an ordinary consumer. It has a rack, and fetch sessions with several partitions.
+func (x *tiering) consume(t *twins) {
+	c := x.reader(t.tiered.topic, kgo.Rack(rackOf(rand.N(3))))
+	defer c.Close()
+	c.AddConsumeTopics(t.local.topic)
+	logs := map[string]*observedLog{t.tiered.topic: t.tiered, t.local.topic: t.local}
+	for x.readers.ctx.Err() == nil {
+		c.PollFetches(x.readers.ctx).EachRecord(func(r *kgo.Record) { logs[r.Topic].consumed = append(logs[r.Topic].consumed, string(r.Key)) })
+	}
+}
+
 // startShareGroup starts a share group that reads the history of both twins.
 func (x *tiering) startShareGroup(topics ...*twins) {
 	x.eventually("not-configured", func() error {
@@ -347,9 +368,10 @@ func (x *tiering) startShareGroup(topics ...*twins) {
 			"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed",
 		})
 	})
+	logs := map[string]*observedLog{}
 	for _, t := range topics {
 		for _, log := range t.logs() {
-			x.delivered[log.topic] = map[int64]string{}
+			logs[log.topic], x.delivered[log.topic] = log, map[int64]string{}
 		}
 		x.count("offsets that were only in the bucket when the share group started", int(max(x.lowestOnDisk(t.tiered, -1)-t.tiered.maxStart(x.skew), 0)))
 	}
@@ -357,11 +379,15 @@ func (x *tiering) startShareGroup(topics ...*twins) {
 		c := x.client(kgo.ShareGroup(queueGroup), kgo.ConsumeTopics(slices.Sorted(maps.Keys(x.delivered))...))
 		defer c.Close()
 		for x.readers.ctx.Err() == nil {
+			behind := false
 			for _, r := range c.PollFetches(x.readers.ctx).Records() {
+				behind = behind || r.Offset+30 < logs[r.Topic].end()
 				x.delivered[r.Topic][r.Offset] = string(r.Key)
 				r.Ack(kgo.AckAccept)
 			}
-			time.Sleep(500 * time.Millisecond) // it saves requests at the tail
+			if !behind {
+				time.Sleep(500 * time.Millisecond) // it saves requests at the tail
+			}
 		}
 	})
 }

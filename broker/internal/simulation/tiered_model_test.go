@@ -19,11 +19,12 @@ type observedLog struct {
 	tiered bool
 	limits retentionLimits
 
-	batches []observedBatch
-	records []observedRecord // by offset
-	txns    []*observedTxn   // those that have ended, in the order of their markers
-	open    map[int64]*observedTxn
-	acked   map[int64]string // what producers were told: the keys by offset
+	batches  []observedBatch
+	records  []observedRecord // by offset
+	txns     []*observedTxn   // those that have ended, in the order of their markers
+	open     map[int64]*observedTxn
+	acked    map[int64]string // what producers were told: the keys by offset
+	consumed []string         // the keys that a read_committed consumer got
 
 	deleteSent  int64     // the highest offset in a DeleteRecords request
 	deleted     int64     // the highest start that DeleteRecords has confirmed
@@ -198,6 +199,24 @@ func (o *observedLog) checkAcked() error {
 			return fmt.Errorf("duplicate: %s has the record %s again at offset %d", o.topic, r.key, offset)
 		}
 		seen[r.key] = true
+	}
+	return nil
+}
+
+// checkConsumed returns an error unless the consumer got each committed record once, and in order.
+func (o *observedLog) checkConsumed() error {
+	rest := o.consumed
+	for offset, r := range o.records {
+		if !r.visible() {
+			continue
+		}
+		if len(rest) == 0 || rest[0] != r.key {
+			return fmt.Errorf("%s has %s at offset %d, and the consumer got %v", o.topic, r.key, offset, rest[:min(len(rest), 3)])
+		}
+		rest = rest[1:]
+	}
+	if len(rest) > 0 {
+		return fmt.Errorf("the consumer got %s after the end of %s", rest[0], o.topic)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"bytes"
-	"encoding/hex"
 	"fmt"
 	"path"
 	"slices"
@@ -95,9 +94,8 @@ func (x *tiering) checkObjects(log *observedLog, start, end int64) error {
 // namesPage reports whether an object is a page whose random ID is in a manifest.
 func namesPage(manifest []byte, name string) bool {
 	stem, isPage := strings.CutSuffix(path.Base(name), ".page")
-	_, text, _ := strings.Cut(stem, "-")
-	id, err := hex.DecodeString(text)
-	return isPage && err == nil && bytes.Contains(manifest, id)
+	_, id, _ := strings.Cut(stem, "-")
+	return isPage && bytes.Contains(manifest, []byte(id))
 }
 
 // hasBatches reports whether data is a series of the log's batches.

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -46,11 +45,11 @@ func (x *tiering) lead(log *observedLog, machines ...int) {
 }
 
 // moveTwins reassigns both twins in the same way, during any faults.
-func (x *tiering) moveTwins(ctx context.Context, topics ...*twins) {
+func (x *tiering) moveTwins(topics ...*twins) {
 	w := x.newWriter("")
 	c := x.client()
 	defer c.Close()
-	for w.pauseFor(ctx, 10*time.Second) {
+	for w.pauseFor(x.senders.ctx, 10*time.Second) {
 		t, replicas := topics[w.rng.IntN(len(topics))], brokerIDs(w.rng.Perm(3)...)
 		if w.rng.IntN(4) == 0 {
 			replicas = replicas[:2]
@@ -138,16 +137,21 @@ func (x *tiering) copyOnlyTail(order []int, empty func()) {
 	if x.operator().coin() {
 		x.stopBucket()
 	}
-	tail, old := x.lowestOnDisk(log, order[0]), m.disk
+	tail, old, writes := x.lowestOnDisk(log, order[0]), m.disk, 0
+	hadReplica := x.firstOnDisk(order[0], log) >= 0
 	m.onWrite = func(name string) {
 		base, suffix, _ := segment.ParseName(path.Base(name))
-		if path.Dir(name) == log.localDir() && suffix == segment.LogSuffix && base < tail && !x.t.Failed() && (m.disk != old || x.adding) {
+		if path.Dir(name) != log.localDir() || suffix != segment.LogSuffix || hadReplica && m.disk == old {
+			return
+		}
+		if writes++; base < tail && !x.t.Failed() {
 			x.t.Errorf("history-copied: %s writes %s, and the other disks start at offset %d", m.host(), name, tail)
 		}
 	}
 	empty()
 	x.awaitInSync()
 	m.onWrite = nil
+	x.count("checked: writes of new replicas", writes)
 	x.bucket.heal()
 	x.lead(log, order...)
 	x.audit(x.wire, log)
@@ -163,11 +167,7 @@ func (x *tiering) addReplica() {
 		}
 		return nil
 	})
-	x.copyOnlyTail(order, func() {
-		x.adding = true
-		x.lead(log, order...)
-		x.adding = false
-	})
+	x.copyOnlyTail(order, func() { x.lead(log, order...) })
 }
 
 func (x *tiering) replaceOneDisk() {
@@ -194,15 +194,15 @@ func (x *tiering) replaceOneDisk() {
 func (x *tiering) startShortLived() {
 	t := x.createTwins(recreatedTopic, retentionLimits{}, tieredByTime)
 	x.topics = append(slices.Clone(x.topics), t)
-	x.shortLived.ctx, x.shortLived.stop = context.WithCancel(x.senders.ctx)
+	x.shortLived = newClientGroup(x.senders.ctx)
 	w := x.newWriter("short-lived", t)
-	x.shortLived.wg.Go(func() { w.transact(x.shortLived.ctx) })
+	x.shortLived.wg.Go(func() { w.transact(x.shortLived) })
 }
 
 // recreateTopic deletes a topic while its uploads are slow, and often while a broker is down.
 func (x *tiering) recreateTopic() {
 	x.bucket.odds[slowRequest] = 1
-	x.stopClients(&x.shortLived, "that produce")
+	x.stopClients(x.shortLived, "that produce")
 	if x.operator().coin() {
 		x.operator().shutDown(x.operator().coin(), x.rng.IntN(3))
 	}

@@ -285,7 +285,10 @@ func (x *tiering) probeEpoch(r replica, b bounds) error {
 }
 
 // tiers are the special offsets of a partition.
-type tiers struct{ local, uploaded, pending listed }
+type tiers struct {
+	local, uploaded, pending listed
+	end                      int64 // the high watermark after these were listed
+}
 
 func listTiers(r replica, b bounds) (tiers, error) {
 	got, err := r.list(false, atEarliestLocal, atLatestTiered, atPendingUpload, atLatestTiered, atLatest)
@@ -298,7 +301,7 @@ func listTiers(r replica, b bounds) (tiers, error) {
 	if err != nil {
 		return tiers{}, err
 	}
-	return tiers{got[0], got[1], got[2]}, nil
+	return tiers{got[0], got[1], got[2], got[4].Offset}, nil
 }
 
 // probeTiers compares the special offsets with each other, with the leader's disk and with the bucket.
@@ -310,13 +313,15 @@ func (x *tiering) probeTiers(r replica, b bounds) error {
 	}
 	remoteEnd := max(got.uploaded.Offset+1, b.start)
 	off := got.uploaded == notListed && got.pending == notListed && got.local.Offset == b.start
+	// Kafka reports no pending offset at the high watermark.
+	pendingFits := got.pending.Offset == remoteEnd && remoteEnd < got.end || got.pending == notListed && remoteEnd >= b.end
 	switch {
 	case !r.log.tiered && !off:
 		r.fail("wrong-offset", "a local log from %d has %+v", b.start, got)
 	case !r.log.tiered, off && (switching || r.log.switching):
 	case got.local.Offset > remoteEnd:
 		r.fail("deleted-before-upload", "the log starts at %d, and has %+v", b.start, got)
-	case got.local.Offset < max(b.start, onDisk), got.pending.Offset != remoteEnd:
+	case got.local.Offset < max(b.start, onDisk), !pendingFits:
 		r.fail("wrong-offset", "the log starts at %d, its files start at %d, and it has %+v", b.start, onDisk, got)
 	case remoteEnd > max(r.log.lastStable(r.log.end()), b.start):
 		r.fail("wrong-offset", "the log has %+v, and the last stable offset %d", got, r.log.lastStable(r.log.end()))
@@ -343,7 +348,7 @@ func (x *tiering) audit(c *wire, log *observedLog) {
 		r.rack = rack
 		for next = max(next, b.start); err == nil && next < log.lastStable(b.end); {
 			q := randomQuery(next)
-			q.maxBytes = max(q.maxBytes, 2000)
+			q.maxBytes = max(q.maxBytes, 2000, int32(log.sizeFrom(b.start)/20))
 			next, err = x.fetchAndCompare(r, b, q)
 		}
 		return err

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -39,20 +41,20 @@ var (
 type tiering struct {
 	*world
 	*load
-	t     *testing.T
-	admin *kgo.Client
-	wire  *wire // the operator's
+	t        *testing.T
+	admin    *kgo.Client
+	wire     *wire // the operator's
+	watchdog *time.Timer
 
 	topics     []*twins // the slice is replaced, and never changed
 	permanent  []*twins
 	probing    sync.RWMutex
-	shortLived clientGroup
+	shortLived *clientGroup
 	unknown    map[string]bool             // the keys that a producer has given up on
 	delivered  map[string]map[int64]string // the keys that the share group got, by topic and offset
 
 	defaultSweep bool          // only leader changes and failures start a sweep
 	skew         time.Duration // by how much a clock may have been ahead without being noticed
-	adding       bool          // a new replica is being added
 }
 
 // tieredTimeout is how long tiered storage may take for its work. It covers several default intervals, and a request that hangs.
@@ -94,12 +96,10 @@ func surviveTieredFaults(w *world) {
 	x.configureTopic(x.named(switchedTopic).tiered, tieredByTime)
 	x.awaitInSync()
 	x.named(switchedTopic).tiered.switching = false
-	if x.seed%8 == 0 {
-		x.writeLargeSegments()
-	}
 	for n, operation := range x.operations()[:tieredOperationsPerRun] {
 		if n == tieredOperationsPerRun-2 {
 			x.startShareGroup(x.named(keptTopic), x.named(trimmedTopic))
+			x.readers.wg.Go(func() { x.consume(x.named(keptTopic)) })
 		}
 		x.injectFaults(1 + x.rng.IntN(4))
 		if x.t.Failed() {
@@ -114,7 +114,7 @@ func surviveTieredFaults(w *world) {
 	x.stalls.Store(false)
 	x.bucket.heal()
 	x.logEvent("all faults are healed")
-	for _, check := range []func(){x.checkHistories, x.checkShareGroup, x.checkAllReplicas, x.checkExpiry, x.checkBucket} {
+	for _, check := range []func(){x.checkHistories, x.checkConsumers, x.checkAllReplicas, x.checkExpiry, x.checkBucket} {
 		if !x.t.Failed() {
 			check()
 		}
@@ -143,11 +143,15 @@ func newTiering(w *world) *tiering {
 		delete(p, "log.cleaner.backoff.ms")
 		p["offsets.topic.num.partitions"], p["transaction.state.log.num.partitions"], p["share.coordinator.state.topic.num.partitions"] = "1", "1", "1"
 	}
+	x.watchdog = time.AfterFunc(time.Hour, func() {
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
+		panic("stuck: the seed has run for an hour of simulated time")
+	})
 	w.bootstrap()
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	x.senders.ctx, x.senders.stop = context.WithCancel(x.ctx)
 	x.readers.ctx, x.readers.stop = context.WithCancel(x.ctx)
-	x.admin, x.wire = x.client(), x.newWire()
+	x.admin, x.wire, x.shortLived = x.client(), x.newWire(), newClientGroup(x.ctx)
 	x.eventually("not-in-sync", func() error {
 		m, err := x.metadata(x.admin, 0)
 		if err == nil {
@@ -167,36 +171,60 @@ func (x *tiering) startLoad() {
 	switched.tiered.switching = true
 	x.permanent = []*twins{kept, trimmed, timed, sized, switched}
 	x.topics = x.permanent
+	x.writeBulk(sized, 300, totalBytes)
+	switch x.seed % 16 { // each takes as long as the rest of a seed
+	case 0:
+		x.writeLargeSegments()
+	case 8:
+		x.writePages(x.permanent[x.seed/16%3])
+	}
 	x.startShortLived()
 	ctx := x.senders.ctx
-	x.senders.wg.Go(func() { x.newWriter("idempotent", x.permanent...).produce(ctx) })
-	x.senders.wg.Go(func() { x.newWriter("txn-a", x.permanent...).transact(ctx) })
-	x.senders.wg.Go(func() { x.newWriter("txn-b", kept, trimmed).transact(ctx) })
+	x.senders.wg.Go(func() { x.newWriter("idempotent", x.permanent...).produce(&x.senders) })
+	x.senders.wg.Go(func() { x.newWriter("txn-a", x.permanent...).transact(&x.senders) })
+	x.senders.wg.Go(func() { x.newWriter("txn-b", kept, trimmed, sized).transact(&x.senders) })
 	x.senders.wg.Go(func() { x.trim(ctx, trimmed, trimmed, trimmed, timed, switched) })
-	x.senders.wg.Go(func() { x.moveTwins(ctx, x.permanent...) })
+	x.senders.wg.Go(func() { x.moveTwins(x.permanent...) })
 	for range 2 { // one may wait for the bucket
 		x.senders.wg.Go(func() { x.probeAll(ctx) })
 	}
 }
 
-// largeSegmentBytes is more than one part of a remote segment holds.
-const largeSegmentBytes = 9 << 20
+const (
+	largeSegmentBytes = 9 << 20 // more than one part of a remote segment holds
+	pagedSegments     = 570     // over two pages of a manifest; many more files would overflow a map of the changed runtime
+)
 
-// writeLargeSegments fills one large segment with transactions, and starts a second.
 func (x *tiering) writeLargeSegments() {
 	t := x.createTwins(largeTopic, retentionLimits{}, map[string]string{"remote.storage.enable": "true", "local.retention.ms": "20000"})
 	x.topics = append(slices.Clone(x.topics), t)
-	var writers clientGroup
-	writers.ctx, writers.stop = context.WithCancel(x.ctx)
+	x.writeBulk(t, 200<<10, largeSegmentBytes)
+}
+
+// writePages writes one batch for each segment, and waits until the manifest has pages.
+func (x *tiering) writePages(t *twins) {
+	x.configureTopic(t.local, map[string]string{"segment.bytes": "65536"}) // it would keep thousands of files
+	x.writeBulk(t, t.segmentBytes/2, pagedSegments*(t.segmentBytes/2+200))
+	x.eventually("not-offloaded", func() error {
+		if x.counts["bucket: written *.page"] < 2 && t.tiered.maxStart(0) == 0 { // records may expire first
+			return fmt.Errorf("%s has %d remote segments, and no two pages", t.name, len(x.storedSegments(t.tiered)))
+		}
+		return nil
+	})
+}
+
+// writeBulk writes transactions until a log has a size.
+func (x *tiering) writeBulk(t *twins, batchBytes, size int) {
+	writers := newClientGroup(x.ctx)
 	for _, name := range []string{"bulk-a", "bulk-b"} {
 		w := x.newWriter(name, t)
-		w.bulk = true
-		writers.wg.Go(func() { w.transact(writers.ctx) })
+		w.bulk = batchBytes
+		writers.wg.Go(func() { w.transact(writers) })
 	}
-	for deadline := time.Now().Add(tieredTimeout); t.tiered.sizeFrom(0) < largeSegmentBytes && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(tieredTimeout); t.tiered.sizeFrom(0) < size && time.Now().Before(deadline); {
 		time.Sleep(50 * time.Millisecond)
 	}
-	x.stopClients(&writers, "that produce")
+	x.stopClients(writers, "that produce")
 }
 
 // injectFaults lets brokers and the bucket fail, with a few seconds between the faults.
@@ -226,12 +254,13 @@ func (x *tiering) stopAll() {
 		x.stop(i)
 	}
 	x.bucket.late.Wait()
+	x.watchdog.Stop()
 }
 
 // checkHistories stops the writers. The twins must have the same committed records, and all acknowledged ones.
 func (x *tiering) checkHistories() {
 	x.stopClients(&x.senders, "that produce")
-	x.stopClients(&x.shortLived, "that produce")
+	x.stopClients(x.shortLived, "that produce")
 	for _, t := range x.topics {
 		x.eventually("twins-differ", func() error {
 			var visible [2][]observedRecord
@@ -253,7 +282,12 @@ func (x *tiering) checkHistories() {
 	x.quiet.Store(true)
 }
 
-func (x *tiering) checkShareGroup() {
+// checkConsumers waits for the consumer and the share group.
+func (x *tiering) checkConsumers() {
+	for _, log := range x.named(keptTopic).logs() {
+		x.eventually("consumer-differs", log.checkConsumed)
+		x.count("compared: records of the consumer", len(log.consumed))
+	}
 	for _, t := range x.topics {
 		for _, log := range t.logs() {
 			if x.delivered[log.topic] != nil {
@@ -265,10 +299,16 @@ func (x *tiering) checkShareGroup() {
 	x.stopClients(&x.readers, "that consume")
 }
 
-// checkAllReplicas audits each tiered topic with each broker as its leader, and each twin once. The kept topic must have left
-// the disks by then, so that most of these reads need the bucket.
+// checkAllReplicas audits each tiered topic with each broker as its leader, and each twin once. It waits for the local retention
+// first, so most of these reads must come from the bucket.
 func (x *tiering) checkAllReplicas() {
-	x.awaitLocalRetention(x.named(keptTopic))
+	for _, t := range x.topics {
+		x.awaitLocalRetention(t)
+	}
+	fetches := func(from string) int {
+		return x.counts["compared: fetches ("+from+")"] + x.counts["compared: fetches in a rack ("+from+")"]
+	}
+	remote, local := fetches("bucket"), fetches("disk")
 	order := x.rng.Perm(3)
 	for _, t := range x.topics {
 		x.audit(x.wire, t.local)
@@ -277,8 +317,7 @@ func (x *tiering) checkAllReplicas() {
 			x.audit(x.wire, t.tiered)
 		}
 	}
-	remote, local := x.counts["compared: fetches (bucket)"], x.counts["compared: fetches (disk)"]
-	remote, local = remote+x.counts["compared: fetches in a rack (bucket)"], local+x.counts["compared: fetches in a rack (disk)"]
+	remote, local = fetches("bucket")-remote, fetches("disk")-local
 	if (remote <= local || x.bucket.reads == 0) && !x.t.Failed() {
 		x.t.Errorf("not-offloaded: %d fetches were served from the bucket, with %d downloads, and %d from disks", remote, x.bucket.reads, local)
 	}
@@ -308,7 +347,7 @@ func (x *tiering) awaitLocalRetention(t *twins) {
 	})
 }
 
-// checkExpiry waits until all that is due has expired, on the disks and in total.
+// checkExpiry waits until all that is due has expired.
 func (x *tiering) checkExpiry() {
 	sized := x.named(sizedTopic)
 	for _, log := range x.named(timedTopic).logs() {
@@ -316,11 +355,12 @@ func (x *tiering) checkExpiry() {
 		x.count("expired: records by time", int(log.end()))
 	}
 	for _, log := range sized.logs() {
-		x.awaitTiers("not-expired", log, func(_ tiers, b bounds) bool { return log.sizeFrom(b.start) < totalBytes+sized.segmentBytes })
+		x.awaitTiers("not-expired", log, func(_ tiers, b bounds) bool {
+			return b.start > 0 && log.sizeFrom(b.start) < totalBytes+sized.segmentBytes
+		})
 		x.count("expired: records by size", int(log.maxStart(0)))
 	}
 	for _, t := range x.topics {
-		x.awaitLocalRetention(t)
 		x.audit(x.wire, t.tiered)
 	}
 }

@@ -22,14 +22,14 @@ func TestUploadsSurviveUncleanElections(t *testing.T) {
 func surviveUncleanElection(w *world) {
 	x := newTiering(w)
 	defer x.stopAll()
-	t := x.createTwins(keptTopic, retentionLimits{}, tieredByTime)
+	t := x.createTwins(keptTopic, retentionLimits{}, tieredBySize)
 	x.topics = []*twins{t}
 	log, order := t.tiered, x.rng.Perm(3)
 	x.configureTopic(log, map[string]string{"min.insync.replicas": "1"})
 	x.lead(log, order[:2]...)
 	x.bucket.misbehave()
-	x.senders.wg.Go(func() { x.newWriter("idempotent", t).produce(x.senders.ctx) })
-	x.senders.wg.Go(func() { x.newWriter("txn", t).transact(x.senders.ctx) })
+	x.senders.wg.Go(func() { x.newWriter("idempotent", t).produce(&x.senders) })
+	x.senders.wg.Go(func() { x.newWriter("txn", t).transact(&x.senders) })
 	x.pause(20 * time.Second)
 	x.awaitInSync()
 
@@ -44,8 +44,7 @@ func surviveUncleanElection(w *world) {
 	x.electUncleanly(log, order[0], order[1])
 
 	*log = observedLog{topic: log.topic, id: log.id, tiered: true, open: map[int64]*observedTxn{}, acked: map[int64]string{}}
-	t.readers.ctx, t.readers.stop = context.WithCancel(x.ctx)
-	t.readers.wg.Go(func() { x.observe(t.readers.ctx, log) })
+	x.startObserving(t, log)
 	x.pause(10 * time.Second)
 	x.heal()
 	x.awaitTiers("not-offloaded", log, func(got tiers, _ bounds) bool { return got.local.Offset > uploaded+50 && len(log.acked) > 0 })
