@@ -60,7 +60,7 @@ func (n *Node) openStore(openBucket func(objectstore.Location) (objectstore.Stor
 	case location.URL == "":
 		return nil, nil //nolint:nilnil // no store is not an error
 	case !strings.HasPrefix(location.URL, "s3://"):
-		return objectstore.Dir{FS: n.env.FS, Path: filepath.Clean(location.URL)}, nil
+		return tiered.SharedDir(objectstore.Dir{FS: n.env.FS, Path: filepath.Clean(location.URL)}), nil
 	case openBucket == nil:
 		return nil, &config.ValueError{Key: remoteURLKey, Value: location.URL, Reason: "an embedded broker has no S3 client; use a directory, or weir server"}
 	}

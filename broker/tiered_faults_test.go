@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker/internal/record"
@@ -209,6 +210,28 @@ func TestFetchServesManyRemotePartitionsInBoundedMemory(t *testing.T) {
 		}
 		if most < 2 || most*size > 1<<20 || s.bucket.reads.Load() != partitions {
 			t.Errorf("a response had up to %d partitions, with %d downloads", most, s.bucket.reads.Load())
+		}
+	})
+}
+
+// The manifests and indexes of the partitions are several times their share of the cache.
+func TestReadersOfManyPartitionsMakeProgressInASmallCache(t *testing.T) {
+	onTieredSite(t, 1, map[string]string{"weir.remote.storage.cache.bytes": "1048576"}, func(t *testing.T, s tieredSite) {
+		const partitions, records = 100, 12
+		r := s.dial(0)
+		r.create("wide", partitions, "remote.storage.enable", "true")
+		for n := range int32(partitions * records) {
+			call[*kmsg.ProduceResponse](r, produceTo("wide", n%partitions, 11, plain(valueAt(0))))
+		}
+		s.settle()
+		s.bucket.on(func(context.Context, string, string) error { time.Sleep(50 * time.Millisecond); return nil })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		consumer := s.newClient(kgo.ConsumeTopics("wide"), kgo.FetchMaxWait(500*time.Millisecond))
+		for n := 0; n < partitions*records; n += consumer.PollFetches(ctx).NumRecords() {
+			if ctx.Err() != nil {
+				t.Fatalf("only %d records arrived", n)
+			}
 		}
 	})
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/internal/env"
 )
 
 func TestOutageOfTheStoreKeepsSegmentsAndIsReported(t *testing.T) {
@@ -141,57 +140,6 @@ func TestNewReplicaCopiesOnlyTheTail(t *testing.T) {
 	})
 }
 
-func TestLeaderThatLostItsLogContinuesAfterTheBucket(t *testing.T) {
-	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
-		s.write(0, 0, 5)
-		s.settle()
-		s.stops[0]()
-		s.check(s.disks[0].RemoveAll("/data/t-0"))
-		s.start(0)
-		s.settle()
-		s.write(0, 4, 7) // the active segment was in no bucket
-		s.settle()
-		s.wantStarts(0, 0, 6)
-		s.wantRecords(0, 0, 7)
-		s.wantSegments(6)
-	})
-}
-
-func TestOldMetadataAdoptsTheNewestManifest(t *testing.T) {
-	for _, uploaded := range []int64{0, 3} {
-		t.Run(fmt.Sprint(uploaded), func(t *testing.T) {
-			onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
-				s.write(0, 0, uploaded)
-				s.settle()
-				s.stops[0]()
-				old, _ := s.disks[0].(*env.MemFS).Crash(env.KeepAll, 0)
-				s.start(0)
-				s.write(0, uploaded, 8)
-				s.settle()
-				s.stops[0]()
-				s.replaceDir(old, "/data/t-0")
-				s.disks[0] = old
-				s.start(0)
-				s.settle()
-				s.wantStarts(0, 0, 7)
-				s.wantRecords(0, 0, 8)
-				s.wantSegments(7)
-			})
-		})
-	}
-}
-
-// replaceDir copies a directory of broker 0 to another disk.
-func (s tieredSite) replaceDir(to env.FS, dir string) {
-	s.t.Helper()
-	entries, err := s.disks[0].ReadDir(dir)
-	s.check(errors.Join(err, to.RemoveAll(dir), to.MkdirAll(dir, 0o750)))
-	for _, e := range entries {
-		data, err := env.ReadFile(s.disks[0], dir+"/"+e.Name())
-		s.check(errors.Join(err, env.WriteFile(to, dir+"/"+e.Name(), data)))
-	}
-}
-
 func TestDeposedLeaderDeletesNothingOfItsSuccessor(t *testing.T) {
 	onTieredSite(t, 3, nil, func(_ *testing.T, s tieredSite) {
 		s.write(0, 0, 3)
@@ -268,7 +216,7 @@ func TestSlowDownloadDoesNotLookLikeAnEmptyLog(t *testing.T) {
 		s.bucket.on(func(context.Context, string, string) error { time.Sleep(2 * time.Second); return nil })
 		r, req := s.dial(0), fetchRequest("t", 12, 0, 1<<20)
 		req.MinBytes = 0
-		wantCode(t, "a probe", call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0].ErrorCode, kerr.OffsetNotAvailable)
+		wantCode(t, "a probe", call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0].ErrorCode, kerr.ReplicaNotAvailable)
 		req.MinBytes, req.MaxWaitMillis = 1<<20, 500
 		wantCode(t, "a consumer", call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0].ErrorCode, nil)
 		began := time.Now()
@@ -311,21 +259,5 @@ func TestLargeSegmentsAreReadLikeLocalOnes(t *testing.T) {
 			}
 			time.Sleep(3 * time.Second)
 		}
-	})
-}
-
-func TestNothingIsUploadedToAStoreWithoutTheManifest(t *testing.T) {
-	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
-		s.write(0, 0, 3)
-		s.settle()
-		s.check(s.bucket.FS.Rename("/bucket", "/unmounted"))
-		s.write(0, 3, 6)
-		s.settle()
-		s.wantStarts(0, 0, 2)
-		s.wantSegments(0)
-		s.check(s.bucket.FS.Rename("/unmounted", "/bucket"))
-		s.settle()
-		s.wantStarts(0, 0, 5)
-		s.wantRecords(0, 0, 6)
 	})
 }

@@ -19,15 +19,13 @@ func (l *Log) Read(from, upTo int64, maxBytes int, minOne bool) (Range, error) {
 	return l.readRange(segment.Query{From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne})
 }
 
-// ReadInto is Read for consumers. The range starts with a non-empty batch if there is one, because compaction leaves empty
+// Query is Read with all options. With Records, the range starts with a non-empty batch if there is one, because compaction leaves empty
 // batches, and some clients treat a response that has only those as the end of the log.
 //
-// A range that fits the buffer into is copied to its start, usually by the same read that locates the batches. If a
+// A range that fits the buffer Into is copied to its start, usually by the same read that locates the batches. If a
 // sequential reader requests less than half a read-ahead window, the range may point into that window instead.
 // Range.InCallerBuffer distinguishes the two cases.
-func (l *Log) ReadInto(into []byte, from, upTo int64, maxBytes int, minOne bool) (Range, error) {
-	return l.readRange(segment.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
-}
+func (l *Log) Query(q segment.Query) (Range, error) { return l.readRange(q) }
 
 // ReadOrdered is Read for at least one batch. It compares their offsets to those of their neighbors, because no checksum covers a
 // base offset.
@@ -57,7 +55,7 @@ func (l *Log) readRange(q segment.Query) (Range, error) {
 // MaxPrefetch is the maximum number of logs for one call of Prefetch.
 const MaxPrefetch = segment.MaxPrefetch
 
-// Prefetch loads the data that ReadInto needs first, for one offset of each log, into the CPU cache. With many logs most of
+// Prefetch loads the data that Query needs first, for one offset of each log, into the CPU cache. With many logs most of
 // it is not cached. Prefetching overlaps the cache misses that the reads would otherwise take one by one.
 func Prefetch(logs []*Log, from []int64) {
 	var newest [MaxPrefetch]*segment.Segment
@@ -90,6 +88,7 @@ func (l *Log) read(segs []*segment.Segment, q segment.Query) (Range, error) {
 		return Range{}, nil
 	}
 	v := l.view(segs)
+	v.RefuseHoles = v.RefuseHoles || q.NoHoles
 	return v.Read(q)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -165,4 +166,9 @@ func TestReadIntoFailsOnTruncatedFile(t *testing.T) {
 	if _, err := l.ReadInto(make([]byte, 20_000), 0, 1, 1, true); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("after its header: %v", err)
 	}
+}
+
+// ReadInto is the query of a consumer.
+func (l *Log) ReadInto(into []byte, from, upTo int64, maxBytes int, minOne bool) (Range, error) {
+	return l.Query(segment.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
 }

@@ -223,17 +223,16 @@ func (p *Partition) Lead(state metadata.Partition) {
 		p.mu.Unlock()
 		return
 	}
-	if p.elected = nil; !leads && p.lacksUploaded(&state) {
-		p.role.Store(packRole(state.LeaderEpoch, false))
-		p.elected, p.moved = new(state), &MovedError{-1, state.LeaderEpoch}
-		p.mu.Unlock()
+	othersMayHaveLed := !leads || state.LeaderEpoch > epoch+1
+	if p.elected = nil; othersMayHaveLed && p.lacksUploaded(&state) {
+		p.followAndUnlock(-1, state.LeaderEpoch, new(state))
 		return
 	}
 	now := p.env.Clock.Now()
 	if leads && state.LeaderEpoch == epoch {
 		p.replicas.Update(state, now)
 	} else {
-		if !leads || state.LeaderEpoch > epoch+1 {
+		if othersMayHaveLed {
 			p.leadsSince, p.lastMarkers = state.LeaderEpoch, nil
 			p.dropFailedVerifications() // their producers may have continued under another leader
 		}
@@ -309,8 +308,12 @@ func (p *Partition) Follow(leader, epoch int32) {
 		p.mu.Unlock()
 		return
 	}
+	p.followAndUnlock(leader, epoch, nil)
+}
+
+func (p *Partition) followAndUnlock(leader, epoch int32, elected *metadata.Partition) {
 	p.role.Store(packRole(epoch, false))
-	p.moved, p.elected = &MovedError{leader, epoch}, nil
+	p.moved, p.elected = &MovedError{leader, epoch}, elected
 	p.queue.fail(p.moved)
 	p.mu.Unlock()
 	p.runCallbacks()

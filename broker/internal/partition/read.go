@@ -100,20 +100,24 @@ func (p *Partition) tryRead(r ReadRequest) (ReadResult, error) {
 	if r.Offset < local {
 		err = p.readRemote(remote, local, &r, limit, &res)
 	} else {
-		err = p.readLocal(&r, limit, &res)
+		err = p.readLocal(remote, &r, limit, &res)
 	}
 	return res, err
 }
 
 // readLocal adds the records of the local log up to a limit to a result.
-func (p *Partition) readLocal(r *ReadRequest, limit int64, res *ReadResult) (err error) {
+func (p *Partition) readLocal(remote *remotelog.Log, r *ReadRequest, limit int64, res *ReadResult) (err error) {
 	if r.ReadCommitted || r.emptyBatches { // a share group looks them up itself
 		if err := p.log.CheckAborted(r.Offset); err != nil {
 			return p.readError(r.Offset, err)
 		}
 	}
-	res.Range, err = p.readRange(r, limit)
+	q := r.query(limit)
+	q.NoHoles = r.Offset < remote.End
+	res.Range, err = p.log.Query(q)
 	switch {
+	case q.NoHoles && commitlog.IsDamage(err) && p.preferRemote(remote):
+		return errMoved
 	case errors.Is(err, commitlog.ErrOffsetOutOfRange) && p.Offloaded(r.Offset):
 		return errMoved
 	case errors.Is(err, commitlog.ErrOffsetOutOfRange):
@@ -132,8 +136,7 @@ func (p *Partition) readLocal(r *ReadRequest, limit int64, res *ReadResult) (err
 
 // readRemote is readLocal for an offset before the local start.
 func (p *Partition) readRemote(remote *remotelog.Log, local int64, r *ReadRequest, limit int64, res *ReadResult) (err error) {
-	q := segment.Query{From: r.Offset, UpTo: limit, MaxBytes: r.MaxBytes, MinOne: r.MinOne, Records: !r.emptyBatches}
-	res.Range, res.Aborted, err = remote.Read(remotelog.Query{Query: q, LocalStart: local, Peek: r.Peek})
+	res.Range, res.Aborted, err = remote.Read(remotelog.Query{Query: r.query(limit), LocalStart: local, Peek: r.Peek})
 	if res.Remote, res.Downloading = true, remotelog.IsPending(err); res.Downloading {
 		return nil
 	}
@@ -164,13 +167,10 @@ func (p *Partition) outOfRange(beyond bool) error {
 	return kerr.OffsetOutOfRange
 }
 
-// readRange returns the batches up to a limit. A replica also needs the empty batches, because they carry producer
+// query returns the query for the batches up to a limit. A replica also needs the empty batches, because they carry producer
 // sequence numbers.
-func (p *Partition) readRange(r *ReadRequest, limit int64) (commitlog.Range, error) {
-	if r.Replica || r.emptyBatches {
-		return p.log.Read(r.Offset, limit, r.MaxBytes, r.MinOne)
-	}
-	return p.log.ReadInto(r.Into, r.Offset, limit, r.MaxBytes, r.MinOne)
+func (r *ReadRequest) query(limit int64) segment.Query {
+	return segment.Query{Into: r.Into, From: r.Offset, UpTo: limit, MaxBytes: r.MaxBytes, MinOne: r.MinOne, Records: !r.Replica && !r.emptyBatches}
 }
 
 // Prefetch loads the data that Read accesses first, for one offset of each partition, into the CPU caches. It takes at

@@ -48,10 +48,24 @@ func (p *Partition) SetRemoteLog(head *metadata.RemoteLog) {
 
 // ApplyRemoteStart makes a leader delete its local records before the start of the remote log. Its followers then do the same.
 func (p *Partition) ApplyRemoteStart() {
-	if p.Leading() && p.log.RaiseStart(min(p.remote.Load().Start, p.hw.Load())) {
+	remote := p.remote.Load()
+	if offset, damaged := p.log.Damaged(); damaged && offset < remote.End {
+		p.preferRemote(remote)
+	}
+	if p.Leading() && p.log.RaiseStart(min(remote.Start, p.hw.Load())) {
 		p.watchers.notify(p)
 		p.replicaWatchers.notify(p)
 	}
+}
+
+// preferRemote handles a local segment that is missing or damaged, and was uploaded. If no replica is there to repair it, the leader
+// drops what it has uploaded, and reports that it did.
+func (p *Partition) preferRemote(remote *remotelog.Log) bool {
+	if !p.Leading() || p.log.Replicated() || !p.log.RaiseStart(min(remote.End, p.hw.Load())) {
+		return false
+	}
+	p.logger.Warn("an uploaded segment is damaged or missing on disk, reading the remote log instead", slog.Int64("local_start", p.log.StartOffset()))
+	return true
 }
 
 // RetainFrom returns the offset from which retention must keep the local records.

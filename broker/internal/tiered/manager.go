@@ -81,7 +81,7 @@ func New(o Options) *Manager {
 	}
 	m.limits.Store(&Limits{})
 	m.Reader = remotelog.NewReader(remotelog.Options{
-		Store: m.o.Store, Clock: o.Env.Clock, CacheBytes: o.CacheBytes, SyncMetadata: o.Cluster.Sync,
+		Store: m.o.Store, Clock: o.Env.Clock, CacheBytes: o.CacheBytes, ConfirmMissing: m.confirmMissing,
 		Bytes: o.Meters.FetchBytes, Errors: o.Meters.FetchErrors,
 	})
 	return m
@@ -142,6 +142,7 @@ func (m *Manager) Run(ctx context.Context, ready <-chan struct{}) error {
 	if m.hasStore {
 		workers.Go(func() { m.runTopicSweeps(ctx) })
 	}
+	workers.Go(func() { m.runExpiry(ctx) })
 	due, stop := env.Every(m.o.Env.Clock, m.o.Interval)
 	defer stop()
 	for {

@@ -68,11 +68,12 @@ func (t *task) writeManifest(ctx context.Context, d *draft) error {
 	case len(d.pages) == 0:
 		d.head.First = d.segments[0].Span
 	case d.head.First == (metadata.Span{}) || d.head.First.Base != d.pages[0].Base:
-		page, err := d.old.LoadPage(ctx, d.pages[0])
-		if err != nil {
+		d.head.First = d.pages[0].Span // a page that is lost expires as a whole
+		if page, err := d.old.LoadPage(ctx, d.pages[0]); err == nil {
+			d.head.First = page.Segments[0].Span
+		} else if !remotelog.IsUnreadable(err) {
 			return err
 		}
-		d.head.First = page.Segments[0].Span
 	}
 	id, err := t.m.newID()
 	if err != nil {

@@ -18,4 +18,5 @@ func (noStore) Put(context.Context, string, ...[]byte) error               { ret
 func (noStore) Get(context.Context, string) ([]byte, error)                { return nil, errNoStore }
 func (noStore) ReadAt(context.Context, string, []byte, int64) (int, error) { return 0, errNoStore }
 func (noStore) Walk(context.Context, string, func(string)) error           { return errNoStore }
+func (noStore) Dirs(context.Context, string) ([]string, error)             { return nil, errNoStore }
 func (noStore) Delete(context.Context, ...string) error                    { return errNoStore }

@@ -101,13 +101,10 @@ func (m *Manager) Status() (s Status) {
 			continue
 		}
 		unreadable, failure := t.addTo(&s)
-		describe := func(err error) string {
-			return fmt.Sprintf("%s-%d: %s", t.p.Topic(), t.p.Index(), strings.ReplaceAll(err.Error(), "\n", "; "))
-		}
 		if unreadable != nil {
-			s.Unreadable, s.Problems = s.Unreadable+1, append(s.Problems, describe(unreadable))
+			s.Unreadable, s.Problems = s.Unreadable+1, append(s.Problems, t.describe(unreadable.Error()))
 		} else if failure != nil {
-			failing = append(failing, describe(failure))
+			failing = append(failing, t.describe(failure.Error()))
 		}
 	}
 	if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
@@ -121,6 +118,10 @@ func (m *Manager) Status() (s Status) {
 	return s
 }
 
+func (t *task) describe(problem string) string {
+	return fmt.Sprintf("%s-%d: %s", t.p.Topic(), t.p.Index(), strings.ReplaceAll(problem, "\n", "; "))
+}
+
 // addTo adds the partition's figures to a status, and returns its problems.
 func (t *task) addTo(s *Status) (unreadable, failure error) {
 	unreadable = t.p.Unreadable()
@@ -128,6 +129,9 @@ func (t *task) addTo(s *Status) (unreadable, failure error) {
 	defer t.mu.Unlock()
 	if t.p.Tiered() {
 		s.Partitions++
+	}
+	for _, report := range t.strays {
+		s.Problems = append(s.Problems, t.describe(report))
 	}
 	s.Bytes += t.p.RemoteLog().All.Bytes
 	s.LagBytes, s.LagSegments = s.LagBytes+t.lag.bytes, s.LagSegments+t.lag.segments

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
@@ -30,16 +31,7 @@ func (t *task) sweep(ctx context.Context) (err error) {
 		}
 	}()
 	remote := t.p.RemoteLog()
-	live, err := liveIDs(ctx, remote)
-	if err != nil {
-		return err
-	}
-	var orphans []string
-	err = t.m.walk(ctx, remote.Dir, func(name string) {
-		if n, ok := format.ParseName(name); ok && !live[n.ID] {
-			orphans = append(orphans, name)
-		}
-	})
+	orphans, strays, err := t.findOrphans(ctx, remote)
 	if err == nil && len(orphans) > 0 {
 		if err = t.commit(ctx, remote, remote.RemoteLog); err == nil {
 			err = t.m.deleteObjects(ctx, remote.Dir, orphans)
@@ -51,20 +43,49 @@ func (t *task) sweep(ctx context.Context) (err error) {
 	if t.sweptAt, t.sweptEpoch = t.m.o.Env.Clock.Now(), t.epoch; len(orphans) > 0 {
 		t.logger.Info("orphaned objects deleted", slog.Int("count", len(orphans)))
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.strays = strays
 	return nil
 }
 
-// liveIDs returns the IDs in the names of the objects that a remote log consists of.
-func liveIDs(ctx context.Context, remote *remotelog.Log) (map[string]bool, error) {
+// findOrphans returns the objects that belong neither to a remote log nor to a stray, and the reports of the strays.
+func (t *task) findOrphans(ctx context.Context, remote *remotelog.Log) (orphans, strays []string, _ error) {
 	live := map[string]bool{}
-	if n, ok := format.ParseName(remote.Manifest); ok {
+	if err := addLive(ctx, remote, live); err != nil {
+		return nil, nil, err
+	}
+	isLive := func(name string) bool {
+		n, ours := format.ParseName(name)
+		return !ours || live[n.ID]
+	}
+	err := t.m.walk(ctx, remote.Dir, func(name string) {
+		if !isLive(name) {
+			orphans = append(orphans, name)
+		}
+	})
+	for i := 0; i < len(orphans) && err == nil; i++ {
+		var report string
+		if n, _ := format.ParseName(orphans[i]); n.Kind == format.StrayKind {
+			report, err = t.keepStray(ctx, orphans[i], live)
+		}
+		if report != "" {
+			strays = append(strays, report)
+		}
+	}
+	return slices.DeleteFunc(orphans, isLive), strays, err
+}
+
+// addLive adds the IDs in the names of the objects that a log consists of.
+func addLive(ctx context.Context, l *remotelog.Log, live map[string]bool) error {
+	if n, ok := format.ParseName(l.Manifest); ok {
 		live[n.ID] = true
 	}
-	pages, err := eachSegment(ctx, remote, func(s format.Entry) { live[s.ID] = true })
+	pages, err := eachSegment(ctx, l, func(s format.Entry) { live[s.ID] = true })
 	for _, page := range pages {
 		live[page.ID] = true
 	}
-	return live, err
+	return err
 }
 
 // eachSegment visits the segments of a remote log in order, and returns its pages.

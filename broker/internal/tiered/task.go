@@ -34,11 +34,14 @@ type task struct {
 	epoch      int32 // the leader epoch of this run
 	sweptAt    time.Time
 	sweptEpoch int32
+	surveyed   bool  // the store has been searched for newer manifests than the head
+	damagedAt  int64 // where the last upload could not read the log, plus one
 
 	mu       sync.Mutex
 	lag      lag
-	failure  error // of the last run
-	failures int   // how many runs in a row have failed
+	failure  error    // of the last run
+	strays   []string // the reports of the last sweep
+	failures int      // how many runs in a row have failed
 }
 
 // prepare does the work that needs no store, and so must not wait for a copier.
@@ -68,10 +71,10 @@ func (t *task) maintain(ctx context.Context) (err error) {
 	case !c.Enabled && c.DeleteOnDisable:
 		err = t.clear(ctx)
 	default:
-		if err := t.reachLocalStart(ctx); err != nil {
+		if err := t.recoverHead(ctx); err != nil {
 			return err // a sweep might delete what the head lacks
 		}
-		if err = t.expire(ctx, c); c.Enabled && !c.CopyDisabled {
+		if err = t.prune(ctx); c.Enabled && !c.CopyDisabled {
 			err = errors.Join(err, t.upload(ctx, c)) // an old page that retention cannot read must not fill the disk
 		}
 	}
@@ -132,6 +135,9 @@ func (m *Manager) DeleteRecords(ctx context.Context, p *partition.Partition, off
 			continue
 		}
 		m.schedule(p, !remote.Empty() && offset >= remote.End) // no manifest is left to list them
+		if err != nil && !errors.Is(err, kerr.NotLeaderForPartition) {
+			return kerr.RequestTimedOut // the outcome is unknown, and the controller's errors mean nothing to the client
+		}
 		return err
 	}
 }

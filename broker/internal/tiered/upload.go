@@ -42,8 +42,8 @@ func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
 	if err != nil || len(due) == 0 {
 		return err
 	}
-	if err := t.p.RemoteLog().CheckManifest(ctx); err != nil {
-		return err // the segments could not be recorded, or would go to a directory that is not mounted
+	if err := t.checkUpload(ctx, from); err != nil {
+		return err
 	}
 	var epochs []metadata.EpochStart // first: DeleteRecords removes epochs from the log
 	for _, e := range t.p.Log().Epochs() {
@@ -64,6 +64,25 @@ func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
 		err = errors.Join(err, t.record(ctx, uploaded, epochs))
 	}
 	return err
+}
+
+// checkUpload returns an error if an upload would be wasted, or would go to the wrong store.
+func (t *task) checkUpload(ctx context.Context, from int64) error {
+	if log := t.p.Log(); t.damagedAt > from {
+		u := segmentUpload{}
+		u.End = t.damagedAt - 1
+		if _, err := t.addBlock(&u, log.EndOffset()); err != nil {
+			return err
+		}
+	}
+	remote := t.p.RemoteLog()
+	if !remote.Empty() {
+		return remote.CheckManifest(ctx)
+	}
+	if err := t.m.checkPresent(ctx); err != nil || remote.Seq > 0 {
+		return err
+	}
+	return t.commit(ctx, remote, remote.RemoteLog) // a partition with a head is swept even after tiered storage was turned off
 }
 
 // record appends uploaded segments to the remote log. DeleteRecords may move its start at any time, which must not waste them.
@@ -115,8 +134,8 @@ func (t *task) uploadSegment(ctx context.Context, from int64, local commitlog.Se
 		u.index.Aborted = append(u.index.Aborted, format.Aborted(txn))
 	}
 	for more := true; more; {
-		if more, err = u.addBlock(log, local.End); err != nil {
-			return u.Entry, fmt.Errorf("read offset %d for an upload: %w", u.End, err)
+		if more, err = t.addBlock(&u, local.End); err != nil {
+			return u.Entry, err
 		}
 		if len(u.part) == 0 || more && len(u.part) < partBytes {
 			continue
@@ -135,9 +154,20 @@ func (t *task) uploadSegment(ctx context.Context, from int64, local commitlog.Se
 	return u.Entry, t.m.putEncoded(ctx, dir, u.IndexName(), u.index)
 }
 
-// addBlock adds the next batches before an offset to the part, and reports whether there were any. It verifies them, because the
-// upload is about to become the only copy.
-func (u *segmentUpload) addBlock(log *commitlog.Log, upTo int64) (bool, error) {
+// addBlock adds the next batches before an offset to the part, and reports whether there were any.
+func (t *task) addBlock(u *segmentUpload, upTo int64) (bool, error) {
+	more, err := u.read(t.p.Log(), upTo, t.p.OnlyReplica())
+	if t.damagedAt = 0; commitlog.IsDamage(err) {
+		t.damagedAt = u.End + 1
+		return false, fmt.Errorf("the local log is damaged at offset %d: %w; without another replica to repair it, restore the segment "+
+			"from a backup, or delete the records up to its end", u.End, err)
+	}
+	return more, err
+}
+
+// read verifies the batches of a block, because the upload is about to become the only copy. Without a replica to repair it from, a
+// batch with a wrong checksum is uploaded as it is, and its readers get the same error as from the disk.
+func (u *segmentUpload) read(log *commitlog.Log, upTo int64, onlyReplica bool) (bool, error) {
 	r, err := log.ReadOrdered(u.End, upTo, blockBytes)
 	defer r.Release()
 	if err != nil || r.Len() == 0 {
@@ -152,7 +182,7 @@ func (u *segmentUpload) addBlock(log *commitlog.Log, upTo int64) (bool, error) {
 	block := format.Block{MaxTime: record.NoTimestamp, Part: u.Parts, Position: int64(at), Bytes: len(data), Checksum: format.Checksum(data)}
 	for len(data) > 0 {
 		var b record.Batch
-		if b, data, err = record.Split(data); err == nil {
+		if b, data, err = record.Split(data); err == nil && !onlyReplica {
 			err = b.Intact()
 		}
 		if err != nil {

@@ -151,6 +151,9 @@ func (f *fetch) appendFailure(out *wire.Out) {
 // written. The fetch session puts the remaining partitions first in the next fetch.
 const maxRanges = 1000
 
+// maxRemoteBytes limits how much of the cache of remote logs one response holds, which it does until its client has read it.
+const maxRemoteBytes = 8 << 20
+
 // readAll reads every partition within the request's byte limits and returns the total bytes read.
 func (f *fetch) readAll(fi *finder) (bytes int) {
 	count := len(f.selected.Partitions)
@@ -160,7 +163,7 @@ func (f *fetch) readAll(fi *finder) (bytes int) {
 	a.results = slices.Grow(a.results[:0], count)[:count]
 	a.include = slices.Grow(a.include[:0], count)[:count]
 	allowed := f.deps.Quota.FetchLimit(f.session)
-	left, files := min(f.request.maxBytes, f.deps.FetchMaxBytes, allowed), 0
+	left, files, remote := min(f.request.maxBytes, f.deps.FetchMaxBytes, allowed), 0, 0
 	for i := range a.parts {
 		if i%partition.MaxPrefetch == 0 {
 			f.findAndTouch(fi, i, min(i+partition.MaxPrefetch, count))
@@ -170,7 +173,7 @@ func (f *fetch) readAll(fi *finder) (bytes int) {
 			r := f.readRequest(i)
 			r.MinOne = bytes < min(allowed, 1) // the first batch, unless the quota allows nothing
 			r.MaxBytes = max(0, min(r.MaxBytes, left-bytes))
-			if files == maxRanges {
+			if files == maxRanges || remote >= maxRemoteBytes && part.from.Offloaded(r.Offset) {
 				r.MaxBytes = 0
 			}
 			if r.MaxBytes > 0 {
@@ -181,6 +184,8 @@ func (f *fetch) readAll(fi *finder) (bytes int) {
 		if part.Len() > 0 {
 			part.from.Fetched(part.Len())
 			switch r := &part.result.Range; {
+			case part.result.Remote:
+				remote += part.Len()
 			case r.InCallerBuffer():
 				a.space = a.space[part.Len():]
 			case !r.InMemory():
@@ -229,7 +234,7 @@ func (f *fetch) findAndTouch(fi *finder, first, end int) {
 func (fp *fetchPartition) read(r partition.ReadRequest) {
 	res, err := fp.from.Read(r)
 	if res.Downloading && fp.fetch.probe {
-		err = partition.ErrDownloading
+		err = kerr.ReplicaNotAvailable // every client retries it silently
 	}
 	if err != nil {
 		fp.fail(err)

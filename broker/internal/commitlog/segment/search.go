@@ -32,6 +32,7 @@ type Query struct {
 	MaxBytes   int
 	MinOne     bool // the first batch may be longer
 	Records    bool // skip leading empty batches
+	NoHoles    bool // like View.RefuseHoles
 	Ordered    bool // check the offsets of all batches in and next to the range
 }
 

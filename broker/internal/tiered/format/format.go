@@ -120,11 +120,18 @@ func PartitionDir(cluster string, topic [16]byte, index int32) string {
 	return path.Join(TopicDir(cluster, topic), strconv.Itoa(int(index)))
 }
 
-const manifestSuffix = ".manifest"
+// The kinds of objects that list a whole log.
+const (
+	ManifestKind = "manifest"
+	StrayKind    = "stray"
+)
+
+// StrayName returns the name of the stray for a manifest.
+func StrayName(manifest string) string { return strings.TrimSuffix(manifest, ManifestKind) + StrayKind }
 
 // ManifestName returns the name of a manifest whose head has the given Seq.
 func ManifestName(seq int64, id string) string {
-	return fmt.Sprintf("%020d-%s%s", seq, id, manifestSuffix)
+	return fmt.Sprintf("%020d-%s.%s", seq, id, ManifestKind)
 }
 
 // PageName returns the name of a page.
@@ -150,9 +157,9 @@ const IDBytes = 8
 
 // Name is what the name of an object says.
 type Name struct {
-	Number     int64 // the base offset, or the Seq of a manifest
-	ID         string
-	IsManifest bool
+	Number int64 // the base offset, or the Seq of a manifest
+	ID     string
+	Kind   string // the rest of the name
 }
 
 // ParseName parses the base name of an object, or of a temporary file for one. It returns false for the objects of others.
@@ -160,5 +167,5 @@ func ParseName(name string) (Name, bool) {
 	digits, rest, _ := strings.Cut(name, "-")
 	id, suffix, found := strings.Cut(rest, ".")
 	number, err := strconv.ParseInt(digits, 10, 64)
-	return Name{number, id, "."+suffix == manifestSuffix}, err == nil && len(digits) == 20 && len(id) == 2*IDBytes && found
+	return Name{number, id, suffix}, err == nil && len(digits) == 20 && len(id) == 2*IDBytes && found
 }

@@ -34,6 +34,7 @@ type cache struct {
 
 	mu      sync.Mutex
 	used    int64
+	counts  [leafDepth + 1]int // of the entries that use memory
 	entries map[key]*entry
 	loaded  list.List // of *entry, least recently used first
 	queue   []download
@@ -51,6 +52,7 @@ type key struct {
 type entry struct {
 	cache *cache
 	key   key
+	depth depth
 	value any
 
 	size      int64
@@ -71,6 +73,17 @@ const (
 	read      access = iota
 	peek             // the reader will come back for it
 	readAhead        // nobody waits for it
+	maintain         // a copier needs it. There are few, and readers must not hold up uploads, so it always gets room
+)
+
+// depth is the place of an object in the chain from a head to its records. The deeper one is, the more of the cache it may fill.
+// Otherwise the manifests of many partitions could leave no room for any of their indexes.
+type depth int
+
+const (
+	manifestDepth depth = iota
+	pageDepth
+	leafDepth // an index, or a block in its own cache
 )
 
 // request describes a value to look up.
@@ -78,6 +91,7 @@ type request struct {
 	key      key
 	size     int64 // may be an estimate
 	access   access
+	depth    depth
 	waiter   Waiter
 	download func(ctx context.Context) (value any, size int64, err error)
 }
@@ -98,28 +112,31 @@ func (c *cache) get(r request) (*entry, error) {
 	case e.pending != nil:
 		return nil, e.pending.with(r)
 	case e.err != nil:
-		if r.access == read && now.Sub(e.touched) >= failureRetry {
+		if (r.access == read || r.access == maintain) && now.Sub(e.touched) >= failureRetry {
 			delete(c.entries, r.key)
 		}
 		return nil, e.err
 	}
-	e.refs, e.touched = e.refs+1, now
+	e.refs, e.touched, e.consumed = e.refs+1, now, e.consumed && r.access == readAhead
 	c.loaded.MoveToBack(e.element)
 	return e, nil
 }
 
 // add starts a download, unless there is no room for it. Read-ahead leaves a quarter of the cache to readers that are waiting.
 func (c *cache) add(r request, now time.Time) *entry {
-	size, limit := r.size+entryOverhead, c.limit
+	size, quarters := r.size+entryOverhead, 4-int64(leafDepth-r.depth)
 	if r.access == readAhead {
-		limit -= limit / 4
+		quarters--
 	}
+	limit := c.limit / 4 * quarters
 	c.evict(limit-size, now)
-	if c.used+size > limit && (c.used > 0 || r.access == readAhead) { // a value that exceeds the limit gets the cache to itself
+	mayExceed := r.access == maintain || r.access != readAhead && c.counts[r.depth] == 0 // or a large value could never be read
+	if c.used+size > limit && !mayExceed {
 		return nil
 	}
-	e := &entry{cache: c, key: r.key, size: size, pending: newPending(), readAhead: r.access == readAhead}
+	e := &entry{cache: c, key: r.key, depth: r.depth, size: size, pending: newPending(), readAhead: r.access == readAhead}
 	c.entries[r.key], c.used = e, c.used+size
+	c.counts[r.depth]++
 	c.queue = append(c.queue, download{e, r.download})
 	c.startDownloads()
 	return e
@@ -150,9 +167,14 @@ func (c *cache) evict(limit int64, now time.Time) {
 		if e.refs == 0 && (e.consumed || now.Sub(e.touched) >= protectFor) {
 			c.loaded.Remove(e.element)
 			delete(c.entries, e.key)
-			c.used -= e.size
+			c.release(e)
 		}
 	}
+}
+
+func (c *cache) release(e *entry) {
+	c.used -= e.size
+	c.counts[e.depth]--
 }
 
 // finish stores the result of a download, and returns who waits for it.
@@ -161,16 +183,17 @@ func (c *cache) finish(e *entry, value any, size int64, err error) (waiting *Pen
 	defer c.mu.Unlock()
 	waiting, e.pending = e.pending, nil
 	e.value, e.err, e.touched = value, err, c.clock.Now()
-	c.used -= e.size
 	c.running--
 	c.startDownloads()
 	switch {
 	case err == nil:
+		c.used += size + entryOverhead - e.size
 		e.size, e.element = size+entryOverhead, c.loaded.PushBack(e)
-		c.used += e.size
 	case e.needed:
+		c.release(e)
 		c.clock.AfterFunc(failureExpiry, func() { c.forget(e) })
 	default:
+		c.release(e)
 		delete(c.entries, e.key)
 	}
 	return waiting

@@ -36,6 +36,12 @@ func (e *UnreadableError) Error() string {
 // Unwrap returns the error that clients receive.
 func (*UnreadableError) Unwrap() error { return kerr.CorruptMessage }
 
+// IsUnreadable reports whether err is an *UnreadableError.
+func IsUnreadable(err error) bool {
+	_, ok := errors.AsType[*UnreadableError](err)
+	return ok
+}
+
 // Waiter is told when a read that returned a *PendingError is worth repeating.
 type Waiter interface {
 	// Downloaded is called without any lock of this package. It must not block.

@@ -66,7 +66,7 @@ func TestDecodeRejectsOtherObjects(t *testing.T) {
 func TestMissingObjectIsNotDamageWithStaleMetadata(t *testing.T) {
 	r := NewReader(Options{
 		Store: objectstore.Dir{FS: env.NewMemFS(), Path: "/"}, Clock: env.RealClock(), CacheBytes: 1 << 20, Errors: noMeter{},
-		SyncMetadata: func(context.Context) error { return errors.New("no controller") },
+		ConfirmMissing: func(context.Context) error { return errors.New("no controller") },
 	})
 	defer r.Close()
 	l := &Log{Reader: r, Waiter: noWaiter{}}

@@ -20,13 +20,12 @@ type Log struct {
 	Waiter Waiter
 }
 
-// objectEstimate is how much of the cache a manifest, page or index takes while it is being downloaded.
-const objectEstimate = 16 << 10
-
-// object returns a manifest, a page or an index with the records of a span. prepare makes the cached value from the decoded one.
-func object[T, V any](l *Log, name string, span metadata.Span, a access, prepare func(*T) V) (value V, _ error) {
+// object returns the entry of a manifest, a page or an index with the records of a span. It holds no reference. prepare makes
+// the cached value from the decoded one.
+func object[T, V any](l *Log, name string, d depth, span metadata.Span, a access, prepare func(*T) V) (value V, _ *entry, _ error) {
 	r, k := l.Reader, key{dir: l.Dir, name: name}
-	e, err := r.indexes.get(request{key: k, size: objectEstimate, access: a, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
+	estimate := min(16<<10, r.indexes.limit/64)
+	e, err := r.indexes.get(request{key: k, size: estimate, access: a, depth: d, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
 		decoded, size := new(T), 0
 		err := r.download(ctx, k, span.Base, span.End, func(ctx context.Context, name string) error {
 			data, err := r.o.Store.Get(ctx, name)
@@ -38,13 +37,12 @@ func object[T, V any](l *Log, name string, span metadata.Span, a access, prepare
 		return prepare(decoded), int64(size), err
 	}})
 	if err != nil {
-		return value, err
+		return value, nil, err
 	}
-	defer e.Release()
-	if a != readAhead {
+	if e.Release(); a == maintain {
 		e.consume()
 	}
-	return e.value.(V), nil //nolint:errcheck,forcetypeassert // the suffix of a name determines the type
+	return e.value.(V), e, nil //nolint:errcheck,forcetypeassert // the suffix of a name determines the type
 }
 
 func itself[T any](v *T) *T { return v }
@@ -53,17 +51,19 @@ func (l *Log) manifest(a access) (*format.Manifest, error) {
 	if l.Manifest == "" {
 		return &format.Manifest{}, nil
 	}
-	return object(l, l.Manifest, l.All, a, itself[format.Manifest])
+	m, _, err := object(l, l.Manifest, manifestDepth, l.All, a, itself[format.Manifest])
+	return m, err
 }
 
 func (l *Log) page(e format.Entry, a access) (*format.Page, error) {
-	return object(l, e.PageName(), e.Span, a, itself[format.Page])
+	p, _, err := object(l, e.PageName(), pageDepth, e.Span, a, itself[format.Page])
+	return p, err
 }
 
 // LoadManifest waits for the manifest, which the caller must not modify.
 func (l *Log) LoadManifest(ctx context.Context) (*format.Manifest, error) {
 	for {
-		if m, err := l.manifest(read); !Await(ctx, err) {
+		if m, err := l.manifest(maintain); !Await(ctx, err) {
 			return m, err
 		}
 	}
@@ -83,7 +83,7 @@ func (l *Log) CheckManifest(ctx context.Context) error {
 // LoadPage waits for a page, which the caller must not modify.
 func (l *Log) LoadPage(ctx context.Context, e format.Entry) (*format.Page, error) {
 	for {
-		if p, err := l.page(e, read); !Await(ctx, err) {
+		if p, err := l.page(e, maintain); !Await(ctx, err) {
 			return p, err
 		}
 	}
@@ -95,8 +95,8 @@ type index struct {
 	aborted aborted.List
 }
 
-func (l *Log) index(segment format.Entry, a access) (*index, error) {
-	return object(l, segment.IndexName(), segment.Span, a, func(stored *format.Index) *index {
+func (l *Log) index(segment format.Entry, a access) (*index, *entry, error) {
+	return object(l, segment.IndexName(), leafDepth, segment.Span, a, func(stored *format.Index) *index {
 		x := &index{blocks: stored.Blocks}
 		for _, t := range stored.Aborted {
 			x.aborted.Add(layout.AbortedTxn(t))
@@ -117,7 +117,7 @@ func (l *Log) block(segment format.Entry, x *index, n int, a access) (*entry, er
 		from = x.blocks[n-1].End
 	}
 	k := key{l.Dir, segment.PartName(b.Part), b.Position}
-	return r.blocks.get(request{key: k, size: int64(b.Bytes), access: a, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
+	return r.blocks.get(request{key: k, size: int64(b.Bytes), access: a, depth: leafDepth, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
 		r.pacer.Wait(ctx, b.Bytes)
 		data := make([]byte, b.Bytes)
 		err := r.download(ctx, k, from, b.End, func(ctx context.Context, name string) error {

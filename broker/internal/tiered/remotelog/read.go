@@ -22,7 +22,7 @@ func (l *Log) Read(q Query) (segment.Range, []layout.AbortedTxn, error) {
 	if q.Peek {
 		a = peek
 	}
-	s, x, err := l.locate(q.From, q.LocalStart, a)
+	s, x, cached, err := l.locate(q.From, q.LocalStart, a)
 	if err != nil {
 		return segment.Range{}, nil, err
 	}
@@ -38,6 +38,9 @@ func (l *Log) Read(q Query) (segment.Range, []layout.AbortedTxn, error) {
 		if last == len(data) {
 			e.consume()
 		}
+		if end == s.End {
+			cached.consume()
+		}
 		l.readAhead(x.blocks[n].End, q.LocalStart, e.readAhead)
 	}
 	if last == first {
@@ -47,20 +50,20 @@ func (l *Log) Read(q Query) (segment.Range, []layout.AbortedTxn, error) {
 	return segment.Shared(data[first:last], e), x.aborted.In(q.From, end), nil
 }
 
-// locate returns the segment with an offset, and its index.
-func (l *Log) locate(offset, localStart int64, a access) (format.Entry, *index, error) {
+// locate returns the segment with an offset, and its index with that one's entry.
+func (l *Log) locate(offset, localStart int64, a access) (format.Entry, *index, *entry, error) {
 	next := localStart
 	for s, err := range l.segments(offset, localStart, math.MinInt64, a) {
 		if err != nil {
-			return s, nil, err
+			return s, nil, nil, err
 		}
 		if next = s.Base; next > offset {
 			break
 		}
-		x, err := l.index(s, a)
-		return s, x, err
+		x, cached, err := l.index(s, a)
+		return s, x, cached, err
 	}
-	return format.Entry{}, nil, &UnreadableError{From: offset, To: next}
+	return format.Entry{}, nil, nil, &UnreadableError{From: offset, To: next}
 }
 
 // selectBatches returns the positions in a block of the batches that a query asks for, and the offset after them.
@@ -101,7 +104,7 @@ func (l *Log) readAhead(from, to int64, sequential bool) {
 		if err != nil || left <= 0 {
 			return
 		}
-		x, err := l.index(s, readAhead)
+		x, _, err := l.index(s, readAhead)
 		if err != nil {
 			left--
 			continue
@@ -116,7 +119,7 @@ func (l *Log) readAhead(from, to int64, sequential bool) {
 
 // Aborted returns the aborted transactions with batches in [from, end). That end is at most upTo.
 func (l *Log) Aborted(from, upTo, localStart int64) (txns []layout.AbortedTxn, end int64, err error) {
-	s, x, err := l.locate(from, localStart, read)
+	s, x, _, err := l.locate(from, localStart, read)
 	if err != nil {
 		return nil, from, err
 	}
@@ -157,7 +160,7 @@ func (l *Log) MaxTime() (ts, base int64, _ error) {
 }
 
 func (l *Log) searchSegment(s format.Entry, ts, from, upTo int64, maxDecompressed int) (found segment.TimeOffset, ok bool, _ error) {
-	x, err := l.index(s, read)
+	x, _, err := l.index(s, read)
 	if err != nil {
 		return found, false, err
 	}

@@ -21,9 +21,10 @@ type Options struct {
 	Store      objectstore.Store
 	Clock      env.Clock
 	CacheBytes int64
-	// SyncMetadata blocks until this broker has applied all metadata that the cluster committed before the call.
-	SyncMetadata  func(ctx context.Context) error
-	Bytes, Errors Meter
+	// ConfirmMissing is called for an object that the store does not have. An error means that it may not be lost. Otherwise this
+	// broker has applied all metadata that the cluster committed before the call.
+	ConfirmMissing func(ctx context.Context) error
+	Bytes, Errors  Meter
 }
 
 // Meter counts events.
@@ -109,7 +110,8 @@ func (r *Reader) download(ctx context.Context, k key, from, to int64, get func(c
 		err = ctx.Err()
 	case errors.Is(err, objectstore.ErrNotFound):
 		// Retention may have deleted it. With current metadata, no reader asks for such an object and gets this error.
-		if syncErr := r.attempt(ctx, name, func(ctx context.Context, _ string) error { return r.o.SyncMetadata(ctx) }); syncErr != nil {
+		if doubt := r.attempt(ctx, name, func(ctx context.Context, _ string) error { return r.o.ConfirmMissing(ctx) }); doubt != nil {
+			err = fmt.Errorf("%w: %s", err, doubt.Error()) // its error code is not for the reader
 			break
 		}
 		fallthrough
