@@ -154,6 +154,11 @@ const maxRanges = 1000
 // maxRemoteBytes limits how much of the cache of remote logs one response holds, which it does until its client has read it.
 const maxRemoteBytes = 8 << 20
 
+// mayHoldMore reports whether a response with the given files and remote bytes has room for a range at an offset.
+func mayHoldMore(files, remote int, p *partition.Partition, offset int64) bool {
+	return files < maxRanges && (remote < maxRemoteBytes || !p.Offloaded(offset))
+}
+
 // readAll reads every partition within the request's byte limits and returns the total bytes read.
 func (f *fetch) readAll(fi *finder) (bytes int) {
 	count := len(f.selected.Partitions)
@@ -173,7 +178,7 @@ func (f *fetch) readAll(fi *finder) (bytes int) {
 			r := f.readRequest(i)
 			r.MinOne = bytes < min(allowed, 1) // the first batch, unless the quota allows nothing
 			r.MaxBytes = max(0, min(r.MaxBytes, left-bytes))
-			if files == maxRanges || remote >= maxRemoteBytes && part.from.Offloaded(r.Offset) {
+			if !mayHoldMore(files, remote, part.from, r.Offset) {
 				r.MaxBytes = 0
 			}
 			if r.MaxBytes > 0 {
