@@ -24,6 +24,9 @@ type compatibility struct {
 	Franz       suite
 	Sarama      suite
 
+	TieredObservations int
+	TieredDifferences  []entry
+
 	tests string // source of the conformance tests
 }
 
@@ -45,6 +48,9 @@ func readCompatibility(t *testing.T) compatibility {
 		Differences: entries(t, "conformance/differences.txt", " | "),
 		Franz:       readSuite(t, "conformance/kgo.txt", "github.com/twmb/franz-go"),
 		Sarama:      readSuite(t, "conformance/sarama.txt", "github.com/IBM/sarama"),
+
+		TieredObservations: len(entries(t, "conformance/tiered/testdata/kafka.txt", " => ")),
+		TieredDifferences:  entries(t, "conformance/tiered/differences.txt", " | "),
 	}
 	var err error
 	if c.Requests, err = strconv.Atoi(submatches(t, "conformance/requests.txt", `(?m)^(\d+)$`)[0]); err != nil {
@@ -139,10 +145,15 @@ func TestCompatibilityPageIsCurrent(t *testing.T) {
 }
 
 // Each script names the version itself, because .ci/install fetches jars again only when their own script changes.
-func TestAvroJarsHaveTheReferenceVersion(t *testing.T) {
-	got := submatches(t, "scripts/avro-libs", `connect-api</artifactId><version>([\d.]+)`)[0]
-	if want := readCompatibility(t).Kafka; got != want {
-		t.Errorf("scripts/avro-libs has Kafka %s, and scripts/kafka-libs %s", got, want)
+func TestJarsHaveTheReferenceVersion(t *testing.T) {
+	want := readCompatibility(t).Kafka
+	for script, pattern := range map[string]string{
+		"scripts/avro-libs":         `connect-api</artifactId><version>([\d.]+)`,
+		"scripts/kafka-tiered-libs": `(?m)^version=([\d.]+)`,
+	} {
+		if got := submatches(t, script, pattern)[0]; got != want {
+			t.Errorf("%s has Kafka %s, and scripts/kafka-libs %s", script, got, want)
+		}
 	}
 }
 

@@ -100,12 +100,49 @@ func StartKafkaCluster(t *testing.T, n int, prepare func(*MultiBroker)) *MultiBr
 		}
 		for _, n := range f.Nodes {
 			n.configure(t, f.voters())
-			format := exec.Command("java", "-cp", libs+"/*", "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", n.file)
-			if out, err := format.CombinedOutput(); err != nil {
-				t.Fatalf("format: %v\n%s", err, out)
-			}
+			n.formatKafka(t)
 		}
 	})
+}
+
+func (n *Node) formatKafka(t *testing.T) {
+	t.Helper()
+	format := exec.Command("java", "-cp", os.Getenv("KAFKA_LIBS")+"/*", "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", n.file)
+	if out, err := format.CombinedOutput(); err != nil {
+		t.Fatalf("format: %v\n%s", err, out)
+	}
+}
+
+// StartTieredKafkaCluster is like [StartKafkaCluster], with Kafka's test plugin for tiered storage, which keeps its objects in dir.
+// It also skips the test if KAFKA_TIERED_LIBS is not set.
+func StartTieredKafkaCluster(t *testing.T, n int, dir string, prepare func(*MultiBroker)) *MultiBroker {
+	t.Helper()
+	plugin := os.Getenv("KAFKA_TIERED_LIBS")
+	if plugin == "" {
+		testkit.SkipMissing(t, "KAFKA_TIERED_LIBS is not set to the directory that scripts/kafka-tiered-libs fills")
+	}
+	return StartKafkaCluster(t, n, func(m *MultiBroker) {
+		for _, node := range m.Nodes {
+			node.command[slices.Index(node.command, "-cp")+1] += ":" + plugin + "/*"
+			node.command = slices.Insert(node.command, 1, "-XX:TieredStopAtLevel=1")
+			node.Set("remote.log.storage.system.enable=true", "rsm.config.dir="+dir,
+				"remote.log.storage.manager.class.name=org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
+				"remote.log.metadata.manager.listener.name=PLAINTEXT", "rlmm.config.remote.log.metadata.topic.num.partitions=1",
+				fmt.Sprint("rlmm.config.remote.log.metadata.topic.replication.factor=", n))
+		}
+		prepare(m)
+	})
+}
+
+// Erase empties the log directory of a stopped node, as when its disk is replaced.
+func (n *Node) Erase(t *testing.T) {
+	t.Helper()
+	if err := os.RemoveAll(filepath.Join(n.Dir, "data")); err != nil {
+		t.Fatal(err)
+	}
+	if n.peers == nil {
+		n.formatKafka(t)
+	}
 }
 
 func newMultiBroker(t *testing.T, n int) *MultiBroker {
@@ -130,6 +167,17 @@ func (m *MultiBroker) newNode() *Node {
 
 // Set adds lines to the properties of a node; later ones win.
 func (n *Node) Set(lines ...string) { n.lines = append(n.lines, lines...) }
+
+// Unset removes lines that Set has added.
+func (n *Node) Unset(lines ...string) {
+	n.lines = slices.DeleteFunc(n.lines, func(line string) bool { return slices.Contains(lines, line) })
+}
+
+// Reconfigure writes the properties of a node again, so that Set and Unset take effect at its next start.
+func (m *MultiBroker) Reconfigure(n *Node) {
+	m.t.Helper()
+	n.configure(m.t, m.voters())
+}
 
 func (m *MultiBroker) voters() string {
 	var all []string

@@ -30,7 +30,7 @@ type job struct {
 }
 
 // fullNeeds are too slow to install or start for the gate, in which their tests skip themselves.
-const fullNeeds = "kafka debezium avro flink mongodb_connector minio opensearch pip"
+const fullNeeds = "kafka kafka_tiered debezium avro flink mongodb_connector minio seaweedfs opensearch pip"
 
 func (u unit) job(all bool) job {
 	j := job{name: u.name, command: u.full, needs: strings.Fields(u.needs), alone: u.fullAlone}
