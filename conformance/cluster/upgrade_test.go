@@ -29,12 +29,13 @@ const (
 	// previous is the release from which clusters are upgraded. It has no weir.version, which therefore reads as 0.
 	previous = "21819a6"
 	// currentLevel is the weir.version of this tree.
-	currentLevel = 8
+	currentLevel = 9
 	// beforeMirrors is a version whose weir.version, levelBeforeMirrors, is the last without mirrors.
 	beforeMirrors      = "d5443dbe"
 	levelBeforeMirrors = 7
-	// lastRelease has the current level. Its brokers neither number their markers nor report their clocks.
-	lastRelease = "a50876c4"
+	// lastRelease has the last weir.version without tiered storage. Its brokers neither number their markers nor report their clocks.
+	lastRelease        = "a50876c4"
+	levelOfLastRelease = 8
 )
 
 // TestRollingUpgrade follows the steps of docs/broker/upgrade.md on a cluster of the previous release, under load. It has three
