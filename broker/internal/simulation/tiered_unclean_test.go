@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,7 +58,20 @@ func surviveUncleanElection(w *world) {
 		}
 	}
 	x.eventually("lost-write", log.checkAcked)
+	x.deleteStrays(log)
 	x.checkBucket()
+}
+
+// deleteStrays does what the manual says for an upload that was complete but not recorded, and whose records the election has lost.
+// Until then its objects are kept. Without an unclean election, such objects count as orphans.
+func (x *tiering) deleteStrays(log *observedLog) {
+	x.bucket.late.Wait()
+	for _, name := range x.bucket.names(x.remoteDir(log)) {
+		if strings.HasSuffix(name, ".stray") {
+			x.logEvent("the operator deletes %s", name)
+			delete(x.bucket.objects, name)
+		}
+	}
 }
 
 // electUncleanly cuts the power of a leader, and elects a replica that has been down.
