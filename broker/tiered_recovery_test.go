@@ -203,6 +203,7 @@ func TestUploadReplacesALostLocalSegment(t *testing.T) {
 		s.write(0, 0, 6)
 		s.settle()
 		s.changeSegment(2, true)
+		s.settle()
 		s.dial(0).fetch("t", 2) // it notices the loss, and may get no records
 		s.wantRecords(0, 0, 6)
 	})

@@ -2,9 +2,11 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,6 +23,9 @@ func SkipEmptyTail(ctx context.Context, cl *kgo.Client, topic string, partition 
 // also returns the high watermark, or -1 if that is not known yet.
 func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool) (skipTo, end int64, err error) {
 	raw, leader, err := fetchAt(ctx, cl, topic, partition, next, committed)
+	if errors.Is(err, ErrDownloading) {
+		err = nil
+	}
 	if raw == nil {
 		return next, -1, err
 	}
@@ -70,8 +75,14 @@ func fetchAt(
 		return nil, nil, fmt.Errorf("read %s-%d: %w", topic, partition, err)
 	}
 	resp, ok := raw.(*kmsg.FetchResponse)
-	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, nil, nil
 	}
-	return &resp.Topics[0].Partitions[0], broker, nil
+	switch result := &resp.Topics[0].Partitions[0]; result.ErrorCode {
+	case 0:
+		return result, broker, nil
+	case kerr.ReplicaNotAvailable.Code:
+		return nil, nil, ConfirmGap(ctx, broker, topic, partition, next)
+	}
+	return nil, nil, nil
 }

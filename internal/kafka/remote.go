@@ -16,7 +16,7 @@ var ErrDownloading = errors.New("the records are still being read from tiered st
 // ConfirmGap checks a fetch that has returned neither batches nor an error below the offset up to which the partition is readable.
 // It returns nil if compaction has removed the rest of the log, and ErrDownloading if the offset is in tiered storage. On Kafka both cases
 // have the same response, and mistaking the second for the first would skip the whole partition. Weir reports a download to such a fetch
-// as OFFSET_NOT_AVAILABLE, which this tells from the same error of a new leader.
+// as REPLICA_NOT_AVAILABLE, which this tells from other causes of that error.
 //
 // It must follow the fetch, on the same broker: the local log start only rises, so an offset that is local now was local then.
 func ConfirmGap(ctx context.Context, b *kgo.Broker, topic string, partition int32, offset int64) error {

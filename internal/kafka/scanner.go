@@ -116,7 +116,7 @@ func (s *Scanner) fetch(ctx context.Context, at, to int64) (Chunk, error) {
 			return Chunk{Next: start}, nil
 		}
 	}
-	if errors.Is(err, kerr.OffsetNotAvailable) {
+	if errors.Is(err, kerr.ReplicaNotAvailable) {
 		err = cmp.Or(ConfirmGap(ctx, s.leader(), s.Topic, s.Partition, at), err)
 	}
 	if err != nil {

@@ -9,9 +9,24 @@ import (
 
 // SegmentInfo describes a closed segment, or the rest of one.
 type SegmentInfo struct {
-	End   int64
-	Bytes int64
-	Time  int64 // what retention.ms counts from
+	Base, End int64
+	Bytes     int64
+	Time      int64 // what retention.ms counts from
+}
+
+// PrecedesHole reports whether a segment is missing after this one, given the offset after its last batch. See segment.CheckEnd.
+func (s SegmentInfo) PrecedesHole(end int64) bool {
+	return end < s.End && s.End-s.Base <= math.MaxInt32
+}
+
+// SegmentEnd returns the base offset of the first segment that begins after an offset, or the log end.
+func (l *Log) SegmentEnd(offset int64) int64 {
+	for _, s := range *l.segs.Load() {
+		if s.Base > offset {
+			return s.Base
+		}
+	}
+	return l.end.Load()
 }
 
 // Tiered reports whether the log's retention is that of the local part of a tiered topic.
@@ -40,7 +55,7 @@ func (l *Log) SegmentsFrom(from int64) (closed []SegmentInfo, bytes int64, err e
 			if err != nil {
 				return err
 			}
-			closed = append(closed, SegmentInfo{End: s.Next(), Bytes: size, Time: newest})
+			closed = append(closed, SegmentInfo{Base: s.Base, End: s.Next(), Bytes: size, Time: newest})
 		}
 		return nil
 	})

@@ -153,6 +153,7 @@ type Partition struct {
 
 	blocked         atomic.Pointer[blockedReaders]
 	unreadable      atomic.Pointer[remotelog.UnreadableError]
+	trustedRole     atomic.Uint64 // see TrustRemoteLog
 	watchers        watchers
 	replicaWatchers watchers // replication watchers; see WatchEnd
 	reads           followerReads

@@ -116,7 +116,7 @@ func (p *Partition) readLocal(remote *remotelog.Log, r *ReadRequest, limit int64
 	q.NoHoles = r.Offset < remote.End
 	res.Range, err = p.log.Query(q)
 	switch {
-	case q.NoHoles && commitlog.IsDamage(err) && p.preferRemote(remote):
+	case q.NoHoles && commitlog.IsDamage(err) && p.preferRemote(r.Offset):
 		return errMoved
 	case errors.Is(err, commitlog.ErrOffsetOutOfRange) && p.Offloaded(r.Offset):
 		return errMoved

@@ -50,7 +50,7 @@ func (p *Partition) SetRemoteLog(head *metadata.RemoteLog) {
 func (p *Partition) ApplyRemoteStart() {
 	remote := p.remote.Load()
 	if offset, damaged := p.log.Damaged(); damaged && offset < remote.End {
-		p.preferRemote(remote)
+		p.preferRemote(offset)
 	}
 	if p.Leading() && p.log.RaiseStart(min(remote.Start, p.hw.Load())) {
 		p.watchers.notify(p)
@@ -59,9 +59,9 @@ func (p *Partition) ApplyRemoteStart() {
 }
 
 // preferRemote handles a local segment that is missing or damaged, and was uploaded. If no replica is there to repair it, the leader
-// drops what it has uploaded, and reports that it did.
-func (p *Partition) preferRemote(remote *remotelog.Log) bool {
-	if !p.Leading() || p.log.Replicated() || !p.log.RaiseStart(min(remote.End, p.hw.Load())) {
+// moves its local start past the segment with the offset, and reports that it did.
+func (p *Partition) preferRemote(offset int64) bool {
+	if !p.Leading() || p.log.Replicated() || !p.log.RaiseStart(min(p.log.SegmentEnd(offset), p.RetainFrom(), p.hw.Load())) {
 		return false
 	}
 	p.logger.Warn("an uploaded segment is damaged or missing on disk, reading the remote log instead", slog.Int64("local_start", p.log.StartOffset()))
@@ -70,10 +70,27 @@ func (p *Partition) preferRemote(remote *remotelog.Log) bool {
 
 // RetainFrom returns the offset from which retention must keep the local records.
 func (p *Partition) RetainFrom() int64 {
-	if !p.Tiered() {
+	switch {
+	case !p.Tiered():
 		return math.MaxInt64
+	case !p.RemoteLogTrusted():
+		return 0
 	}
 	return p.remote.Load().End
+}
+
+// TrustRemoteLog records whether the store has been seen to have what the head says. That holds for one leader epoch.
+func (p *Partition) TrustRemoteLog(epoch int32, trusted bool) {
+	role := uint64(0)
+	if trusted {
+		role = packRole(epoch, true)
+	}
+	p.trustedRole.Store(role)
+}
+
+// RemoteLogTrusted reports whether this broker leads in an epoch in which the remote log was found in the store.
+func (p *Partition) RemoteLogTrusted() bool {
+	return p.Leading() && p.trustedRole.Load() == p.role.Load()
 }
 
 // StartOffset returns the log start offset that clients see.
@@ -103,6 +120,7 @@ var errMoved = errors.New("the log start has moved")
 
 // remoteError returns the error for a read of the remote log. It keeps that of an unreadable object for the status.
 func (p *Partition) remoteError(remote *remotelog.Log, err error) error {
+	err = remotelog.Before(err, p.log.StartOffset())
 	unreadable, ok := errors.AsType[*remotelog.UnreadableError](err)
 	switch {
 	case !ok:

@@ -59,7 +59,7 @@ func (t *task) expireAll(ctx context.Context) error {
 			break
 		}
 	}
-	if r.start == remote.Start || r.start < t.p.Log().StartOffset() { // recoverHead may find the records in between
+	if r.start == remote.Start || r.start < t.p.Log().StartOffset() { // a survey may find the records in between
 		return nil
 	}
 	err := t.m.commit(ctx, t.p, epoch, remote.Seq, remote.WithStart(r.start))

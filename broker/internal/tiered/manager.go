@@ -62,6 +62,7 @@ type Manager struct {
 	wake         chan struct{}
 	deletion     chan struct{} // signals that a topic was deleted
 	lastDeletion atomic.Int64  // the version of the image that lacked it first
+	lateUploads  atomic.Int64  // runs that have ended after the deletion of their topic, and since the last sweep
 
 	mu      sync.Mutex
 	tasks   map[*partition.Partition]*task
@@ -209,6 +210,10 @@ func (m *Manager) startTasks(ctx context.Context, workers *sync.WaitGroup) {
 
 // finish schedules a task again if it has changed meanwhile, which each of its commits does, or after a backoff if it has failed.
 func (m *Manager) finish(t *task, err error) {
+	if m.o.Cluster.Image().WasDeleted(t.p.TopicID()) { // its last upload may have outlasted the sweep
+		m.lateUploads.Add(1)
+		env.Notify(m.deletion)
+	}
 	failures := t.recordResult(err)
 	m.mu.Lock()
 	again := t.again

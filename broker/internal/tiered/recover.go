@@ -3,8 +3,9 @@ package tiered
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
-	"path"
+	"slices"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/tiered/format"
@@ -13,52 +14,95 @@ import (
 
 // After a restore of the data directories, or a recovery from one broker, the metadata may be older than the store. The manifest of
 // its head is then gone, and local retention may have passed its end. The cluster continues from the logs that it has, like a local
-// topic. It takes the older records from the newest manifest, and keeps the later ones as a stray.
+// topic. The records before their start come from the newest manifest, and those that they lack become a stray.
+//
+// So a new leader trusts its head only after a survey of the store. Until then it uploads nothing, and deletes no object and no
+// local segment that has not expired.
 
-// recoverHead compares the head with the store before a task changes anything, and whenever the head is visibly wrong.
-func (t *task) recoverHead(ctx context.Context) error {
-	remote := t.p.RemoteLog()
-	if t.surveyed && t.p.Log().StartOffset() <= remote.End && !t.lacksManifest() {
+// survey compares the head with the store, unless it is trusted, and repairs it.
+func (t *task) survey(ctx context.Context) error {
+	remote, local := t.p.RemoteLog(), t.p.Log().StartOffset()
+	if t.p.RemoteLogTrusted() && (local <= remote.End || !remote.Empty()) {
 		return nil
 	}
-	newer, err := t.newerManifest(ctx, remote)
-	if err == nil && newer != nil {
-		err = t.recoverFrom(ctx, remote, newer)
-	}
+	others, err := t.otherManifests(ctx, remote)
 	if err != nil {
 		return err
 	}
-	t.surveyed, remote = true, t.p.RemoteLog()
-	if local := t.p.Log().StartOffset(); remote.Empty() && local > remote.End { // the topic has just become tiered
-		return t.commit(ctx, remote, remote.WithStart(local))
+	problem := remote.CheckManifest(ctx)
+	if problem != nil && !remotelog.IsUnreadable(problem) {
+		return problem
 	}
-	return nil // if local segments were lost before their upload, reads of their offsets fail
+	seq := remote.Seq
+	for _, other := range others {
+		if err := t.keepIfUnique(ctx, remote, other); err != nil {
+			return err
+		}
+		seq = max(seq, other.Seq) // so that the newest manifest always has the highest one
+	}
+	switch newest := newestAfter(remote, others); {
+	case newest != nil && (problem != nil || local > remote.End):
+		err = t.adopt(ctx, remote, newest, local)
+	case remote.Empty() && local > remote.End || problem != nil && local <= remote.Start: // the local log has everything
+		t.hasOrphans.Store(true)
+		start := max(local, remote.Start)
+		err = t.commit(ctx, remote, metadata.RemoteLog{Seq: seq + 1, Start: start, End: start})
+	case problem != nil:
+		return remotelog.Before(problem, local)
+	case seq > remote.Seq:
+		head := remote.RemoteLog
+		head.Seq = seq + 1
+		err = t.commit(ctx, remote, head)
+	}
+	t.p.TrustRemoteLog(t.epoch, err == nil)
+	return err
 }
 
-// lacksManifest reports whether the last run could not read the manifest of the current head.
-func (t *task) lacksManifest() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	name := t.p.RemoteLog().Manifest
-	e, ok := errors.AsType[*remotelog.UnreadableError](t.failure)
-	return ok && name != "" && path.Base(e.Object) == name
-}
-
-// newerManifest returns the log of the newest manifest in the store if that is newer than the head, or else nil.
-func (t *task) newerManifest(ctx context.Context, remote *remotelog.Log) (newer *remotelog.Log, _ error) {
-	seq, newest := remote.Seq, ""
+// otherManifests returns the logs of the manifests in the store besides the head's, by ascending Seq. Usually there are none, or a
+// commit or a deletion has failed.
+func (t *task) otherManifests(ctx context.Context, remote *remotelog.Log) (others []*remotelog.Log, _ error) {
+	var names []string
 	err := t.m.walk(ctx, remote.Dir, func(name string) {
-		if n, ok := format.ParseName(name); ok && n.Kind == format.ManifestKind && n.Number > seq {
-			seq, newest = n.Number, name
+		if n, ok := format.ParseName(name); ok && n.Kind == format.ManifestKind && name != remote.Manifest {
+			names = append(names, name)
 		}
 	})
-	if err == nil && newest != "" {
-		newer, err = logOf(ctx, remote, newest)
+	if err != nil {
+		return nil, err
 	}
-	if remotelog.IsUnreadable(err) {
-		err = nil // it has just been deleted, or is of no use
+	if len(names) == 0 {
+		return nil, t.m.checkPresent(ctx)
 	}
-	return newer, err
+	slices.Sort(names)
+	for _, name := range names {
+		if other, err := logOf(ctx, remote, name); err == nil {
+			others = append(others, other)
+		} else if !remotelog.IsMissing(err) {
+			return nil, describeForeign(err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if err := t.m.o.Cluster.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if !t.p.Leads(t.epoch) || t.p.RemoteLog().Seq != remote.Seq { // one may be a successor's, or was just committed
+		return nil, errChanged
+	}
+	return others, nil
+}
+
+// newestAfter returns the last of the logs if it was written after the head's, or else nil. The head's own Seq does not tell, because
+// DeleteRecords raises it.
+func newestAfter(remote *remotelog.Log, others []*remotelog.Log) *remotelog.Log {
+	written := remote.Seq
+	if name, ok := format.ParseName(remote.Manifest); ok {
+		written = name.Number
+	}
+	if n := len(others); n > 0 && others[n-1].Seq > written {
+		return others[n-1]
+	}
+	return nil
 }
 
 // logOf returns the log that another manifest of a partition describes.
@@ -73,34 +117,30 @@ func logOf(ctx context.Context, remote *remotelog.Log, manifest string) (*remote
 	return &other, nil
 }
 
-// recoverFrom handles a manifest that is newer than the head. Usually its commit has just failed, and the sweep will delete it.
-func (t *task) recoverFrom(ctx context.Context, remote, newer *remotelog.Log) error {
-	limited, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	if err := t.m.o.Cluster.Sync(limited); err != nil {
-		return err
-	} else if !t.p.Leads(t.epoch) || t.p.RemoteLog().Seq != remote.Seq { // the manifest is a successor's, or was just committed
-		return errChanged
+// describeForeign rewords the error for a manifest that is not the head's, and so affects no records of the log.
+func describeForeign(err error) error {
+	if e, ok := errors.AsType[*remotelog.UnreadableError](err); ok {
+		return fmt.Errorf("%s may list records from before a restore: %w; restore it, or delete it", e.Object, e.Err)
 	}
-	if err := t.keepIfUnique(ctx, newer); err != nil {
-		return err
-	}
-	local := t.p.Log().StartOffset()
-	if err := remote.CheckManifest(ctx); !remotelog.IsUnreadable(err) && (err != nil || local <= remote.End) {
-		return err
-	}
-	// Up to the head's end the two agree. From the local start on, the log may have other records by now.
-	end := max(local, remote.End)
-	d := &draft{old: remote, head: metadata.RemoteLog{Seq: newer.Seq, Start: min(newer.Start, end), End: min(newer.End, end), Epochs: newer.Epochs}}
+	return err
+}
+
+// adopt makes the segments of a newer manifest the remote log, up to the local start. From there on, the log may have other records.
+func (t *task) adopt(ctx context.Context, remote, newer *remotelog.Log, local int64) error {
+	d := &draft{old: remote, startSeen: t.p.StartOffset(), head: metadata.RemoteLog{Seq: newer.Seq, Start: local, End: local}}
+	start := max(remote.Start, newer.Start)
 	_, err := eachSegment(ctx, newer, func(s format.Entry) {
-		if s.End = min(s.End, end); s.Base < s.End {
+		if s.End = min(s.End, local); max(s.Base, start) < s.End {
 			d.segments = append(d.segments, s)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	d.head.AddEpochs(nil)
+	if n := len(d.segments); n > 0 {
+		d.head.Start, d.head.End, d.head.Epochs = newer.Start, d.segments[n-1].End, newer.Epochs
+		d.head.AddEpochs(nil)
+	}
 	d.head = d.head.WithStart(max(remote.Start, d.head.Start))
 	t.hasOrphans.Store(true)
 	t.logger.Warn("the store has a newer manifest than the metadata, adopting it", slog.String("manifest", newer.Manifest))

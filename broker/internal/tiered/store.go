@@ -62,7 +62,7 @@ func (m *Manager) checkPresent(ctx context.Context) error {
 	for t := range image.TopicsFrom("") {
 		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Remote != nil && !p.Remote.Empty() }) {
 			return fmt.Errorf("%s has no objects of this cluster, although topic %s has uploaded some; check that it is the store of the "+
-				"other brokers, and that it is mounted", m.o.Store, t.Name)
+				"other brokers, and that it is mounted; if its objects are gone for good, turn that topic's tiered storage off and on", m.o.Store, t.Name)
 		}
 	}
 	return nil

@@ -13,40 +13,47 @@ import (
 	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 )
 
-// A stray is the copy of a manifest with committed records that the log no longer has. As with the -stray files of a local log, no
+// A stray is a manifest with committed records that the log no longer has. As with the -stray files of a local log, no
 // client reads them, and the status reports them. Their objects stay until they expire, or an operator deletes the stray.
 
-// keepIfUnique makes a manifest that is not the head's a stray, unless the log has its last batch, or has deleted it.
-func (t *task) keepIfUnique(ctx context.Context, other *remotelog.Log) error {
-	unique, err := t.isUnique(ctx, other)
+// keepIfUnique makes a stray of a manifest that is not the head's, if it has records that the log lacks. The stray has no pages,
+// which it might share with the head.
+func (t *task) keepIfUnique(ctx context.Context, remote, other *remotelog.Log) error {
+	unique, err := t.isUnique(ctx, remote, other)
 	if err != nil || !unique {
 		return err
 	}
-	m, err := other.LoadManifest(ctx)
-	if err != nil {
-		return err
+	stray := format.Manifest{Topic: t.p.Topic(), Head: other.RemoteLog}
+	if _, err := eachSegment(ctx, other, func(s format.Entry) { stray.Segments = append(stray.Segments, s) }); err != nil {
+		return describeForeign(err)
 	}
 	name := format.StrayName(other.Manifest)
 	t.logger.Error("the store has committed records that the log lacks, keeping their objects", slog.String("stray", name), slog.Int64("end", other.End))
-	return t.m.putEncoded(ctx, other.Dir, name, m)
+	return t.m.putEncoded(ctx, other.Dir, name, stray)
 }
 
-func (t *task) isUnique(ctx context.Context, other *remotelog.Log) (bool, error) {
+// isUnique compares the last batch of another manifest with the log. If that matches, so do the earlier ones.
+func (t *task) isUnique(ctx context.Context, remote, other *remotelog.Log) (bool, error) {
 	last, log := other.End-1, t.p.Log()
-	if last < max(t.p.RemoteLog().End, log.StartOffset()) { // the log has it, or is about to adopt it
+	switch {
+	case other.Seq > remote.Seq && other.Start < remote.Start && remote.Empty(): // the head was made without seeing this store
+		return true, nil
+	case last < log.StartOffset() || last < remote.End && other.Seq <= remote.Seq: // the log has it, has deleted it, or is about to adopt it
 		return false, nil
+	case last >= log.EndOffset():
+		return true, nil
 	}
 	stored, err := lastHeader(ctx, other)
-	if remotelog.IsUnreadable(err) {
-		return false, nil // a sweep has begun to delete it
-	} else if err != nil || last >= log.EndOffset() {
-		return true, err
-	}
-	r, err := log.Read(last, other.End, 1, true)
-	if err != nil {
+	switch {
+	case remotelog.IsMissing(err):
+		return false, nil // a sweep has deleted its objects, and it arrived late
+	case remotelog.IsUnreadable(err):
+		return true, nil
+	case err != nil:
 		return false, err
 	}
-	return !bytes.Equal(stored, header(r)), nil
+	r, err := log.Read(last, other.End, 1, true)
+	return err == nil && !bytes.Equal(stored, header(r)), err
 }
 
 // lastHeader returns the header of the last batch of a log.
@@ -72,8 +79,10 @@ func header(r segment.Range) []byte {
 // keepStray adds the objects of a stray to the live ones, and returns what to report. It does neither for one that has expired.
 func (t *task) keepStray(ctx context.Context, name string, live map[string]bool) (report string, _ error) {
 	stray, err := logOf(ctx, t.p.RemoteLog(), name)
-	if err != nil {
-		return "", err
+	if remotelog.IsMissing(err) {
+		return "", nil
+	} else if err != nil {
+		return "", describeForeign(err)
 	}
 	clock, limit := t.m.o.Env.Clock, t.p.RemoteConfig().RetentionMs
 	if !t.p.Tiered() || limit >= 0 && clocks.Trusted(clock) && clocks.Timestamp(clock)-stray.All.Time > limit {

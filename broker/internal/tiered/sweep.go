@@ -34,7 +34,7 @@ func (t *task) sweep(ctx context.Context) (err error) {
 	orphans, strays, err := t.findOrphans(ctx, remote)
 	if err == nil && len(orphans) > 0 {
 		if err = t.commit(ctx, remote, remote.RemoteLog); err == nil {
-			err = t.m.deleteObjects(ctx, remote.Dir, orphans)
+			err = t.m.deleteOrphans(ctx, remote.Dir, orphans)
 		}
 	}
 	if err != nil {
@@ -47,6 +47,22 @@ func (t *task) sweep(ctx context.Context) (err error) {
 	defer t.mu.Unlock()
 	t.strays = strays
 	return nil
+}
+
+// deleteOrphans deletes the manifests first, so that a later survey finds none without its pages.
+func (m *Manager) deleteOrphans(ctx context.Context, dir string, names []string) error {
+	var manifests, others []string
+	for _, name := range names {
+		if n, _ := format.ParseName(name); n.Kind == format.ManifestKind {
+			manifests = append(manifests, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	if err := m.deleteObjects(ctx, dir, manifests); err != nil {
+		return err
+	}
+	return m.deleteObjects(ctx, dir, others)
 }
 
 // findOrphans returns the objects that belong neither to a remote log nor to a stray, and the reports of the strays.
@@ -117,18 +133,20 @@ func (m *Manager) runTopicSweeps(ctx context.Context) {
 	defer stop()
 	var sweptAt time.Time
 	for {
+		late := m.lateUploads.Load()
 		image := m.o.Cluster.Image()
 		if image.Version() < m.lastDeletion.Load() && env.Sleep(ctx, clock, 20*time.Millisecond) {
 			continue
 		}
 		switch {
-		case !m.sweepsTopics(image):
+		case late == 0 && !m.sweepsTopics(image):
 			sweptAt = time.Time{}
-		case clock.Now().Sub(sweptAt) >= m.o.SweepInterval:
+		case late > 0 || clock.Now().Sub(sweptAt) >= m.o.SweepInterval:
 			if deleted, err := m.sweepTopics(ctx, image); err != nil && ctx.Err() == nil {
 				m.o.Logger.Warn("cannot delete the objects of deleted topics, will retry", slog.Any("err", err))
 			} else if deleted == 0 { // otherwise it looks once more
 				sweptAt = clock.Now()
+				m.lateUploads.Add(-late)
 			}
 		}
 		select {

@@ -34,7 +34,6 @@ type task struct {
 	epoch      int32 // the leader epoch of this run
 	sweptAt    time.Time
 	sweptEpoch int32
-	surveyed   bool  // the store has been searched for newer manifests than the head
 	damagedAt  int64 // where the last upload could not read the log, plus one
 
 	mu       sync.Mutex
@@ -71,7 +70,7 @@ func (t *task) maintain(ctx context.Context) (err error) {
 	case !c.Enabled && c.DeleteOnDisable:
 		err = t.clear(ctx)
 	default:
-		if err := t.recoverHead(ctx); err != nil {
+		if err := t.survey(ctx); err != nil {
 			return err // a sweep might delete what the head lacks
 		}
 		if err = t.prune(ctx); c.Enabled && !c.CopyDisabled {

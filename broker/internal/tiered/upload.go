@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/broker/internal/tiered/format"
+	"github.com/weirstream/weir/broker/internal/tiered/remotelog"
 )
 
 const (
@@ -52,9 +53,13 @@ func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
 	var uploaded []format.Entry
 	for i, bytes := 0, int64(0); i < min(len(due), roundSegments) && bytes < roundBytes && err == nil; i++ {
 		var s format.Entry
-		if s, err = t.uploadSegment(ctx, from, due[i]); err == nil && s.Parts > 0 {
-			uploaded, from, bytes = append(uploaded, s), s.End, bytes+s.Bytes
+		if s, err = t.uploadSegment(ctx, from, due[i]); err != nil {
+			break
 		}
+		if s.Parts > 0 {
+			uploaded, bytes = append(uploaded, s), bytes+s.Bytes
+		}
+		from, err = t.nextOffset(s.End, due[i])
 	}
 	if errors.Is(err, commitlog.ErrOffsetOutOfRange) && from < t.p.RemoteLog().Start { // DeleteRecords has overtaken it
 		t.hasOrphans.Store(true)
@@ -64,6 +69,19 @@ func (t *task) upload(ctx context.Context, c partition.RemoteConfig) error {
 		err = errors.Join(err, t.record(ctx, uploaded, epochs))
 	}
 	return err
+}
+
+// nextOffset returns where uploads continue after a local segment whose batches end at the offset end. If the following segment is
+// missing and no replica can have it, they leave a gap, which readers get an error for.
+func (t *task) nextOffset(end int64, local commitlog.SegmentInfo) (int64, error) {
+	switch {
+	case !local.PrecedesHole(end):
+		return end, nil
+	case t.p.OnlyReplica():
+		return local.End, nil
+	}
+	return end, fmt.Errorf("the local log lacks the offsets %d to %d; start the other replicas to repair it, or delete the records before offset %d",
+		end, local.End-1, local.End)
 }
 
 // checkUpload returns an error if an upload would be wasted, or would go to the wrong store.
@@ -77,7 +95,11 @@ func (t *task) checkUpload(ctx context.Context, from int64) error {
 	}
 	remote := t.p.RemoteLog()
 	if !remote.Empty() {
-		return remote.CheckManifest(ctx)
+		err := remote.CheckManifest(ctx)
+		if remotelog.IsUnreadable(err) {
+			t.p.TrustRemoteLog(t.epoch, false)
+		}
+		return err
 	}
 	if err := t.m.checkPresent(ctx); err != nil || remote.Seq > 0 {
 		return err
@@ -89,15 +111,16 @@ func (t *task) checkUpload(ctx context.Context, from int64) error {
 func (t *task) record(ctx context.Context, uploaded []format.Entry, epochs []metadata.EpochStart) error {
 	for {
 		remote := t.p.RemoteLog()
-		for ; len(uploaded) > 0 && uploaded[0].End <= remote.End; uploaded = uploaded[1:] {
+		d, err := t.newDraft(ctx, remote)
+		if err != nil {
+			return err
+		}
+		d.head = d.head.WithStart(d.startSeen)
+		for ; len(uploaded) > 0 && uploaded[0].End <= d.head.End; uploaded = uploaded[1:] {
 			t.hasOrphans.Store(true)
 		}
 		if len(uploaded) == 0 {
 			return nil
-		}
-		d, err := t.newDraft(ctx, remote)
-		if err != nil {
-			return err
 		}
 		d.segments, d.head.End = append(d.segments, uploaded...), uploaded[len(uploaded)-1].End
 		d.head.AddEpochs(epochs)

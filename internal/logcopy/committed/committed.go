@@ -102,8 +102,8 @@ func (r *Reader) fetchOnce(ctx context.Context, at, to int64, committed bool, ma
 	switch {
 	case result == nil:
 		return nil, kerr.OffsetNotAvailable
-	case result.ErrorCode == kerr.OffsetNotAvailable.Code:
-		return nil, cmp.Or[error](kafka.ConfirmGap(ctx, fetcher.Broker, r.Log.Topic, r.Log.Index, at), kerr.OffsetNotAvailable)
+	case result.ErrorCode == kerr.ReplicaNotAvailable.Code:
+		return nil, cmp.Or[error](kafka.ConfirmGap(ctx, fetcher.Broker, r.Log.Topic, r.Log.Index, at), kerr.ReplicaNotAvailable)
 	case result.ErrorCode != 0:
 		return nil, kafka.FetchError(result.ErrorCode)
 	case len(result.RecordBatches) == 0 && (result.HighWatermark < to || committed && result.LastStableOffset < to):

@@ -4,6 +4,7 @@ package format
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -126,8 +127,12 @@ const (
 	StrayKind    = "stray"
 )
 
-// StrayName returns the name of the stray for a manifest.
-func StrayName(manifest string) string { return strings.TrimSuffix(manifest, ManifestKind) + StrayKind }
+// StrayName returns the name of the stray for a manifest. Its ID differs, but follows from the manifest's, so there is only one.
+func StrayName(manifest string) string {
+	n, _ := ParseName(manifest)
+	sum := sha256.Sum256([]byte(manifest))
+	return fmt.Sprintf("%020d-%x.%s", n.Number, sum[:IDBytes], StrayKind)
+}
 
 // ManifestName returns the name of a manifest whose head has the given Seq.
 func ManifestName(seq int64, id string) string {

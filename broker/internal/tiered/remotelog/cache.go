@@ -14,6 +14,8 @@ const (
 	// protectFor is how long an entry that has not been read to its end is safe from eviction. Without that, readers of many
 	// partitions would evict each other's downloads before any was used.
 	protectFor = 2 * time.Second
+	// maxProtection ends that even while the entry is in use, so that the readers of other partitions get their turn.
+	maxProtection = 15 * time.Second
 	// roomRetry is how soon a reader tries again when the cache had nothing to evict.
 	roomRetry = 20 * time.Millisecond
 	// failureRetry is how long readers get the error of a download before it is repeated.
@@ -34,7 +36,6 @@ type cache struct {
 
 	mu      sync.Mutex
 	used    int64
-	counts  [leafDepth + 1]int // of the entries that use memory
 	entries map[key]*entry
 	loaded  list.List // of *entry, least recently used first
 	queue   []download
@@ -52,13 +53,13 @@ type key struct {
 type entry struct {
 	cache *cache
 	key   key
-	depth depth
 	value any
 
 	size      int64
 	pending   *PendingError // nil once the download has ended
 	err       error
 	touched   time.Time
+	loadedAt  time.Time
 	element   *list.Element
 	refs      int
 	readAhead bool // it was downloaded before anybody needed it
@@ -76,22 +77,11 @@ const (
 	maintain         // a copier needs it. There are few, and readers must not hold up uploads, so it always gets room
 )
 
-// depth is the place of an object in the chain from a head to its records. The deeper one is, the more of the cache it may fill.
-// Otherwise the manifests of many partitions could leave no room for any of their indexes.
-type depth int
-
-const (
-	manifestDepth depth = iota
-	pageDepth
-	leafDepth // an index, or a block in its own cache
-)
-
 // request describes a value to look up.
 type request struct {
 	key      key
 	size     int64 // may be an estimate
 	access   access
-	depth    depth
 	waiter   Waiter
 	download func(ctx context.Context) (value any, size int64, err error)
 }
@@ -124,19 +114,17 @@ func (c *cache) get(r request) (*entry, error) {
 
 // add starts a download, unless there is no room for it. Read-ahead leaves a quarter of the cache to readers that are waiting.
 func (c *cache) add(r request, now time.Time) *entry {
-	size, quarters := r.size+entryOverhead, 4-int64(leafDepth-r.depth)
+	size, limit := r.size+entryOverhead, c.limit
 	if r.access == readAhead {
-		quarters--
+		limit -= limit / 4
 	}
-	limit := c.limit / 4 * quarters
 	c.evict(limit-size, now)
-	mayExceed := r.access == maintain || r.access != readAhead && c.counts[r.depth] == 0 // or a large value could never be read
+	mayExceed := r.access == maintain || r.access != readAhead && c.used == 0 // or a large value could never be read
 	if c.used+size > limit && !mayExceed {
 		return nil
 	}
-	e := &entry{cache: c, key: r.key, depth: r.depth, size: size, pending: newPending(), readAhead: r.access == readAhead}
+	e := &entry{cache: c, key: r.key, size: size, pending: newPending(), readAhead: r.access == readAhead}
 	c.entries[r.key], c.used = e, c.used+size
-	c.counts[r.depth]++
 	c.queue = append(c.queue, download{e, r.download})
 	c.startDownloads()
 	return e
@@ -164,17 +152,12 @@ func (c *cache) evict(limit int64, now time.Time) {
 	for element := c.loaded.Front(); element != nil && c.used > limit; {
 		e := element.Value.(*entry) //nolint:errcheck,forcetypeassert // the only type stored
 		element = element.Next()
-		if e.refs == 0 && (e.consumed || now.Sub(e.touched) >= protectFor) {
+		if e.refs == 0 && (e.consumed || now.Sub(e.touched) >= protectFor || now.Sub(e.loadedAt) >= maxProtection) {
 			c.loaded.Remove(e.element)
 			delete(c.entries, e.key)
-			c.release(e)
+			c.used -= e.size
 		}
 	}
-}
-
-func (c *cache) release(e *entry) {
-	c.used -= e.size
-	c.counts[e.depth]--
 }
 
 // finish stores the result of a download, and returns who waits for it.
@@ -182,7 +165,8 @@ func (c *cache) finish(e *entry, value any, size int64, err error) (waiting *Pen
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	waiting, e.pending = e.pending, nil
-	e.value, e.err, e.touched = value, err, c.clock.Now()
+	e.value, e.err, e.loadedAt = value, err, c.clock.Now()
+	e.touched = e.loadedAt
 	c.running--
 	c.startDownloads()
 	switch {
@@ -190,10 +174,10 @@ func (c *cache) finish(e *entry, value any, size int64, err error) (waiting *Pen
 		c.used += size + entryOverhead - e.size
 		e.size, e.element = size+entryOverhead, c.loaded.PushBack(e)
 	case e.needed:
-		c.release(e)
+		c.used -= e.size
 		c.clock.AfterFunc(failureExpiry, func() { c.forget(e) })
 	default:
-		c.release(e)
+		c.used -= e.size
 		delete(c.entries, e.key)
 	}
 	return waiting

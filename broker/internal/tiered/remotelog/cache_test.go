@@ -36,7 +36,7 @@ func onCache(t *testing.T, test func(c *testCache)) {
 
 // lookUp returns the entry of a value once its download, if any, has ended.
 func (c *testCache) lookUp(n int, a access) (*entry, error) {
-	r := request{key: key{position: int64(n)}, size: valueBytes, access: a, depth: leafDepth, waiter: noWaiter{}, download: func(context.Context) (any, int64, error) {
+	r := request{key: key{position: int64(n)}, size: valueBytes, access: a, waiter: noWaiter{}, download: func(context.Context) (any, int64, error) {
 		c.downloads[n]++
 		return n, valueBytes, c.fail
 	}}

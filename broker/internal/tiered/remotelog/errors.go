@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // ErrStore wraps the error of a store that fails or cannot be reached. Clients retry it.
@@ -35,6 +37,20 @@ func (e *UnreadableError) Error() string {
 
 // Unwrap returns the error that clients receive.
 func (*UnreadableError) Unwrap() error { return kerr.CorruptMessage }
+
+// Before limits an *UnreadableError to the offsets before the local start, so that it advises deleting no others.
+func Before(err error, localStart int64) error {
+	if e, ok := errors.AsType[*UnreadableError](err); ok && e.To > localStart {
+		return &UnreadableError{Object: e.Object, From: min(e.From, localStart-1), To: localStart, Err: e.Err}
+	}
+	return err
+}
+
+// IsMissing reports whether err is an *UnreadableError about an object that does not exist.
+func IsMissing(err error) bool {
+	e, ok := errors.AsType[*UnreadableError](err)
+	return ok && errors.Is(e.Err, objectstore.ErrNotFound)
+}
 
 // IsUnreadable reports whether err is an *UnreadableError.
 func IsUnreadable(err error) bool {

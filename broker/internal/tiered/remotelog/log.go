@@ -22,10 +22,10 @@ type Log struct {
 
 // object returns the entry of a manifest, a page or an index with the records of a span. It holds no reference. prepare makes
 // the cached value from the decoded one.
-func object[T, V any](l *Log, name string, d depth, span metadata.Span, a access, prepare func(*T) V) (value V, _ *entry, _ error) {
+func object[T, V any](l *Log, c *cache, name string, span metadata.Span, a access, prepare func(*T) V) (value V, _ *entry, _ error) {
 	r, k := l.Reader, key{dir: l.Dir, name: name}
-	estimate := min(16<<10, r.indexes.limit/64)
-	e, err := r.indexes.get(request{key: k, size: estimate, access: a, depth: d, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
+	estimate := min(16<<10, c.limit/64)
+	e, err := c.get(request{key: k, size: estimate, access: a, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
 		decoded, size := new(T), 0
 		err := r.download(ctx, k, span.Base, span.End, func(ctx context.Context, name string) error {
 			data, err := r.o.Store.Get(ctx, name)
@@ -51,12 +51,12 @@ func (l *Log) manifest(a access) (*format.Manifest, error) {
 	if l.Manifest == "" {
 		return &format.Manifest{}, nil
 	}
-	m, _, err := object(l, l.Manifest, manifestDepth, l.All, a, itself[format.Manifest])
+	m, _, err := object(l, &l.Reader.manifests, l.Manifest, l.All, a, itself[format.Manifest])
 	return m, err
 }
 
 func (l *Log) page(e format.Entry, a access) (*format.Page, error) {
-	p, _, err := object(l, e.PageName(), pageDepth, e.Span, a, itself[format.Page])
+	p, _, err := object(l, &l.Reader.pages, e.PageName(), e.Span, a, itself[format.Page])
 	return p, err
 }
 
@@ -96,7 +96,7 @@ type index struct {
 }
 
 func (l *Log) index(segment format.Entry, a access) (*index, *entry, error) {
-	return object(l, segment.IndexName(), leafDepth, segment.Span, a, func(stored *format.Index) *index {
+	return object(l, &l.Reader.indexes, segment.IndexName(), segment.Span, a, func(stored *format.Index) *index {
 		x := &index{blocks: stored.Blocks}
 		for _, t := range stored.Aborted {
 			x.aborted.Add(layout.AbortedTxn(t))
@@ -117,7 +117,7 @@ func (l *Log) block(segment format.Entry, x *index, n int, a access) (*entry, er
 		from = x.blocks[n-1].End
 	}
 	k := key{l.Dir, segment.PartName(b.Part), b.Position}
-	return r.blocks.get(request{key: k, size: int64(b.Bytes), access: a, depth: leafDepth, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
+	return r.blocks.get(request{key: k, size: int64(b.Bytes), access: a, waiter: l.Waiter, download: func(ctx context.Context) (any, int64, error) {
 		r.pacer.Wait(ctx, b.Bytes)
 		data := make([]byte, b.Bytes)
 		err := r.download(ctx, k, from, b.End, func(ctx context.Context, name string) error {

@@ -32,12 +32,12 @@ type Meter interface{ Mark(n int64) }
 
 // Reader downloads and caches the objects of all partitions of a broker. It is safe for concurrent use.
 type Reader struct {
-	o       Options
-	blocks  cache
-	indexes cache // with manifests and pages, so that a scan of records does not evict them
-	pacer   Pacer // for blocks
-	threads atomic.Int64
-	failure atomic.Pointer[failure]
+	o Options
+	// A read needs one object of each kind. With one cache, the manifests of many partitions could leave no room for any index.
+	manifests, pages, indexes, blocks cache
+	pacer                             Pacer // for blocks
+	threads                           atomic.Int64
+	failure                           atomic.Pointer[failure]
 
 	mu        sync.Mutex      // orders the start of downloads with Close
 	ctx       context.Context //nolint:containedctx // downloads outlive the reads that start them
@@ -50,8 +50,11 @@ func NewReader(o Options) *Reader {
 	r := &Reader{o: o, pacer: Pacer{Clock: o.Clock}}
 	r.threads.Store(1)
 	r.ctx, r.cancel = context.WithCancel(context.Background()) //nolint:forbidigo // Close ends it
-	r.initCache(&r.indexes, o.CacheBytes/8)
-	r.initCache(&r.blocks, o.CacheBytes-r.indexes.limit)
+	unit := o.CacheBytes / 32
+	r.initCache(&r.manifests, unit)
+	r.initCache(&r.pages, unit)
+	r.initCache(&r.indexes, 3*unit)
+	r.initCache(&r.blocks, 27*unit)
 	return r
 }
 
@@ -83,7 +86,9 @@ func (r *Reader) Close() {
 }
 
 // CachedBytes returns how much of the cache is in use.
-func (r *Reader) CachedBytes() int64 { return r.blocks.bytes() + r.indexes.bytes() }
+func (r *Reader) CachedBytes() int64 {
+	return r.manifests.bytes() + r.pages.bytes() + r.indexes.bytes() + r.blocks.bytes()
+}
 
 const (
 	downloadTimeout  = 30 * time.Second
@@ -130,7 +135,7 @@ type failure struct {
 
 // Failure returns the error of the last download if the store has failed it, and readers are probably still waiting.
 func (r *Reader) Failure() error {
-	if f := r.failure.Load(); f != nil && r.o.Clock.Now().Sub(f.at) < (downloadAttempts+1)*downloadTimeout {
+	if f := r.failure.Load(); f != nil && r.o.Clock.Now().Sub(f.at) < downloadTimeout {
 		return f.err
 	}
 	return nil
