@@ -324,8 +324,8 @@ func TestRecoveryReadsOnlyFromTheRecoveryPoint(t *testing.T) {
 	c := Config{IndexIntervalBytes: 4096}
 	l := openLog(t, d, "a", c, nil)
 	payload := strings.Repeat("x", 4000)
-	for range 500 {
-		mustAppend(t, l, batchOf(0, 1, payload))
+	for ts := range int64(500) {
+		mustAppend(t, l, batchOf(0, ts, payload))
 	}
 	if err := errors.Join(l.Sync(), d.Checkpoint()); err != nil {
 		t.Fatal(err)
