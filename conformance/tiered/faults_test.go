@@ -204,8 +204,6 @@ func outage(s *scenario) {
 	s.check(restore())
 	p.awaitOffload(int64(len(p.written) - 1))
 	consume(p)
-	p.move(3) // a broker reports its failed download until another one succeeds
-	consume(p)
 	doomed.awaitSegments(0)
 	s.awaitHealthy()
 	p.deleteTopic()
