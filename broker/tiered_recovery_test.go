@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/env"
 )
@@ -247,4 +248,30 @@ func TestHangingDirectoryStopsNeitherRetentionNorTheBroker(t *testing.T) {
 		s.wantStarts(0, 6, 6)
 		s.stops[0]()
 	})
+}
+
+func TestBrokerWithAnotherStoreSaysSoAndKeepsItsSegments(t *testing.T) {
+	for url, want := range map[string]string{"s3://other": "the same weir.remote.storage.url", "": "has no remote storage"} {
+		t.Run(url, func(t *testing.T) {
+			onTieredSite(t, 3, nil, func(t *testing.T, s tieredSite) {
+				s.place("t", 1)
+				s.write(1, 0, 3)
+				s.settle()
+				s.properties["weir.remote.storage.url"] = url
+				s.restart()
+				if s.settle(); !strings.Contains(fmt.Sprint(s.report()), want) {
+					t.Errorf("while it leads nothing: %v", s.report())
+				}
+				r := s.dial(0)
+				s.dial(1).create("new", 1, "remote.storage.enable", "true")
+				s.place("new", 0)
+				r.mustProduce("new", plain(valueAt(0)))
+				r.mustProduce("new", plain(valueAt(1)))
+				s.settle()
+				if got := call[*kmsg.ListOffsetsResponse](r, listOffsetsRequest("new", 11, -4)).Topics[0].Partitions[0]; got.Offset != 0 {
+					t.Errorf("the local log starts at %d", got.Offset)
+				}
+			})
+		})
+	}
 }

@@ -32,7 +32,13 @@ func newTestBucket() *testBucket {
 	return &testBucket{Dir: objectstore.Dir{FS: env.NewMemFS(), Path: "/bucket"}}
 }
 
-func (b *testBucket) open(objectstore.Location) (objectstore.Store, error) { return b, nil }
+// open returns the bucket, or for any other name than s3://bucket an empty one.
+func (b *testBucket) open(l objectstore.Location) (objectstore.Store, error) {
+	if l.URL != "s3://bucket" {
+		return newTestBucket(), nil
+	}
+	return b, nil
+}
 
 func (b *testBucket) before(ctx context.Context, op, name string) error {
 	if hook := b.hook.Load(); hook != nil {

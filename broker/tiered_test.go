@@ -75,6 +75,16 @@ func TestLocalRetentionUploadsTheActiveSegment(t *testing.T) {
 	})
 }
 
+// kafka#22873.
+func TestRecordFromTheFutureKeepsNoSegmentOnDisk(t *testing.T) {
+	onTieredSite(t, 1, map[string]string{"log.local.retention.bytes": "-2", "log.local.retention.ms": "5000"}, func(_ *testing.T, s tieredSite) {
+		s.dial(0).mustProduce("t", batchFrom(record.Options{}, rec{s.base + 3_000_000, nil, []byte(valueAt(0))}))
+		s.write(0, 1, 3)
+		time.Sleep(10 * time.Second)
+		s.wantStarts(0, 0, 3)
+	})
+}
+
 func TestCopyLagDelaysUploads(t *testing.T) {
 	onTieredSite(t, 1, map[string]string{"log.local.retention.bytes": "-2"}, func(t *testing.T, s tieredSite) {
 		s.set("remote.copy.lag.ms=20000", "remote.copy.lag.bytes=1500")
@@ -258,6 +268,13 @@ func TestLargeSegmentsAreReadLikeLocalOnes(t *testing.T) {
 				t.Fatalf("time %d: got %+v, want %+v", offset, got, want)
 			}
 			time.Sleep(3 * time.Second)
+		}
+		second, err := s.bucket.Get(t.Context(), s.objects(".1.log")[0])
+		s.check(errors.Join(err, s.bucket.Delete(t.Context(), s.objects(".0.log")[0])))
+		s.restart()
+		wantCode(t, "a lost part", s.dial(0).fetch("t", 0).ErrorCode, kerr.CorruptMessage)
+		if want := fmt.Sprint("before offset ", record.Batch(second).BaseOffset(), " "); !strings.Contains(fmt.Sprint(s.report()), want) {
+			t.Errorf("%v, want %q", s.report(), want)
 		}
 	})
 }

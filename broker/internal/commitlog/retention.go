@@ -186,6 +186,9 @@ func (l *Log) exceedsRetentionMs(s *segment.Segment, c *Config) (bool, error) {
 		return false, nil
 	}
 	newest, err := l.newest(s)
+	if c.Tiered && newest > l.dir.now() { // one record from the future must not keep all later segments on disk
+		newest, err = l.modified(s)
+	}
 	return err == nil && l.dir.now()-newest > c.RetentionMs, err
 }
 
@@ -197,6 +200,10 @@ func (l *Log) newest(s *segment.Segment) (int64, error) {
 	if newest, _ := s.Largest(); newest != record.NoTimestamp {
 		return newest, nil
 	}
+	return l.modified(s)
+}
+
+func (l *Log) modified(s *segment.Segment) (int64, error) {
 	info, err := l.dir.env.FS.Stat(s.Log.Name())
 	if err != nil {
 		return 0, fmt.Errorf("age of segment: %w", err)

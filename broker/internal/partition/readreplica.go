@@ -173,6 +173,9 @@ func (p *Partition) servesReads(epoch int32, now time.Time) bool {
 	if _, gap := p.log.Gap(); gap || !p.reads.link.Load().up(now) || p.hasLease != nil && !p.hasLease() {
 		return false
 	}
+	if p.Tiered() && p.remote.Load().End < p.log.StartOffset() { // it has learned the local start before the head, and lacks the log start
+		return false
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.checkFollowing(epoch) == nil && p.followerState.InISR && !p.stateLost.Load()

@@ -60,9 +60,10 @@ type Manager struct {
 	limits       atomic.Pointer[Limits]
 	pacer        remotelog.Pacer
 	wake         chan struct{}
-	deletion     chan struct{} // signals that a topic was deleted
-	lastDeletion atomic.Int64  // the version of the image that lacked it first
-	lateUploads  atomic.Int64  // runs that have ended after the deletion of their topic, and since the last sweep
+	deletion     chan struct{}         // signals that a topic was deleted
+	lastDeletion atomic.Int64          // the version of the image that lacked it first
+	lateUploads  atomic.Int64          // runs that have ended after the deletion of their topic, and since the last sweep
+	storeProblem atomic.Pointer[error] // the result of the last check of the store
 
 	mu      sync.Mutex
 	tasks   map[*partition.Partition]*task
@@ -81,6 +82,7 @@ func New(o Options) *Manager {
 		m.o.Store = noStore{}
 	}
 	m.limits.Store(&Limits{})
+	m.storeProblem.Store(new(error))
 	m.Reader = remotelog.NewReader(remotelog.Options{
 		Store: m.o.Store, Clock: o.Env.Clock, CacheBytes: o.CacheBytes, ConfirmMissing: m.confirmMissing,
 		Bytes: o.Meters.FetchBytes, Errors: o.Meters.FetchErrors,
@@ -144,6 +146,7 @@ func (m *Manager) Run(ctx context.Context, ready <-chan struct{}) error {
 		workers.Go(func() { m.runTopicSweeps(ctx) })
 	}
 	workers.Go(func() { m.runExpiry(ctx) })
+	workers.Go(func() { m.runStoreChecks(ctx) })
 	due, stop := env.Every(m.o.Env.Clock, m.o.Interval)
 	defer stop()
 	for {

@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,33 +30,40 @@ func (t *task) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	problem := remote.CheckManifest(ctx)
-	if problem != nil && !remotelog.IsUnreadable(problem) {
-		return problem
+	err = t.repair(ctx, remote, others, local)
+	if problem := *t.m.storeProblem.Load(); errors.Is(problem, errNotShared) { // only now: after a restore, the repairs end that
+		err = cmp.Or(err, problem)
 	}
-	seq := remote.Seq
+	t.p.TrustRemoteLog(t.epoch, err == nil)
+	return err
+}
+
+// repair makes the head agree with the store, which also has the other manifests.
+func (t *task) repair(ctx context.Context, remote *remotelog.Log, others []*remotelog.Log, local int64) error {
+	lost := remote.CheckManifest(ctx)
+	if lost != nil && !remotelog.IsUnreadable(lost) {
+		return lost
+	}
+	head := remote.RemoteLog
 	for _, other := range others {
 		if err := t.keepIfUnique(ctx, remote, other); err != nil {
 			return err
 		}
-		seq = max(seq, other.Seq) // so that the newest manifest always has the highest one
+		if other.Seq > remote.Seq {
+			head.Seq = other.Seq + 1 // so that the newest manifest always has the highest one
+		}
 	}
 	switch newest := newestAfter(remote, others); {
-	case newest != nil && (problem != nil || local > remote.End):
-		err = t.adopt(ctx, remote, newest, local)
-	case remote.Empty() && local > remote.End || problem != nil && local <= remote.Start: // the local log has everything
+	case newest != nil && (lost != nil || local > remote.End):
+		return t.adopt(ctx, remote, newest, local)
+	case remote.Empty() && local > remote.End || lost != nil && local <= remote.Start: // the local log has everything
 		t.hasOrphans.Store(true)
 		start := max(local, remote.Start)
-		err = t.commit(ctx, remote, metadata.RemoteLog{Seq: seq + 1, Start: start, End: start})
-	case problem != nil:
-		return remotelog.Before(problem, local)
-	case seq > remote.Seq:
-		head := remote.RemoteLog
-		head.Seq = seq + 1
-		err = t.commit(ctx, remote, head)
+		return t.commit(ctx, remote, metadata.RemoteLog{Seq: head.Seq, Start: start, End: start})
+	case lost == nil && head.Seq > remote.Seq:
+		return t.commit(ctx, remote, head)
 	}
-	t.p.TrustRemoteLog(t.epoch, err == nil)
-	return err
+	return remotelog.Before(lost, local)
 }
 
 // otherManifests returns the logs of the manifests in the store besides the head's, by ascending Seq. Usually there are none, or a

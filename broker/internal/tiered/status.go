@@ -90,7 +90,7 @@ type Status struct {
 	Problems    []string
 }
 
-// maxProblems keeps a report short when all partitions fail for one reason.
+// maxProblems keeps a report short when many objects are lost.
 const maxProblems = 10
 
 // Status returns the current state. It does no I/O.
@@ -107,11 +107,15 @@ func (m *Manager) Status() (s Status) {
 			failing = append(failing, t.describe(failure.Error()))
 		}
 	}
-	if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
-		failing = append(failing, err.Error())
+	if err := *m.storeProblem.Load(); err != nil {
+		failing = []string{err.Error()} // it is the cause of the others
+	} else if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
+		failing = []string{err.Error()}
+	}
+	if slices.Sort(failing); len(failing) > 1 {
+		failing = []string{fmt.Sprintf("%d partitions fail, such as %s", len(failing), failing[0])}
 	}
 	slices.Sort(s.Problems)
-	slices.Sort(failing)
 	if s.Problems = append(s.Problems, failing...); len(s.Problems) > maxProblems {
 		s.Problems = append(s.Problems[:maxProblems], fmt.Sprintf("%d more partitions have problems", len(s.Problems)-maxProblems))
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -48,31 +47,6 @@ func (m *Manager) tryPut(ctx context.Context, name string, data []byte) error {
 		return errors.New("the store returns another object than it was given")
 	}
 	return err
-}
-
-// checkPresent returns an error if the store has nothing of a cluster that has uploaded segments. Such a store is the wrong one, and
-// its lack of an object proves nothing.
-func (m *Manager) checkPresent(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	image := m.o.Cluster.Image() // first: a head is committed after its objects
-	if dirs, err := m.o.Store.Dirs(ctx, image.ClusterID()); err != nil || len(dirs) > 0 {
-		return err
-	}
-	for t := range image.TopicsFrom("") {
-		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Remote != nil && !p.Remote.Empty() }) {
-			return fmt.Errorf("%s has no objects of this cluster, although topic %s has uploaded some; check that it is the store of the "+
-				"other brokers, and that it is mounted; if its objects are gone for good, turn that topic's tiered storage off and on", m.o.Store, t.Name)
-		}
-	}
-	return nil
-}
-
-func (m *Manager) confirmMissing(ctx context.Context) error {
-	if err := m.o.Cluster.Sync(ctx); err != nil {
-		return fmt.Errorf("the metadata may be stale: %w", err)
-	}
-	return m.checkPresent(ctx)
 }
 
 // deleteObjects deletes objects by their names in a directory.

@@ -145,8 +145,8 @@ func (s *Status) checkRemoteStorage(b *Broker) {
 			"its disk fills up until they continue: check the store, the broker's log and remote.log.manager.copy.max.bytes.per.second")
 	}
 	for _, problem := range b.Remote.Problems {
-		s.warn(fmt.Sprintf("tiered storage fails on broker %d: %s", b.Node, problem),
-			"check the store, and the broker's weir.remote.storage.* keys and credentials; kafka-delete-records gives up records that are lost")
+		s.warn(fmt.Sprintf("tiered storage has a problem on broker %d: %s", b.Node, problem),
+			"unless that names another fix, check the store, and the broker's weir.remote.storage.* keys and credentials")
 	}
 }
 

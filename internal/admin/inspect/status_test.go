@@ -97,7 +97,7 @@ func TestTieredStorageFindingsDoNotFailTheCheck(t *testing.T) {
 		{nil, nil},
 		{&extension.RemoteReport{LagBytes: 1 << 40, LagMs: maxUploadLag.Milliseconds()}, nil},
 		{&extension.RemoteReport{LagBytes: 3 << 20, LagMs: 960_100}, []string{"the uploads of broker 1 to tiered storage are 16m0s behind, with 3 MiB waiting"}},
-		{&extension.RemoteReport{Problems: []string{"a-0: x", "b-1: y"}}, []string{"tiered storage fails on broker 1: a-0: x", "tiered storage fails on broker 1: b-1: y"}},
+		{&extension.RemoteReport{Problems: []string{"a-0: x", "b-1: y"}}, []string{"tiered storage has a problem on broker 1: a-0: x", "tiered storage has a problem on broker 1: b-1: y"}},
 	} {
 		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{}
 		extension.AttachDirReport(&dir, extension.DirReport{Remote: c.report})

@@ -29,10 +29,10 @@ type UnreadableError struct {
 // Error names the object, and says what to do.
 func (e *UnreadableError) Error() string {
 	if e.Object == "" {
-		return fmt.Sprintf("offsets %d to %d were lost before they were uploaded; delete the records before offset %d", e.From, e.To-1, e.To)
+		return fmt.Sprintf("offsets %d to %d were lost before they were uploaded; give up the records before offset %d with kafka-delete-records", e.From, e.To-1, e.To)
 	}
 	return fmt.Sprintf("cannot read offsets %d to %d from %s: %v; check that all brokers use the same store, and restore the object, "+
-		"or delete the records before offset %d", e.From, e.To-1, e.Object, e.Err, e.To)
+		"or give up the records before offset %d with kafka-delete-records", e.From, e.To-1, e.Object, e.Err, e.To)
 }
 
 // Unwrap returns the error that clients receive.

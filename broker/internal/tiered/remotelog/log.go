@@ -2,6 +2,7 @@ package remotelog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"sort"
@@ -110,6 +111,14 @@ func (x *index) blockFor(offset int64) int {
 	return sort.Search(len(x.blocks), func(i int) bool { return x.blocks[i].End > offset })
 }
 
+// partEnd returns the offset after the part that has a block.
+func (x *index) partEnd(n int) int64 {
+	for n+1 < len(x.blocks) && x.blocks[n+1].Part == x.blocks[n].Part {
+		n++
+	}
+	return x.blocks[n].End
+}
+
 // block returns the entry of a block, whose value is its bytes. The caller releases it.
 func (l *Log) block(segment format.Entry, x *index, n int, a access) (*entry, error) {
 	r, b, from := l.Reader, x.blocks[n], segment.Base
@@ -128,6 +137,9 @@ func (l *Log) block(segment format.Entry, x *index, n int, a access) (*entry, er
 			}
 			return err
 		})
+		if e, ok := errors.AsType[*UnreadableError](err); ok && !errors.Is(e.Err, format.ErrDamaged) {
+			e.To = x.partEnd(n) // the whole object is gone
+		}
 		if err != nil {
 			return nil, 0, err
 		}
