@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -308,5 +310,51 @@ func TestUploadThatOutlastsItsTopicIsDeleted(t *testing.T) {
 		s.dial(0).delete("t")
 		time.Sleep(time.Minute)
 		s.wantSegments(0)
+	})
+}
+
+// The store fails just after the first manifest. The user turns tiering off, deletes records, and turns it on.
+func TestUncommittedManifestRevivesNoDeletedRecords(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.bucket.fail()
+		s.write(0, 0, 6)
+		s.bucket.on(func(_ context.Context, op, name string) error {
+			if op == "put" && strings.HasSuffix(name, ".manifest") {
+				s.bucket.fail()
+			}
+			return nil
+		})
+		s.settle()
+		s.set("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+		s.dial(0).deleteRecords("t", 4, nil)
+		s.wantStarts(0, 4, 4)
+		s.set("remote.storage.enable=true")
+		s.settle()
+		s.bucket.heal()
+		s.settle()
+		s.settle()
+		s.wantStarts(0, 4, 5)
+	})
+}
+
+func TestOneLostManifestStopsNoOtherBroker(t *testing.T) {
+	onTieredSite(t, 3, nil, func(t *testing.T, s tieredSite) {
+		s.place("t", 1)
+		s.write(1, 0, 3)
+		s.settle()
+		s.check(s.bucket.Delete(t.Context(), s.objects(".manifest")...))
+		s.settle()
+		s.dial(1).create("new", 1, "remote.storage.enable", "true")
+		s.place("new", 0)
+		r := s.dial(0)
+		for i := range int64(4) {
+			r.mustProduce("new", plain(valueAt(i)))
+		}
+		for range 5 {
+			s.settle()
+		}
+		if got := call[*kmsg.ListOffsetsResponse](r, listOffsetsRequest("new", 11, -5)).Topics[0].Partitions[0]; got.Offset < 0 {
+			t.Errorf("nothing of the healthy topic is uploaded: %v", s.report())
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -33,7 +34,7 @@ func TestHistory(t *testing.T) {
 		t.Skip("-megabytes is not set")
 	}
 	const partitions, recordSize = 4, 1000
-	store, endpoint := startMinIO(t)
+	store, endpoint, storePID := startMinIO(t)
 	b := startBroker(t, testkit.Dir(t), "weir.remote.storage.url=s3://"+bucket, "weir.remote.storage.endpoint="+endpoint,
 		"remote.log.manager.fetch.max.bytes.per.second="+*rate)
 	b.create("tail", 1)
@@ -41,11 +42,25 @@ func TestHistory(t *testing.T) {
 	records := *megabytes * 1e6 / recordSize
 	b.fill(partitions, records, recordSize, 16384)
 	b.awaitOffload(0)
+	withCPU := func(name string, work func()) func() {
+		return func() {
+			pids := []int{os.Getpid(), b.PID(), storePID}
+			used := make([]time.Duration, len(pids))
+			for i, pid := range pids {
+				used[i] = -rig.CPUTime(t, pid)
+			}
+			work()
+			for i, pid := range pids {
+				used[i] += rig.CPUTime(t, pid)
+			}
+			t.Logf("%s: CPU time of the client, the broker and MinIO: %v", name, used)
+		}
+	}
 	var speeds, latencies []float64
 	for range *rounds {
 		_, idle := b.tailDuring(func() { <-time.After(5 * time.Second) })
-		download, beside := b.tailDuring(func() { downloadAll(t, store) })
-		read, busy := b.tailDuring(func() { b.consume(records) })
+		download, beside := b.tailDuring(withCPU("download", func() { downloadAll(t, store) }))
+		read, busy := b.tailDuring(withCPU("consumer", func() { b.consume(records) }))
 		t.Logf("download %.0f MB/s, consumer %.0f MB/s; p99 of the tail: %v idle, %v beside the download, %v beside the consumer",
 			float64(*megabytes)/download.Seconds(), float64(*megabytes)/read.Seconds(), idle, beside, busy)
 		speeds, latencies = append(speeds, download.Seconds()/read.Seconds()), append(latencies, busy.Seconds()/idle.Seconds())
@@ -54,14 +69,14 @@ func TestHistory(t *testing.T) {
 		median(speeds), median(latencies), b.peakMegabytes())
 }
 
-func startMinIO(t *testing.T) (_ *minio.Client, endpoint string) {
+func startMinIO(t *testing.T) (_ *minio.Client, endpoint string, pid int) {
 	t.Setenv("AWS_ACCESS_KEY_ID", user)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", password)
 	cmd, addr := rig.MinIOCommand(t, user, password, t.TempDir())
 	client, err := minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(user, password, ""), Region: region, MaxRetries: 1})
 	check(t, err)
 	sinks.Server(t, cmd, func() bool { return client.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}) == nil })
-	return client, "http://" + addr
+	return client, "http://" + addr, cmd.Process.Pid
 }
 
 // downloadAll reads the parts of all segments, four at a time, and discards them.

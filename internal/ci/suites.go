@@ -42,6 +42,7 @@ func brokerSuites() []suite {
 			{name: "from-weir", run: "^TestOracleFromWeir$", seeds: 50, perUnit: 25, alone: true},
 			{name: "from-kafka", run: "^TestOracleFromKafka$", fullOnly: true, alone: true},
 		}},
+		{dir: "tieredspeed", part: part{components: "broker", needs: "minio", fullOnly: true}},
 		{dir: "tiered", part: part{components: "broker"}, parts: []part{
 			{name: "kafka", run: "^TestKafka$", needs: "kafka kafka_tiered", fullOnly: true},
 			{name: "minio", run: "^TestMinIO$", needs: "minio", fullOnly: true},

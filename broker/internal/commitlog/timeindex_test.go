@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -27,6 +29,29 @@ func TestLargestTimestampSurvivesAShortTimeIndex(t *testing.T) {
 		rewrite(t, disk, firstSegment+segment.TimeSuffix, func(b []byte) []byte { return b[:12*kept] })
 		if got, _, err := openLog(t, openDir(t, disk, DirOptions{}), "a", c, nil).MaxTimestamp(); got.Offset != 2 || err != nil {
 			t.Errorf("with %d entries: %+v, %v", kept, got, err)
+		}
+	}
+}
+
+// One flipped bit far below the recovery point, and a crash. The second record is a minute ahead.
+func TestSearchForTheLargestTimestampTruncatesNothing(t *testing.T) {
+	for _, future := range []bool{false, true} {
+		fsys, c := env.NewMemFS(), Config{IndexIntervalBytes: 4096}
+		d := openDir(t, fsys, DirOptions{})
+		l := openLog(t, d, "a", c, nil)
+		for ts := range int64(500) {
+			if future && ts == 1 {
+				ts = 60_000
+			}
+			mustAppend(t, l, batchOf(0, ts, strings.Repeat("x", 4000)))
+		}
+		if err := errors.Join(l.Sync(), d.Checkpoint()); err != nil {
+			t.Fatal(err)
+		}
+		disk, _ := fsys.Crash(env.KeepAll, 0)
+		rewrite(t, disk, firstSegment+segment.LogSuffix, func(b []byte) []byte { b[l.Size()/500*10+2000] ^= 1; return b })
+		if end := openLog(t, openDir(t, disk, DirOptions{}), "a", c, nil).EndOffset(); end != 500 {
+			t.Errorf("future=%v: the log ends at %d, want 500", future, end)
 		}
 	}
 }

@@ -207,7 +207,7 @@ func (p *Partition) CheckDeletion(offset int64) (int64, error) {
 }
 
 // DeleteRecords advances the start of the local log to the result of CheckDeletion, and returns the new log start. An offset below
-// the start changes nothing. If the partition is Tiered, the caller must have moved the start of the remote log.
+// the start changes nothing. If the partition HasHead, the caller must have moved the start of the remote log.
 func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	if offset, err = p.CheckDeletion(offset); err != nil {
 		return -1, err

@@ -32,7 +32,11 @@ func (p *Partition) RemoteLog() *remotelog.Log { return p.remote.Load() }
 // Log returns the local log, for uploads. The caller must not change it.
 func (p *Partition) Log() *commitlog.Log { return p.log }
 
-// Tiered reports whether the log start offset is in the head of the remote log, and may be changed only there.
+// HasHead reports whether the partition is or was tiered. DeleteRecords must then go through the head, or an upload that began
+// earlier could bring the records back.
+func (p *Partition) HasHead() bool { return p.log.Tiered() || p.remote.Load().Seq > 0 }
+
+// Tiered reports whether retention of the whole log is applied through the head.
 func (p *Partition) Tiered() bool { return p.log.Tiered() || !p.remote.Load().Empty() }
 
 // SetRemoteLog applies the head from the metadata, which may be nil. Call it before Lead.

@@ -167,7 +167,7 @@ func (r *Replicas) applyRole(ctx context.Context, t *metadata.Topic, p replica) 
 
 // tier reports a change to a partition that is or was tiered.
 func (r *Replicas) tier(p replica) {
-	if p.Tiered() || p.RemoteLog().Seq > 0 {
+	if p.HasHead() {
 		r.o.Tiered.Changed(p.Partition)
 	}
 }

@@ -18,12 +18,11 @@ const pageSegments = 256
 
 // draft is the next version of a remote log.
 type draft struct {
-	old       *remotelog.Log
-	head      metadata.RemoteLog // publish fills in what follows from the segments
-	pages     []format.Entry
-	segments  []format.Entry
-	startSeen int64    // the log start offset when the draft was made
-	obsolete  []string // the objects to delete once it is committed
+	old      *remotelog.Log
+	head     metadata.RemoteLog // publish fills in what follows from the segments
+	pages    []format.Entry
+	segments []format.Entry
+	obsolete []string // the objects to delete once it is committed
 }
 
 func (t *task) newDraft(ctx context.Context, remote *remotelog.Log) (*draft, error) {
@@ -31,7 +30,7 @@ func (t *task) newDraft(ctx context.Context, remote *remotelog.Log) (*draft, err
 	if err != nil {
 		return nil, err
 	}
-	d := &draft{old: remote, startSeen: t.p.StartOffset(), head: remote.RemoteLog, pages: slices.Clone(m.Pages), segments: slices.Clone(m.Segments)}
+	d := &draft{old: remote, head: remote.RemoteLog, pages: slices.Clone(m.Pages), segments: slices.Clone(m.Segments)}
 	if remote.Manifest != "" {
 		d.obsolete = []string{remote.Manifest}
 	}
@@ -45,9 +44,6 @@ func (t *task) publish(ctx context.Context, d *draft) error {
 		if err := t.writeManifest(ctx, d); err != nil {
 			return err
 		}
-	}
-	if d.old.Empty() && t.p.StartOffset() > d.startSeen { // tiered storage was off for a moment, and records were deleted
-		return errChanged
 	}
 	if err := t.commit(ctx, d.old, d.head); err != nil {
 		return err

@@ -135,7 +135,7 @@ func describeForeign(err error) error {
 
 // adopt makes the segments of a newer manifest the remote log, up to the local start. From there on, the log may have other records.
 func (t *task) adopt(ctx context.Context, remote, newer *remotelog.Log, local int64) error {
-	d := &draft{old: remote, startSeen: t.p.StartOffset(), head: metadata.RemoteLog{Seq: newer.Seq, Start: local, End: local}}
+	d := &draft{old: remote, head: metadata.RemoteLog{Seq: newer.Seq, Start: local, End: local}}
 	start := max(remote.Start, newer.Start)
 	_, err := eachSegment(ctx, newer, func(s format.Entry) {
 		if s.End = min(s.End, local); max(s.Base, start) < s.End {

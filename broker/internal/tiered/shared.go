@@ -6,24 +6,23 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/tiered/format"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/objectstore"
 )
 
 // All brokers must have the same store. If each had a directory of its own, a topic with three replicas would silently keep one copy
-// of its history. So every broker looks for the manifests of the others, whether or not it leads a tiered partition.
+// of its history. So every broker looks for the uploads of the others, whether or not it leads a tiered partition.
 
 var errNotShared = errors.New("this broker's store lacks what the other brokers have uploaded")
 
 const (
-	// maxWitnesses is how many manifests one check looks for.
+	// maxWitnesses is how many partitions one check looks for.
 	maxWitnesses = 5
 	// firstCheckInterval applies while a cluster's first uploads are expected, so that a check comes before local retention.
 	firstCheckInterval = time.Second
@@ -70,7 +69,7 @@ func (m *Manager) setStoreProblem(ctx context.Context, err error) {
 	}
 }
 
-// witness is the manifest of a partition that another broker leads.
+// witness is a partition that another broker leads, with the manifest that its head names.
 type witness struct {
 	topic    metadata.ID
 	index    int32
@@ -100,25 +99,26 @@ func (m *Manager) witnesses(image *metadata.Image) (sample []witness, tiered boo
 	return sample, tiered
 }
 
-// checkShared returns an error that wraps errNotShared if most of the manifests are missing. Fewer are taken for lost objects, which
-// their leaders report.
+// checkShared returns an error that wraps errNotShared if most of the partitions have no objects at all. Anything less is taken
+// for lost objects, which their leaders report.
 func (m *Manager) checkShared(ctx context.Context, sample []witness) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	cluster := m.o.Cluster.Image().ClusterID()
-	nameOf := func(w witness) string { return path.Join(format.PartitionDir(cluster, w.topic, w.index), w.manifest) }
 	var missing []witness
 	for _, w := range sample {
-		if _, err := m.o.Store.ReadAt(ctx, nameOf(w), make([]byte, 1), 0); errors.Is(err, objectstore.ErrNotFound) {
+		partitions, err := m.o.Store.Dirs(ctx, format.TopicDir(cluster, w.topic))
+		if err != nil {
+			return fmt.Errorf("list %s/%s: %w", m.o.Store, cluster, err)
+		}
+		if !slices.Contains(partitions, strconv.Itoa(int(w.index))) {
 			missing = append(missing, w)
-		} else if err != nil {
-			return fmt.Errorf("read %s/%s: %w", m.o.Store, nameOf(w), err)
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	if m.o.Cluster.Sync(ctx) != nil { // they may have been replaced
+	if m.o.Cluster.Sync(ctx) != nil { // their remote logs may be empty by now
 		return *m.storeProblem.Load()
 	}
 	missing = slices.DeleteFunc(missing, func(w witness) bool {
@@ -128,8 +128,9 @@ func (m *Manager) checkShared(ctx context.Context, sample []witness) error {
 	if 2*len(missing) <= len(sample) {
 		return nil
 	}
-	return fmt.Errorf("%w, such as %s/%s, so it keeps all segments on disk; give all brokers the same weir.remote.storage.url, and copy the "+
-		"objects of their stores there", errNotShared, m.o.Store, nameOf(missing[0]))
+	return fmt.Errorf("%w, such as %s/%s, so it offloads none of the partitions that it leads; give all brokers the same "+
+		"weir.remote.storage.url, and copy the objects of their stores there",
+		errNotShared, m.o.Store, format.PartitionDir(cluster, missing[0].topic, missing[0].index))
 }
 
 // checkPresent returns an error if the store has nothing of a cluster that has uploaded segments. Such a store is the wrong one, and

@@ -115,7 +115,6 @@ func (t *task) record(ctx context.Context, uploaded []format.Entry, epochs []met
 		if err != nil {
 			return err
 		}
-		d.head = d.head.WithStart(d.startSeen)
 		for ; len(uploaded) > 0 && uploaded[0].End <= d.head.End; uploaded = uploaded[1:] {
 			t.hasOrphans.Store(true)
 		}

@@ -77,7 +77,7 @@ func (d *Deps) deleteOnLeader(ctx context.Context, all []*deletion) {
 		if one.upTo < 0 || one.upTo > one.from.HighWatermark() {
 			one.from.AwaitCommit(ctx, deadline)
 		}
-		if one.upTo, one.err = one.from.CheckDeletion(one.upTo); one.err == nil && one.from.Tiered() {
+		if one.upTo, one.err = one.from.CheckDeletion(one.upTo); one.err == nil && one.from.HasHead() {
 			one.err = d.Remote.DeleteRecords(ctx, one.from, one.upTo)
 		}
 		if one.err == nil {

@@ -166,7 +166,10 @@ func (s *State) truncateTail(f *segment.Segment, h env.File, before, end int64, 
 // and returns the end offset. With verify it also checks the checksums. At a damaged batch it sets the segment size to that
 // batch's position and returns an error that wraps one from package record.
 func Walk(s *segment.Segment, h io.ReaderAt, known *epochs.History, interval int, point int64, verify bool) (end int64, err error) {
-	pos, err := s.Resume(h, point, verify)
+	pos, err := s.Resume(h, point)
+	if err == nil && verify {
+		err = s.RecoverLargest(h, pos)
+	}
 	if err != nil {
 		return 0, err
 	}

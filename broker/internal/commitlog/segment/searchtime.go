@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"io"
+
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
@@ -110,4 +112,29 @@ func (v *View) MaxTimestamp(awaitAppend func()) (found TimeOffset, ok bool, err 
 		return found, false, err
 	}
 	return v.searchBatch(sc, p, func(r record.Record) bool { return r.Timestamp == newest })
+}
+
+// observeTime raises the largest timestamp to that of a batch.
+func (s *Segment) observeTime(b record.Batch) {
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
+	if ts := b.MaxTimestamp(); ts > s.maxTime && b.Count() > 0 { // an empty batch has no record to find
+		s.maxTime, s.maxTimeOffset = ts, b.LastOffset()
+	}
+}
+
+// RecoverLargest completes the largest timestamp from the headers between the last entry of the time index and a position. A crash
+// may have left fewer entries there than in the offset index. Damage ends the search, and is left to the readers of those batches.
+func (s *Segment) RecoverLargest(h io.ReaderAt, upTo int64) error {
+	_, last := s.Largest()
+	from, err := s.Floor(last)
+	if err != nil {
+		return err
+	}
+	sc := s.Headers(h)
+	defer sc.Close()
+	if _, _, err = s.Find(sc, from, upTo, func(b record.Batch) bool { s.observeTime(b); return false }); IsDamage(err) {
+		return nil
+	}
+	return err
 }

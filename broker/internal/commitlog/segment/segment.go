@@ -220,11 +220,7 @@ func (s *Segment) IndexBatch(b record.Batch, pos int64, interval int) {
 	if pos == 0 {
 		s.firstTime = b.MaxTimestamp()
 	}
-	s.timeMu.Lock()
-	if ts := b.MaxTimestamp(); ts > s.maxTime && b.Count() > 0 { // an empty batch has no record to find
-		s.maxTime, s.maxTimeOffset = ts, b.LastOffset()
-	}
-	s.timeMu.Unlock()
+	s.observeTime(b)
 	if s.bytesSinceIndex > interval && pos > 0 {
 		var entry [offsetWidth]byte
 		binary.BigEndian.PutUint32(entry[:], uint32(b.LastOffset()-s.Base))
@@ -387,15 +383,11 @@ func (s *Segment) TruncateIndexes(pos int64) error {
 }
 
 // Resume returns a position from which a scan finds all batches that end at or after offset. It truncates the indexes to that
-// position, so that the scan can complete them with IndexBatch. It returns 0 if the indexes cannot be trusted. After a crash, the time
-// index may have lost more entries than the offset index, so the position is not beyond its last one.
-func (s *Segment) Resume(h io.ReaderAt, offset int64, crashed bool) (pos int64, err error) {
+// position, so that the scan can complete them with IndexBatch. It returns 0 if the indexes cannot be trusted.
+func (s *Segment) Resume(h io.ReaderAt, offset int64) (pos int64, err error) {
 	valid, err := s.loadIndexes(true)
 	if err != nil {
 		return 0, err
-	}
-	if _, last := s.Largest(); crashed {
-		offset = min(offset, last+1)
 	}
 	if valid {
 		pos, err = s.Floor(offset - 1)
