@@ -146,3 +146,31 @@ func TestTransactionLeavesNoGapOnFullDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerConfirmsOnlyADurableDeletion(t *testing.T) {
+	fs := env.NewMemFS()
+	r := openFixture(t, fs, nil)
+	r.p.Follow(2, 5)
+	if err := errors.Join(r.p.AppendFromLeader(5, stamped(batch(3), 0, 5), 3, 0), r.log.Sync()); err != nil {
+		t.Fatal(err)
+	}
+	fs.OnOp(func(op env.Op) error {
+		if op.Kind == env.OpWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	for attempt := range 2 {
+		if err := r.p.DeleteAsFollower(5, 2); !errors.Is(err, commitlog.ErrNoSpace) {
+			t.Errorf("attempt %d: %v", attempt, err)
+		}
+	}
+	fs.OnOp(nil)
+	if err := r.p.DeleteAsFollower(5, 2); err != nil {
+		t.Fatal(err)
+	}
+	disk, _ := fs.Crash(env.KeepNothing, 0)
+	if got := openFixture(t, disk, nil).p.StartOffset(); got != 2 {
+		t.Errorf("after a power failure, the log starts at %d", got)
+	}
+}

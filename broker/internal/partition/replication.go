@@ -189,6 +189,15 @@ func (p *Partition) AppendFromLeader(epoch int32, batches []byte, high, start in
 	return p.log.SetStartOffset(start)
 }
 
+// DeleteAsFollower deletes the records before the log start of the leader of an epoch. That is durable when it returns nil, even if
+// an earlier attempt has moved the start and then failed to write it.
+func (p *Partition) DeleteAsFollower(epoch int32, start int64) error {
+	if err := p.AppendFromLeader(epoch, nil, start, start); err != nil { // only committed records are deleted
+		return err
+	}
+	return p.log.SetStartOffset(min(start, p.log.StartOffset()))
+}
+
 // DiskFull reports whether the disk of this replica is full.
 func (p *Partition) DiskFull() bool { return p.log.DiskFull() }
 

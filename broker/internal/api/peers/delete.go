@@ -21,7 +21,7 @@ func (rep *Replication) delete(_ context.Context, q peer.Delete) (peer.DeleteRes
 			// The fetcher resolves this, and the leader retries.
 			err = kerr.ReplicaNotAvailable
 		default:
-			err = p.AppendFromLeader(d.LeaderEpoch, nil, d.Start, d.Start) // only committed records are deleted
+			err = p.DeleteAsFollower(d.LeaderEpoch, d.Start)
 		}
 		a.Errs[i] = peer.NewRefusal(err)
 	})
