@@ -76,8 +76,11 @@ type witness struct {
 	manifest string
 }
 
-// witnesses returns a random sample of them, and whether any topic is tiered.
+// witnesses returns a random sample of them, and whether any topic is tiered. A node without replicas needs no store, and gets none.
 func (m *Manager) witnesses(image *metadata.Image) (sample []witness, tiered bool) {
+	if b, ok := image.Broker(m.o.NodeID); ok && b.Role == metadata.ControllerOnly {
+		return nil, false
+	}
 	seen := 0
 	for t := range image.TopicsFrom("") {
 		if !strings.EqualFold(strings.TrimSpace(t.Configs["remote.storage.enable"]), "true") {

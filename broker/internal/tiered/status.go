@@ -67,6 +67,9 @@ const reportAfter = 3
 func (t *task) recordResult(err error) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if err != nil && t.lag.segments > 0 { // also if a check of the store failed before the first byte was sent
+		t.m.o.Meters.CopyErrors.Mark(1)
+	}
 	switch t.failure, t.failures = err, t.failures+1; {
 	case err == nil:
 		if t.failures > reportAfter {

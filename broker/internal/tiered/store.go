@@ -28,7 +28,6 @@ func (m *Manager) put(ctx context.Context, name string, data []byte) (err error)
 			m.o.Meters.CopyBytes.Mark(int64(len(data)))
 			return nil
 		}
-		m.o.Meters.CopyErrors.Mark(1)
 		if attempt == putAttempts || errors.Is(err, context.DeadlineExceeded) || !env.Sleep(ctx, m.o.Env.Clock, time.Duration(attempt)*100*time.Millisecond) {
 			return fmt.Errorf("upload %s/%s: %w", m.o.Store, name, err)
 		}

@@ -97,7 +97,7 @@ func (t *task) clear(ctx context.Context) error {
 // commitTimeout limits the wait for the controller.
 const commitTimeout = 30 * time.Second
 
-// errChanged reports that DeleteRecords has replaced the head since it was read.
+// errChanged reports that the head has been replaced since it was read, as DeleteRecords does.
 var errChanged = kerr.InvalidUpdateVersion
 
 // commit replaces the head of old. When it returns nil, the partition has the new head.

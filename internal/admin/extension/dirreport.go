@@ -37,14 +37,14 @@ type DirReport struct {
 	LateTransactions []string `json:"late_transactions,omitempty"` // the partitions that it leads, and on which a transaction hangs
 	ClockSkewMs      int64    `json:"clock_skew_ms,omitempty"`     // how far its clock is ahead of the others, if that is beyond its limit
 
-	Remote *RemoteReport `json:"remote_storage,omitempty"` // nil if it leads no partition with tiered storage
+	Remote *RemoteReport `json:"remote_storage,omitempty"` // nil if it leads no tiered partition, and has no problem to report
 }
 
 // RemoteReport is the state of tiered storage for the partitions that a broker leads.
 type RemoteReport struct {
 	LagBytes int64    `json:"copy_lag_bytes"`     // closed segments that are due, and not uploaded yet
 	LagMs    int64    `json:"copy_lag_ms"`        // for how long the oldest of them has been due
-	Problems []string `json:"problems,omitempty"` // failing uploads, and missing or damaged objects, each with its partition
+	Problems []string `json:"problems,omitempty"` // a failed check of the store, failing uploads, and missing, damaged or stray objects
 }
 
 // Add lists an entry, or only counts it when the list is full.
