@@ -187,26 +187,6 @@ func (p *Partition) checkAppend(r AppendRequest) error {
 	return nil
 }
 
-// leaseExpired reports whether another broker may have become the leader. Batches sent to that broker are missing here.
-// Reporting that as a sequence gap would make producers reset their sequences and resend batches that are already stored.
-func (p *Partition) leaseExpired() bool {
-	return len(p.replicas.State().ISR) > 1 && !p.HasLease()
-}
-
-// HasLease reports whether this broker holds its lease.
-func (p *Partition) HasLease() bool { return p.hasLease == nil || p.hasLease() }
-
-// LeaseExpired reports whether another broker may have become the leader. A reader that finds no records must then
-// assume that the other broker may have more.
-func (p *Partition) LeaseExpired() bool {
-	if p.HasLease() {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.leaseExpired()
-}
-
 // checkProducers checks every batch against the producer state. Only internal appends have multiple batches.
 func (p *Partition) checkProducers(b record.Batch, r AppendRequest) (producer.Duplicate, bool, error) {
 	if !r.Internal {

@@ -141,10 +141,12 @@ type Partition struct {
 	lastExpiry     time.Time     // when ExpireProducers last ran
 	availableFor   time.Duration // the clock by which producers expire
 	lastCheckedHW  int64         // the high watermark at the last ProposeISR
+	resignedIn     int32         // the partition epoch of the last Resign
 	timer          env.Timer
 	timerAt        time.Time           // when timer fires; zero when it is not armed
 	closed         error               // why the partition was closed
 	failed         error               // the error after which written data may never become durable
+	resigning      atomic.Bool         // the outcome of Resign is unknown
 	anyAwaitsFetch atomic.Bool         // some follower has not fetched yet
 	stateLost      atomic.Bool         // the log was emptied, and the producer state with it; see NeedsCheckpoint
 	markersPurged  atomic.Bool         // the leader has removed markers beyond the end of this log
@@ -228,6 +230,9 @@ func (p *Partition) Lead(state metadata.Partition) {
 	if p.elected = nil; othersMayHaveLed && p.lacksUploaded(&state) {
 		p.followAndUnlock(-1, state.LeaderEpoch, new(state))
 		return
+	}
+	if state.PartitionEpoch > p.resignedIn {
+		p.resigning.Store(false)
 	}
 	now := p.env.Clock.Now()
 	if leads && state.LeaderEpoch == epoch {
@@ -332,7 +337,7 @@ func (p *Partition) ProposeISR(brokerEpochOf func(id int32) int64) (metadata.ISR
 		want.ISR = p.replicas.ProposeISR(now, brokerEpochOf)
 		state := p.replicas.State()
 		want.LeaderEpoch, want.PartitionEpoch = state.LeaderEpoch, state.PartitionEpoch
-		if want.NewLeaderEpoch = p.hasStrandedReaders(); want.NewLeaderEpoch && want.ISR == nil {
+		if want.NewLeaderEpoch = p.hasStrandedReaders(); (want.NewLeaderEpoch || p.resigning.Load()) && want.ISR == nil {
 			want.ISR = state.ISR
 		}
 		p.advanceHighWatermark()

@@ -75,6 +75,30 @@ func TestLeaderWithoutLeaseReportsNoSequenceGap(t *testing.T) {
 	}
 }
 
+// TestResigningLeaderResetsNoConsumer matters because a new leader may have served offsets beyond this log.
+func TestResigningLeaderResetsNoConsumer(t *testing.T) {
+	r := newFixture(t, func(o *partition.Options) { o.MaxLag = time.Hour })
+	state := withISR(5, 0, 1)
+	live := func(int32) int64 { return 1 }
+	check := func(when string, want error, proposes bool) {
+		t.Helper()
+		if _, err := r.p.Read(partition.ReadRequest{Offset: 2, MaxBytes: 100, CurrentEpoch: -1}); !errors.Is(err, want) {
+			t.Errorf("%s: a read beyond the end returns %v, want %v", when, err, want)
+		}
+		if change, ok := r.p.ProposeISR(live); ok != proposes || ok && len(change.ISR) != 2 {
+			t.Errorf("%s: it proposes %+v", when, change)
+		}
+	}
+	r.p.Lead(state)
+	check("before", kerr.OffsetOutOfRange, false)
+	r.p.Resign(state.PartitionEpoch)
+	r.p.Lead(state)
+	check("while the outcome is unknown", kerr.NotLeaderForPartition, true)
+	state.PartitionEpoch++
+	r.p.Lead(state)
+	check("after the request was lost", kerr.OffsetOutOfRange, false)
+}
+
 // TestRestartedLeaderDoesNotCommitItsTail checks that it starts at the checkpointed high watermark.
 func TestRestartedLeaderDoesNotCommitItsTail(t *testing.T) {
 	r := newFixture(t, nil)

@@ -57,10 +57,10 @@ func (r *Replicas) proposeISRChanges(ctx context.Context) {
 // isrChange returns the ISR change that this node proposes for a partition, if any.
 func (r *Replicas) isrChange(image *metadata.Image, t *metadata.Topic, p replica) []metadata.ISRChange {
 	if p.absent() || p.TakeDiskFull() {
-		return r.leaveISR(t, p.index)
+		return r.leaveISR(t, p)
 	}
 	if p.Damaged() {
-		if without := r.leaveISR(t, p.index); without != nil { // otherwise it is the last ISR member and lets others join
+		if without := r.leaveISR(t, p); without != nil { // otherwise it is the last ISR member and lets others join
 			return without
 		}
 	}
@@ -75,11 +75,14 @@ func (r *Replicas) isrChange(image *metadata.Image, t *metadata.Topic, p replica
 
 // leaveISR returns the change that removes this node, leader or not, from the ISR of a partition that failed to open,
 // is damaged or is out of disk space. It returns nil if this node is not in the ISR or is its last member.
-func (r *Replicas) leaveISR(t *metadata.Topic, index int32) []metadata.ISRChange {
-	p := t.Partitions[index]
+func (r *Replicas) leaveISR(t *metadata.Topic, own replica) []metadata.ISRChange {
+	p := t.Partitions[own.index]
 	others := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return id == r.o.NodeID })
 	if len(others) == len(p.ISR) || len(others) == 0 {
 		return nil
 	}
-	return []metadata.ISRChange{{Topic: t.ID, Partition: index, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: others}}
+	if p.Leader == r.o.NodeID && !own.absent() {
+		own.Resign(p.PartitionEpoch)
+	}
+	return []metadata.ISRChange{{Topic: t.ID, Partition: own.index, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: others}}
 }
