@@ -110,13 +110,13 @@ func (m *Manager) Status() (s Status) {
 			failing = append(failing, t.describe(failure.Error()))
 		}
 	}
-	if err := *m.storeProblem.Load(); err != nil {
-		failing = []string{err.Error()} // it is the cause of the others
-	} else if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
-		failing = []string{err.Error()}
-	}
 	if slices.Sort(failing); len(failing) > 1 {
 		failing = []string{fmt.Sprintf("%d partitions fail, such as %s", len(failing), failing[0])}
+	}
+	if err := *m.storeProblem.Load(); err != nil {
+		failing = slices.Insert(failing, 0, err.Error()) // first, because it is the cause of the others
+	} else if err := m.Reader.Failure(); err != nil && len(failing) == 0 {
+		failing = []string{err.Error()}
 	}
 	slices.Sort(s.Problems)
 	if s.Problems = append(s.Problems, failing...); len(s.Problems) > maxProblems {
