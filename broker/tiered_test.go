@@ -278,3 +278,25 @@ func TestLargeSegmentsAreReadLikeLocalOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowRoundSeesThatCopyingWasDisabled(t *testing.T) {
+	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
+		s.write(0, 0, 3)
+		s.settle()
+		resume := make(chan struct{})
+		s.bucket.on(func(ctx context.Context, _, _ string) error {
+			select {
+			case <-resume:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		})
+		s.restart() // its first round hangs in the survey
+		s.settle()
+		s.set("remote.log.copy.disable=true", "local.retention.bytes=-2")
+		s.write(0, 3, 8)
+		close(resume)
+		s.settle()
+		s.wantSegments(2)
+	})
+}

@@ -73,7 +73,8 @@ func (t *task) maintain(ctx context.Context) (err error) {
 		if err := t.survey(ctx); err != nil {
 			return err // a sweep might delete what the head lacks
 		}
-		if err = t.prune(ctx); c.Enabled && !c.CopyDisabled {
+		err = t.prune(ctx)
+		if c = t.p.RemoteConfig(); c.Enabled && !c.CopyDisabled { // read again, because the store may have taken minutes
 			err = errors.Join(err, t.upload(ctx, c)) // an old page that retention cannot read must not fill the disk
 		}
 	}
