@@ -58,7 +58,7 @@ func (t *task) run(ctx context.Context) error {
 	if t.epoch, leads = t.p.LeaderEpoch(); !leads {
 		return nil
 	}
-	if err := t.maintain(ctx); ctx.Err() == nil && t.p.Leads(t.epoch) { // otherwise a failure is no news
+	if err := t.maintain(ctx); ctx.Err() == nil && t.p.Leads(t.epoch) { // errors are expected during a shutdown or a leader change
 		return err
 	}
 	return nil
@@ -87,7 +87,7 @@ func (t *task) maintain(ctx context.Context) (err error) {
 	return err
 }
 
-// clear empties the remote log of a topic that is no longer tiered.
+// clear deletes the remote log of a topic that is no longer tiered.
 func (t *task) clear(ctx context.Context) error {
 	remote := t.p.RemoteLog()
 	start := max(remote.Start, t.p.Log().StartOffset())

@@ -112,7 +112,7 @@ func (c *cache) get(r request) (*entry, error) {
 	return e, nil
 }
 
-// add starts a download, unless there is no room for it. Read-ahead leaves a quarter of the cache to readers that are waiting.
+// add starts a download, unless the cache is full. Read-ahead leaves a quarter of the cache to readers that are waiting.
 func (c *cache) add(r request, now time.Time) *entry {
 	size, limit := r.size+entryOverhead, c.limit
 	if r.access == readAhead {
@@ -191,7 +191,7 @@ func (c *cache) forget(failed *entry) {
 	}
 }
 
-// awaitRoom returns a PendingError that ends soon. Room also appears as time passes, so there is no one event to wait for.
+// awaitRoom returns a PendingError that ends after a short delay. Cache space is also freed as time passes, so there is no single event to wait for.
 func (c *cache) awaitRoom(r request) error {
 	if c.room == nil {
 		room := newPending()
