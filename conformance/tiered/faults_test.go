@@ -1,13 +1,16 @@
 package tiered
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -49,6 +52,9 @@ func damagedObjects(s *scenario) {
 			p.move(3) // a broker that has nothing in its cache
 
 			p.expectUnreadable(4)
+			if suffix == ".log" && kind == "missing" { // once, because the command retries for seconds before it reports
+				p.expectConsumeToReport()
+			}
 			s.awaitStatus(path.Base(name))
 			p.produce(1)
 			p.expectFetched(9, 10)
@@ -106,6 +112,42 @@ func (p *partition) expectUnreadable(offset int64) {
 			failures++
 		}
 	}
+}
+
+// expectConsumeToReport expects weir consume to name the partition that it cannot read, whether or not it has an end offset.
+func (p *partition) expectConsumeToReport() {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	defer cancel()
+	var commands sync.WaitGroup
+	for _, flags := range []string{"", "--exit", "--group readers", "--from 4"} {
+		commands.Go(func() {
+			args := append([]string{"consume", p.topic, "-b", strings.Join(p.Addrs(), ",")}, strings.Fields(flags)...)
+			if line, err := firstNotice(ctx, args); !strings.Contains(line, p.topic+"-0: CORRUPT_MESSAGE") {
+				p.t.Errorf("weir consume %s reports %q (%v), want the partition and its error", flags, line, err)
+			}
+		})
+	}
+	commands.Wait()
+}
+
+// firstNotice runs weir until it has reported that it retries, and returns that line.
+func firstNotice(ctx context.Context, args []string) (string, error) {
+	cmd := exec.CommandContext(ctx, rig.Binary(), args...)
+	stderr, err := cmd.StderrPipe()
+	if err != nil {
+		return "", err
+	}
+	if err := cmd.Start(); err != nil {
+		return "", err
+	}
+	defer func() { _, _ = cmd.Process.Signal(os.Interrupt), cmd.Wait() }()
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		if strings.Contains(lines.Text(), "trying again") {
+			return lines.Text(), nil
+		}
+	}
+	return "", ctx.Err()
 }
 
 // expectFetched expects the leader to return a range of records.

@@ -236,7 +236,7 @@ func cancelOnClosedOutput(ctx context.Context, c *cli.CLI) (context.Context, con
 	return ctx, stop
 }
 
-// A consumer that has end offsets and receives nothing for a while checks whether any records remain. These timeouts
+// A consumer that receives nothing for a while checks whether any records remain. These timeouts
 // only decide when it checks.
 const (
 	minIdle = 100 * time.Millisecond
@@ -258,7 +258,7 @@ func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *
 		}
 		if len(records) == 0 {
 			idle = min(2*idle, maxIdle)
-			s.checkEnds(ctx, ranges)
+			s.checkEnds(ctx, ranges, idle)
 		} else {
 			idle = minIdle
 		}

@@ -32,6 +32,7 @@ type offsetRange struct {
 	next, end int64
 	seeking   bool // no record at or after the time of --from was seen yet
 	blocked   bool // an open transaction begins at end, and hides the offsets from there on
+	reported  bool // findUnreadable has returned an error for next
 }
 
 // ranges decides which records consume prints, and when it is done.
@@ -130,7 +131,7 @@ func (rs *ranges) setStarts(ctx context.Context) error {
 		return err
 	}
 	for tp, r := range rs.partitions {
-		r.next = max(offsets[tp], start.Offset)
+		r.next = max(r.next, offsets[tp], start.Offset)
 	}
 	return rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = offset })
 }
@@ -226,7 +227,7 @@ func (rs *ranges) advance(r *offsetRange, record *kgo.Record) bool {
 	if record.Offset < r.end && rs.pastEndTime(record) {
 		r.end, r.blocked = record.Offset, false
 	}
-	r.next = record.Offset + 1
+	r.next, r.reported = record.Offset+1, false
 	// ListOffsets by timestamp can also return the offset of a marker or an aborted record.
 	r.seeking = r.seeking && (record.Attrs.IsControl() || record.Timestamp.UnixMilli() < rs.flags.start.After.UnixMilli())
 	return record.Offset < r.end && !r.seeking
@@ -242,9 +243,6 @@ func (rs *ranges) endAtEndTime(ctx context.Context) {
 // skipEmptyTails finishes the partitions that have no records left for this consumer. The client does not report
 // aborted or compacted offsets, so it fetches from the broker directly. After an error the next call retries.
 func (rs *ranges) skipEmptyTails(ctx context.Context) error {
-	if !rs.bounded {
-		return nil
-	}
 	// Other members of the group read some of the partitions.
 	if err := rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = max(r.next, offset) }); err != nil {
 		return err
@@ -255,6 +253,30 @@ func (rs *ranges) skipEmptyTails(ctx context.Context) error {
 			return err // the command cannot exit yet, so the other partitions do not matter
 		}
 		r.next = max(r.next, r.end)
+	}
+	return nil
+}
+
+// findUnreadable fetches from the partitions that have records left although the consumer gets none. It returns the error of each
+// once, because the fetch retries for a while, during which the records of the other partitions wait.
+func (rs *ranges) findUnreadable(ctx context.Context) error {
+	if !rs.flags.needsOffsets() || rs.flags.group != "" { // only the consumer or its group knows the positions
+		if err := rs.setStarts(ctx); err != nil {
+			return err
+		}
+	}
+	ends, err := rs.list(ctx, rs.admin.ListCommittedOffsets)
+	if err != nil {
+		return err
+	}
+	for tp, r := range rs.partitions {
+		if r.reported || r.next >= min(r.end, ends[tp]) {
+			continue
+		}
+		if _, err := r.Fetch(ctx, r.next, ends[tp]); kafka.IsUnreadable(err) {
+			r.reported = true
+			return err
+		}
 	}
 	return nil
 }

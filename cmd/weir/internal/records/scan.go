@@ -69,10 +69,16 @@ func (s *scan) timeLeft() time.Duration {
 }
 
 // checkEnds runs after a poll without records. It reports a partition that its broker cannot read, which the client retries silently.
-func (s *scan) checkEnds(ctx context.Context, rs *ranges) {
+func (s *scan) checkEnds(ctx context.Context, rs *ranges, idle time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeLeft())
 	defer cancel()
-	if err := rs.skipEmptyTails(ctx); kafka.IsUnreadable(err) {
+	var err error
+	if rs.bounded {
+		err = rs.skipEmptyTails(ctx)
+	} else if idle == maxIdle { // short pauses are normal at the tail
+		err = rs.findUnreadable(ctx)
+	}
+	if kafka.IsUnreadable(err) {
 		s.c.Noticef("%v; trying again\n", err)
 	}
 }
