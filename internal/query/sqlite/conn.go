@@ -48,6 +48,7 @@ type Options struct {
 type Conn struct {
 	Options
 	tls     *libc.TLS
+	thread  int32 // a copy of tls.ID, which Close clears while other connections may still search the registry
 	db, vfs uintptr
 	owned   []uintptr // freed at the end
 	buffer  struct {  // for a value on its way to SQLite
@@ -136,7 +137,8 @@ func Open(o Options) (*Conn, error) {
 	if errAllocator != nil {
 		return nil, errAllocator
 	}
-	c := &Conn{Options: o, tls: libc.NewTLS(), schemas: []string{"main"}}
+	tls := libc.NewTLS()
+	c := &Conn{Options: o, tls: tls, thread: tls.ID, schemas: []string{"main"}}
 	sqliteConnections.add(c)
 	out := store(c, uintptr(0))
 	code := lib.Xsqlite3_open_v2(c.tls, c.cString(":memory:"), out, lib.SQLITE_OPEN_READWRITE|lib.SQLITE_OPEN_NOMUTEX, c.registerVFS())

@@ -47,7 +47,7 @@ func (r *registry) remove(c *Conn) {
 // find returns the connection of a C thread, or nil.
 func (r *registry) find(thread int32) *Conn {
 	for _, c := range r.all() {
-		if c.tls.ID == thread {
+		if c.thread == thread {
 			return c
 		}
 	}
