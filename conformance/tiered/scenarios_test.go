@@ -287,9 +287,10 @@ func copyLag(s *scenario) {
 	}
 	var all []*partition
 	for _, c := range cases {
-		p := s.create(enabled + c.configs)
+		p := s.create("")
 		p.produceAged(6, time.Hour)
 		p.produce(4)
+		p.set(enabled + c.configs) // only now, because local retention would roll an active segment that has only aged records
 		p.await(latestTiered, c.tiered)
 		all = append(all, p)
 	}
@@ -323,6 +324,9 @@ func largeSegments(s *scenario) {
 
 func shareGroup(s *scenario) {
 	p := s.create(offloaded)
+	// First, because a leader that has not yet learned of this would start the group at the end.
+	s.check(kerr.ErrorForCode(s.alterIncrementally(kmsg.ConfigResourceTypeGroupConfig, p.topic,
+		"share.auto.offset.reset=earliest share.isolation.level=read_committed")))
 	p.produce(2)
 	producer := s.newClient(kgo.TransactionalID(p.topic))
 	s.check(producer.BeginTransaction())
@@ -331,9 +335,6 @@ func shareGroup(s *scenario) {
 	p.await(latest, 4)
 	p.produce(7)
 	p.awaitOffload(10)
-	s.check(kerr.ErrorForCode(s.alterIncrementally(kmsg.ConfigResourceTypeGroupConfig, p.topic,
-		"share.auto.offset.reset=earliest share.isolation.level=read_committed")))
-	settle()
 	consumer := s.newClient(kgo.ConsumeTopics(p.topic), kgo.ShareGroup(p.topic))
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
 	defer cancel()
