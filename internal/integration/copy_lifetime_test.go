@@ -102,7 +102,8 @@ func TestARestoreAndAPromotionSayBeforehandWhatMayExpire(t *testing.T) {
 	var early []string
 	mirrored.mirrorFrom(source)
 	_, err = mirrored.promote(mirror.PromoteOptions{Progress: func(message string) {
-		if kafka.CheckPromoted(t.Context(), mirrored.cl, "old") != nil {
+		// A line of progress may name any partition.
+		if strings.HasPrefix(message, "warning: ") && kafka.CheckPromoted(t.Context(), mirrored.cl, "old") != nil {
 			early = append(early, message)
 		}
 	}})
