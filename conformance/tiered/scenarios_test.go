@@ -381,6 +381,7 @@ func restart(s *scenario) {
 }
 
 func emptiedBroker(s *scenario) {
+	s.deleteUnreplicatedTopics()
 	p := s.create(offloaded)
 	p.produce(7)
 	p.awaitOffload(6)
@@ -396,6 +397,19 @@ func emptiedBroker(s *scenario) {
 	p.awaitOffload(12)
 	p.observe("leader again")
 	consume(p)
+}
+
+// deleteUnreplicatedTopics deletes those of earlier scenarios. Kafka may leave them offline once their only replica is erased.
+func (s *scenario) deleteUnreplicatedTopics() {
+	s.t.Helper()
+	topics, err := s.adm.ListTopics(s.t.Context())
+	s.check(err)
+	for name, topic := range topics {
+		if topic.Partitions.NumReplicas() == 1 && !strings.HasPrefix(name, "__") {
+			_, err := s.adm.DeleteTopic(s.t.Context(), name)
+			s.check(err)
+		}
+	}
 }
 
 func (s *scenario) restart(n *rig.Node) {
