@@ -84,11 +84,23 @@ const differences = `
 const differencesByCountry = `select key from (select country as key, 1 as n from orders union all select key, -value from billing."by-country"
 	union all select key, -1 from unread."billing-countries-repartition") group by key having sum(n) <> 0`
 
+// sqlAtCut queries the app. If that has purged its repartition topic during the query, the command fails, and says to run it again.
+func (s *site) sqlAtCut(t *testing.T, script string) []string {
+	t.Helper()
+	args := []string{"sql", "-o", "json", "--cut", "--app", "billing"}
+	out, notices, err := s.weir(t.Context(), script, args...)
+	if err != nil && strings.Contains(notices, "-repartition-") && strings.Contains(notices, "run it again") {
+		out, _, err = s.weir(t.Context(), script, args...)
+	}
+	must(t, err)
+	return answers(t, out)
+}
+
 func TestRunningAppEqualsSQL(t *testing.T) {
 	s := startSite(t, true)
 	startBilling(t, s)
 	for i := range testkit.Size(10, 100) {
-		if got := s.sql(t, differences+";"+differencesByCountry, "--cut", "--app", "billing"); got[0] != "some:1 wrong:0" || got[1] != "" {
+		if got := s.sqlAtCut(t, differences+";"+differencesByCountry); got[0] != "some:1 wrong:0" || got[1] != "" {
 			t.Fatalf("query %d: %s", i, got)
 		}
 	}
