@@ -53,6 +53,13 @@ func causes() []cause {
 		{"one record reaches a node through two internal topics: Kafka's driver breaks timestamp ties in heap order, Weir's in send order", eachNode(func(s *scenario, n *node) bool {
 			return len(n.in) > 1 && s.races(n) && n.keepFirstInput()
 		})},
+		{"a record changes the table that it joins, behind a repartition: Weir joins the row as of its time, Kafka the one before", eachNode(func(s *scenario, n *node) bool {
+			return n.op == "jointable" && s.shareSource(n) && len(s.hops(n.in[1])) > 0 && n.keepFirstInput()
+		})},
+		{"a table whose changes are joined with a table has no cache in Weir, so it also forwards the deletion of an absent key", eachNode(func(s *scenario, n *node) bool {
+			joinsChanges := func(m *node) bool { return m.op == "jointable" && s.descendsFrom(m.in[0], n.name) }
+			return n.op == "table" && slices.ContainsFunc(s.nodes, joinsChanges) && n.replace("cache", "off")
+		})},
 		{"merging a stream with itself yields each record once in Kafka and twice in Weir", eachNode(func(s *scenario, n *node) bool {
 			return n.op == "merge" && n.in[0] == n.in[1] && s.separateInputs(n)
 		})},
