@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -151,13 +152,13 @@ func TestMigrationContinuesOnlyInTheOrderThatItBeganInOnBroker(t *testing.T) {
 	}
 	c.put(in, input.String())
 	must(t, c.run(version(12*time.Minute)))
-	calls := 0
+	calls, unmigratedEnd := 0, mustValue(kafka.Check(c.adm.ListEndOffsets(t.Context(), changelog)))[changelog][0].Offset
 	if err := c.run(version(12*time.Minute, doubling(1, func() {
-		if calls++; calls%200 == 0 { // a round trip, in which the rows so far reach the broker
-			_, _ = c.adm.ListEndOffsets(t.Context(), in)
-		}
-		if calls == n-1 {
-			panic("halfway")
+		// The migration has begun only once the changelog has a migrated row, so the failure waits for one.
+		for calls++; calls == n-1; {
+			if ends, _ := c.adm.ListEndOffsets(t.Context(), changelog); ends[changelog][0].Offset > unmigratedEnd || t.Context().Err() != nil {
+				panic("halfway")
+			}
 		}
 	}))); err == nil {
 		t.Fatal("the migration did not fail")
