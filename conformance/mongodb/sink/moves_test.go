@@ -326,6 +326,34 @@ func TestMovesThatCannotBeOrderedLeaveACondition(t *testing.T) {
 	}
 }
 
+// setPartitions stores the partition count of the topic, as a worker does before it assigns a partition.
+func (d *database) setPartitions(count int) {
+	d.state["topic t"] = fmt.Sprintf(`{"log":"cluster/topic","partitions":%d,"whole":true}`, count)
+}
+
+// Partitions were added while the sink did not read, and keys have also moved between the old ones. The tasks of those resume first.
+func TestBacklogIsOrderedBeforeAnAddedPartitionIsClaimed(t *testing.T) {
+	onBoth(t, func(t *testing.T, shared *database) {
+		for _, restarts := range []bool{true, false} {
+			d := use(t, shared.server, changeStream)
+			d.open().write(sent(-time.Hour, insert("1")))
+			k := d.openOn(1)
+			d.age()
+			if d.setPartitions(3); restarts {
+				k = d.openOn(1)
+			} else { // it has rejoined the group
+				k.Keeper.(interface{ Assigned([]plugin.Place) }).Assigned([]plugin.Place{k.place()})
+				k.check()
+			}
+			k.write(sent(-time.Second, set("n: 2")))
+			d.openOn(0).write(sent(-time.Minute, set("n: 1")))
+			d.openOn(2)
+			d.expect(`{_id: 1, n: 2}`)
+			d.expectMoveCodes()
+		}
+	})
+}
+
 func TestLogOfADocumentIsBounded(t *testing.T) {
 	t.Parallel()
 	d := use(t, replicaSet, changeStream)

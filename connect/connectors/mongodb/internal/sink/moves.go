@@ -2,8 +2,10 @@ package sink
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -108,27 +110,70 @@ func (o *offsets) movesOf(topic string) moves {
 	return o.topics[topic]
 }
 
-// markAdded starts the logs of the topics that have new partitions, and reports whether there are any. It precedes their claims, so that
-// a crash cannot hide them.
-func (o *offsets) markAdded(ctx context.Context, partitions []plugin.Place, stored map[plugin.Place]position) (found bool, err error) {
+// markAdded starts the logs of the topics of new partitions. It precedes the claims of those partitions, so that a crash cannot hide them.
+func (o *offsets) markAdded(ctx context.Context, added []plugin.Place) error {
+	until := bson.M{"$max": bson.M{"moves_until": time.Now().Add(moveTime).UnixMilli()}}
+	for _, p := range added {
+		if _, err := o.collection.UpdateMany(ctx, byTopic(o.connector, p.Topic), until); err != nil {
+			return o.explain(err)
+		}
+		if _, err := o.collection.UpdateOne(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"added": true}}, options.UpdateOne().SetUpsert(true)); err != nil {
+			return o.explain(err)
+		}
+	}
+	return nil
+}
+
+// findAdded returns the new partitions of each topic of which the task has gained a partition. It includes those of other tasks, unless they
+// are marked: such a task may start later, and until then this one would write its backlog without logs.
+func (o *offsets) findAdded(ctx context.Context, own []plugin.Place, stored map[plugin.Place]position) (added []plugin.Place, _ error) {
+	old, gained := oldTopics(stored), map[string]bool{}
+	for _, p := range own {
+		if !old[p.Topic] || o.inserts(p.Topic) || p.Topic == o.retryTopic {
+			continue
+		}
+		if stored[p].Session == nil {
+			added = append(added, p)
+		}
+		if o.known(p).gained || string(stored[p].Session) != string(o.session) {
+			gained[p.Topic] = true
+		}
+	}
+	for topic := range gained {
+		count, err := o.partitionCount(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		for i := range count {
+			if p := (plugin.Place{Topic: topic, Partition: i}); stored[p].Session == nil && !stored[p].Progress.Added && !slices.Contains(added, p) {
+				added = append(added, p)
+			}
+		}
+	}
+	return added, nil
+}
+
+// oldTopics returns the topics whose first tasks have had the time to claim all partitions.
+func oldTopics(stored map[plugin.Place]position) map[string]bool {
 	old := map[string]bool{}
 	for p, at := range stored {
 		old[p.Topic] = old[p.Topic] || at.Session != nil && time.Since(at.Since) > startTime
 	}
-	until := bson.M{"$max": bson.M{"moves_until": time.Now().Add(moveTime).UnixMilli()}}
-	for _, p := range partitions {
-		if stored[p].Session != nil || !old[p.Topic] || o.inserts(p.Topic) || p.Topic == o.retryTopic {
-			continue
-		}
-		if _, err := o.collection.UpdateMany(ctx, byTopic(o.connector, p.Topic), until); err != nil {
-			return false, o.explain(err)
-		}
-		if _, err := o.collection.UpdateOne(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"added": true}}, options.UpdateOne().SetUpsert(true)); err != nil {
-			return false, o.explain(err)
-		}
-		found = true
+	return old
+}
+
+// partitionCount returns how many partitions a topic has, or 0 if that is unknown. The worker stores the count in the connector's state
+// before it assigns a partition; see topicState in package task.
+func (o *offsets) partitionCount(ctx context.Context, topic string) (int32, error) {
+	if o.state == nil {
+		return 0, nil
 	}
-	return found, nil
+	var state struct {
+		Partitions int32 `json:"partitions"`
+	}
+	value, err := o.state.Get(ctx, "topic "+topic)
+	_ = json.Unmarshal([]byte(value), &state) // without a value, the count stays 0
+	return state.Partitions, err
 }
 
 // followMoves remembers the stored progress of the topics, and deletes the logs that are no longer needed.

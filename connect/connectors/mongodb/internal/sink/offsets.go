@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +43,7 @@ type position struct {
 	Progress  progress  `bson:",inline"`
 
 	marked bool // the connector's state says that the partition has had an offset
+	gained bool // it was assigned since the last call of Kept; the task may have owned it before
 	checks int  // the calls of Kept that have found the same Progress.Sent
 }
 
@@ -104,32 +106,56 @@ func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plug
 	if err != nil {
 		return nil, err
 	}
-	added, err := o.markAdded(ctx, partitions, stored)
+	added, err := o.findAdded(ctx, partitions, stored)
 	if err != nil {
 		return nil, err
 	}
+	// The old partitions come first, because their claims abort the transactions for which markAdded would wait.
 	next := map[plugin.Place]int64{}
-	for _, p := range partitions {
-		at := stored[p]
-		if string(at.Session) != string(o.session) {
-			if at, err = o.claim(ctx, p, at.Session); err != nil {
-				return nil, o.explain(err)
-			}
-		}
-		o.update(p, func(known *position) {
-			known.Next, known.Attempted, known.Completed, known.Session = at.Next, at.Attempted, at.Completed, at.Session
-		})
-		if at.Next != nil {
-			next[p] = *at.Next
-		}
+	old := slices.DeleteFunc(slices.Clone(partitions), func(p plugin.Place) bool { return slices.Contains(added, p) })
+	if err := o.claimAll(ctx, old, stored, next); err != nil {
+		return nil, err
 	}
-	if added {
+	if len(added) > 0 {
+		if err := o.markAdded(ctx, added); err != nil {
+			return nil, err
+		}
+		own := slices.DeleteFunc(added, func(p plugin.Place) bool { return !slices.Contains(partitions, p) })
+		if err := o.claimAll(ctx, own, stored, next); err != nil {
+			return nil, err
+		}
 		return next, o.readMoves(ctx)
 	}
 	if err := o.followMoves(ctx, stored); err != nil {
 		return nil, err
 	}
 	return next, o.passIdle(ctx, stored)
+}
+
+// Assigned implements sinkstate.AssignmentUser.
+func (o *offsets) Assigned(partitions []plugin.Place) {
+	for _, p := range partitions {
+		o.update(p, func(known *position) { known.gained = true })
+	}
+}
+
+// claimAll claims the partitions that do not have the task's session yet, and adds the offsets of all to next.
+func (o *offsets) claimAll(ctx context.Context, partitions []plugin.Place, stored map[plugin.Place]position, next map[plugin.Place]int64) (err error) {
+	for _, p := range partitions {
+		at := stored[p]
+		if string(at.Session) != string(o.session) {
+			if at, err = o.claim(ctx, p, at.Session); err != nil {
+				return o.explain(err)
+			}
+		}
+		o.update(p, func(known *position) {
+			known.Next, known.Attempted, known.Completed, known.Session, known.gained = at.Next, at.Attempted, at.Completed, at.Session, false
+		})
+		if at.Next != nil {
+			next[p] = *at.Next
+		}
+	}
+	return nil
 }
 
 // claim stores the task's session with a partition. The server keeps the transaction of a killed worker open for a minute, during
