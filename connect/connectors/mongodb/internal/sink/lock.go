@@ -35,7 +35,7 @@ func (b *batch) writeLocked(ctx context.Context) error {
 	if err := lock.acquire(ctx); err != nil {
 		return b.explain(err)
 	}
-	renewing, stop := context.WithCancel(ctx)
+	renewing, stop := context.WithCancel(mongo.NewSessionContext(ctx, nil)) // a session runs one command at a time
 	var renewer sync.WaitGroup
 	renewer.Go(func() { lock.renew(renewing) })
 	err := b.write(ctx)

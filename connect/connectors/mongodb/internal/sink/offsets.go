@@ -144,7 +144,7 @@ func (o *offsets) claimAll(ctx context.Context, partitions []plugin.Place, store
 	for _, p := range partitions {
 		at := stored[p]
 		if string(at.Session) != string(o.session) {
-			if at, err = o.claim(ctx, p, at.Session); err != nil {
+			if at, err = o.claim(ctx, p, at); err != nil {
 				return o.explain(err)
 			}
 		}
@@ -158,18 +158,24 @@ func (o *offsets) claimAll(ctx context.Context, partitions []plugin.Place, store
 	return nil
 }
 
-// claim stores the task's session with a partition. The server keeps the transaction of a killed worker open for a minute, during
-// which nobody can write its documents. Each transaction begins with the offsets, so a claim that has to wait has met one.
-func (o *offsets) claim(ctx context.Context, p plugin.Place, previous bson.Raw) (at position, err error) {
+// claim stores the task's session with a partition, and ends what the previous owner has left running on the server.
+//
+// The server keeps the transaction of a killed worker open for a minute, during which nobody can write its documents. Each transaction
+// begins with the offsets, so a claim that has to wait has met one. Without a transaction, the server goes on with the command of a
+// worker that has stopped, which would overwrite the later records.
+func (o *offsets) claim(ctx context.Context, p plugin.Place, previous position) (at position, err error) {
 	set := bson.M{"session": o.session}
-	if previous == nil {
+	interrupt := func() {
+		// A user may always end its own sessions. After a change of the user, the claim has to do without.
+		_ = o.collection.Database().Client().Database("admin").RunCommand(ctx, bson.M{"killSessions": bson.A{previous.Session}}).Err()
+	}
+	switch {
+	case previous.Session == nil:
 		set["since"] = time.Now()
-	} else {
-		stop := time.AfterFunc(claimTimeout, func() {
-			// If this fails, as for another user's session, the claim only takes longer.
-			_ = o.collection.Database().Client().Database("admin").RunCommand(ctx, bson.M{"killSessions": bson.A{previous}}).Err()
-		}).Stop
-		defer stop()
+	case previous.Attempted > previous.Completed: // a batch is unfinished
+		interrupt()
+	default:
+		defer time.AfterFunc(claimTimeout, interrupt).Stop()
 	}
 	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": set},
 		options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&at)

@@ -310,7 +310,8 @@ func (b *batch) fenced(ctx context.Context, spans []plugin.Span, complete bool, 
 	if err := b.advance(ctx, spans, b.stretches, true, false); err != nil {
 		return err
 	}
-	if err := write(ctx); err != nil || !complete {
+	// By the session, the partitions' next owner can interrupt a command.
+	if err := write(mongo.NewSessionContext(ctx, b.session)); err != nil || !complete {
 		return err
 	}
 	return b.advance(ctx, spans, b.stretches, false, true)
