@@ -45,20 +45,26 @@ func TestExpelledTask(t *testing.T) {
 
 // The server goes on with a command after its client has left. The test is not parallel, because it sets the failpoint.
 func TestCommandOfAStoppedTask(t *testing.T) {
-	d := use(t, standalone, ids+"ProvidedInValueStrategy")
-	stopped := d.open()
-	d.failOnce("update", fmt.Sprintf(`namespace: "%s.t", blockConnection: true, blockTimeMS: 5000`, d.Name()))
-	var writer sync.WaitGroup
-	writer.Go(func() { _, _ = stopped.deliver(values(`{_id: 1, n: 1}`)...) }) // it fails, at the latest when it advances the offset
-	rig.Wait(t, "the command to hang", func() bool {
-		var current struct{ Inprog []bson.Raw }
-		command := parse(t, fmt.Sprintf(`{currentOp: 1, appName: %q, "command.update": "t"}`, d.Name()))
-		must(t, d.Client().Database("admin").RunCommand(t.Context(), command).Decode(&current))
-		return len(current.Inprog) > 0
-	})
-	d.open().write(values(`{_id: 1, n: 1}`, `{_id: 1, n: 2}`)...)
-	writer.Wait()
-	d.expect(`{_id: 1, n: 2}`)
+	for _, rewound := range []bool{false, true} {
+		d := use(t, standalone, ids+"ProvidedInValueStrategy")
+		stopped := d.open()
+		if rewound {
+			stopped.write(values(`{_id: 1, n: 1}`, `{_id: 1, n: 2}`)...)
+			stopped = d.rewind()
+		}
+		d.failOnce("update", fmt.Sprintf(`namespace: "%s.t", blockConnection: true, blockTimeMS: 5000`, d.Name()))
+		var writer sync.WaitGroup
+		writer.Go(func() { _, _ = stopped.deliver(values(`{_id: 1, n: 1}`)...) }) // it fails, at the latest when it advances the offset
+		rig.Wait(t, "the command to hang", func() bool {
+			var current struct{ Inprog []bson.Raw }
+			command := parse(t, fmt.Sprintf(`{currentOp: 1, appName: %q, "command.update": "t"}`, d.Name()))
+			must(t, d.Client().Database("admin").RunCommand(t.Context(), command).Decode(&current))
+			return len(current.Inprog) > 0
+		})
+		d.open().write(values(`{_id: 1, n: 1}`, `{_id: 1, n: 2}`)...)
+		writer.Wait()
+		d.expect(`{_id: 1, n: 2}`)
+	}
 }
 
 // TestTransactionOfAKilledWorker would take a minute if the task waited for the server to abort the transaction.

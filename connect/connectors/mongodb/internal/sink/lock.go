@@ -32,16 +32,18 @@ type logLock struct {
 // example because its process was paused. So that task reports that the order is unknown.
 func (b *batch) writeLocked(ctx context.Context) error {
 	lock := &logLock{collection: b.collection, id: bson.M{"locker": b.connector}, holder: b.offsets.session}
-	if err := lock.acquire(ctx); err != nil {
+	// The lock does without the task's session, which runs one command at a time, and which another task may interrupt.
+	locking := mongo.NewSessionContext(ctx, nil)
+	if err := lock.acquire(locking); err != nil {
 		return b.explain(err)
 	}
-	renewing, stop := context.WithCancel(mongo.NewSessionContext(ctx, nil)) // a session runs one command at a time
+	renewing, stop := context.WithCancel(locking)
 	var renewer sync.WaitGroup
 	renewer.Go(func() { lock.renew(renewing) })
 	err := b.write(ctx)
 	stop()
 	renewer.Wait()
-	if !lock.release(ctx) {
+	if !lock.release(locking) {
 		for i := range b.writes {
 			if w := &b.writes[i]; w.logged {
 				b.raiseUnordered(w.record.Origin.Topic)

@@ -39,6 +39,7 @@ type position struct {
 	Completed int64     `bson:"completed"`
 	Log       string    `bson:"log"`
 	Session   bson.Raw  `bson:"session"` // of the task that has claimed the partition last
+	Writer    bson.Raw  `bson:"writer"`  // the session of a batch that has begun and is not complete
 	Since     time.Time `bson:"since"`   // the first claim; zero if release a50876c4 has made that
 	Progress  progress  `bson:",inline"`
 
@@ -165,19 +166,19 @@ func (o *offsets) claimAll(ctx context.Context, partitions []plugin.Place, store
 // worker that has stopped, which would overwrite the later records.
 func (o *offsets) claim(ctx context.Context, p plugin.Place, previous position) (at position, err error) {
 	set := bson.M{"session": o.session}
-	interrupt := func() {
+	interrupt := func(session bson.Raw) {
 		// A user may always end its own sessions. After a change of the user, the claim has to do without.
-		_ = o.collection.Database().Client().Database("admin").RunCommand(ctx, bson.M{"killSessions": bson.A{previous.Session}}).Err()
+		_ = o.collection.Database().Client().Database("admin").RunCommand(ctx, bson.M{"killSessions": bson.A{session}}).Err()
 	}
-	switch {
-	case previous.Session == nil:
+	if previous.Writer != nil {
+		interrupt(previous.Writer)
+	}
+	if previous.Session == nil {
 		set["since"] = time.Now()
-	case previous.Attempted > previous.Completed: // a batch is unfinished
-		interrupt()
-	default:
-		defer time.AfterFunc(claimTimeout, interrupt).Stop()
+	} else {
+		defer time.AfterFunc(claimTimeout, func() { interrupt(previous.Session) }).Stop()
 	}
-	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": set},
+	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": set, "$unset": bson.M{"writer": ""}},
 		options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&at)
 	return at, err
 }
@@ -221,10 +222,12 @@ func (o *offsets) advance(ctx context.Context, spans []plugin.Span, stretches ma
 		if filter["next"] = span.From; o.known(span.Place).Next == nil {
 			filter["next"] = bson.M{"$in": bson.A{span.From, nil}}
 		}
-		if complete {
-			set["next"] = span.Next
-		}
 		update, greatest := bson.M{"$set": set, "$inc": bson.M{"writes": int64(1)}}, bson.M{}
+		if complete {
+			set["next"], update["$unset"] = span.Next, bson.M{"writer": ""}
+		} else {
+			set["writer"] = o.session
+		}
 		if span.Next < span.From { // the topic was re-created
 			set["attempted"], set["completed"] = span.Next, span.Next
 		} else if complete {
