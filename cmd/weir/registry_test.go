@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testkit"
@@ -90,8 +91,12 @@ func TestRegistryTakeOver(t *testing.T) {
 
 func TestRegistryWhileBrokerGoesDownAndReturns(t *testing.T) {
 	t.Parallel()
+	address, err := env.FreeAddr() // another connection could take an ephemeral port while the broker is down
+	if err != nil {
+		t.Fatal(err)
+	}
 	config := broker.Config{
-		Dir: testkit.MemDir(t), Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler),
+		Dir: testkit.MemDir(t), Listen: address, Logger: slog.New(slog.DiscardHandler),
 		Properties: map[string]string{"weir.durability": "pagecache", "transaction.state.log.num.partitions": "1"},
 	}
 	startBroker := func() (stop func()) {
@@ -114,7 +119,6 @@ func TestRegistryWhileBrokerGoesDownAndReturns(t *testing.T) {
 		case <-done:
 			t.FailNow()
 		}
-		config.Listen = node.ClientAddr()
 		return stop
 	}
 	stop := startBroker()
