@@ -31,7 +31,7 @@ type listID struct {
 
 func listIDOf(resp *kmsg.MetadataResponse, t *kmsg.MetadataResponseTopic) listID {
 	l, _ := kafka.LineageOf(resp, t) // an origin that cannot be read has nothing set aside
-	return listID{t.TopicID, l.Origin.SetAside != nil && !l.Origin.ReadOnly()}
+	return listID{t.TopicID, l.Origin.FailedOver()}
 }
 
 // outdated reports whether the table must be reopened because it has failed, or because its [listID] has changed. If

@@ -228,7 +228,7 @@ func (svc *Service) listTopics(ctx context.Context) (existing map[string]kadm.To
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.Topic != nil && t.ErrorCode == 0 {
 			l, _ := kafka.LineageOf(resp, t) // an origin that cannot be read has nothing set aside
-			existing[*t.Topic], failedOver[*t.Topic] = t.TopicID, l.Origin.SetAside != nil && !l.Origin.ReadOnly()
+			existing[*t.Topic], failedOver[*t.Topic] = t.TopicID, l.Origin.FailedOver()
 		}
 	}
 	return existing, failedOver, nil

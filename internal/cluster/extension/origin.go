@@ -78,6 +78,10 @@ func (o *Origin) ReadOnly() bool {
 	return o != nil && (o.State == Claimed || o.State == Mirrored || o.State == Sealed)
 }
 
+// FailedOver reports whether a failover has set records aside and promoted the topic. A reader of the mirrored topic may have seen
+// those records. o may be nil.
+func (o *Origin) FailedOver() bool { return o != nil && o.SetAside != nil && !o.ReadOnly() }
+
 // AcceptsWriter reports whether the named mirror may write to the topic. o may be nil.
 func (o *Origin) AcceptsWriter(mirror string) bool {
 	return o != nil && o.State == Mirrored && o.Mirror == mirror
