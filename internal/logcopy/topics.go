@@ -74,6 +74,7 @@ type NewTopic struct {
 	Partitions int
 	Replicas   int16 // 0 for the cluster's default
 	Origin     extension.Origin
+	Configs    map[string]string
 }
 
 // maxCreated is the number of partitions after which a request takes no further topic. Brokers accept 10,000.
@@ -87,6 +88,9 @@ func CreateTopics(ctx context.Context, cl *kgo.Client, topics []NewTopic) map[st
 		for ; len(topics) > 0 && (partitions == 0 || partitions+topics[0].Partitions <= maxCreated); topics = topics[1:] {
 			n, t := topics[0], kmsg.NewCreateTopicsRequestTopic()
 			t.Topic, t.NumPartitions, t.ReplicationFactor = n.Name, int32(n.Partitions), cmp.Or(n.Replicas, -1)
+			for key, value := range n.Configs {
+				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+			}
 			extension.Attach(&t.UnknownTags, n.Origin)
 			req.Topics, partitions = append(req.Topics, t), partitions+n.Partitions
 		}

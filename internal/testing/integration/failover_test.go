@@ -101,6 +101,25 @@ func TestAFailoverSetsLaterRecordsTopicsAndOffsetsAside(t *testing.T) {
 	}
 }
 
+func TestABackupHasTheRecordsThatAFailoverHasSetAside(t *testing.T) {
+	t.Parallel()
+	_, target, _ := pastItsPoint(t)
+	r, err := target.promote(mirror.PromoteOptions{Failover: true})
+	target.must(err)
+	_, store := memStore()
+	target.backUp(store)
+	restored, aside := newMirrorSite(t, map[string]string{"log.cleanup.policy": "compact", "log.retention.bytes": "1000000"}), asideOf(r, "t")
+	_, err = restored.restore(t.Context(), store, backup.RestoreOptions{Whole: true}, nil)
+	if restored.must(err); !slices.Contains(valueOf(restored.adm.ListTopics(t.Context())).Names(), aside) {
+		t.Fatal("the topic was not restored")
+	}
+	got := fmt.Sprintln(restored.read("t"), restored.read(aside),
+		restored.config(aside, "cleanup.policy"), restored.config(aside, "retention.ms"), restored.config(aside, "retention.bytes"))
+	if got != "[0:a] [1:later] delete -1 -1\n" {
+		t.Error(got)
+	}
+}
+
 func TestAFailoverKeepsTheRestOfAPartlyDeletedBatchAside(t *testing.T) {
 	t.Parallel()
 	source, target, stop := pastItsPoint(t)

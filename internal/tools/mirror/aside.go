@@ -67,6 +67,8 @@ func (p *promoter) createAside(ctx context.Context, later map[string]laterRecord
 			missing = append(missing, logcopy.NewTopic{
 				Name: aside, Partitions: len(l.topic.Leaders), Replicas: min(l.topic.Replicas, int16(len(meta.Brokers))),
 				Origin: extension.Origin{State: extension.Mirrored, Mirror: extension.AsideMirror, Settled: []int64{0}}, // never compacted
+				// A backup restores it as an ordinary topic, which must keep the records too.
+				Configs: map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"},
 			})
 		}
 	}

@@ -85,9 +85,10 @@ func (m *Mirror) Selection() (Selection, error) {
 // SchemasTopic is the topic of the schema registry. Records refer to its ids, so every mirror selects it unless it is excluded.
 const SchemasTopic = "_schemas"
 
-// Topic reports whether a topic of the source is to be mirrored.
+// Topic reports whether a topic of the source is to be mirrored. One with records that were set aside is not: it is never promoted, so
+// it would hold up a cutover.
 func (s Selection) Topic(name string) bool {
-	return !DescribesCluster(name) && (name == SchemasTopic || s.topics(name)) && !s.excludeTopics(name)
+	return !DescribesCluster(name) && !strings.HasPrefix(name, AsidePrefix) && (name == SchemasTopic || s.topics(name)) && !s.excludeTopics(name)
 }
 
 // DescribesCluster reports whether a topic is about the cluster that it is in, and so is never copied to another.
@@ -97,7 +98,7 @@ func DescribesCluster(topic string) bool {
 		"__streams.reports", "__backup.status":
 		return true
 	}
-	return strings.HasPrefix(topic, AsidePrefix)
+	return false
 }
 
 // Group reports whether the offsets of a group follow.
