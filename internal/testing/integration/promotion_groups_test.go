@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -174,7 +175,7 @@ func TestAFailoverWaitsForAMemberThatJoinsJustBeforeItsCommit(t *testing.T) {
 	}
 }
 
-func TestAFailoverAsksIfThePointLacksTheOffsetsOfAGroup(t *testing.T) {
+func TestAFailoverStopsIfThePointLacksTheOffsetsOfAGroup(t *testing.T) {
 	t.Parallel()
 	for name, narrow := range map[string]func(*mirrorstate.Mirror){
 		"its topic was added": func(m *mirrorstate.Mirror) { m.ExcludeTopics = []string{"t"} },
@@ -197,12 +198,13 @@ func TestAFailoverAsksIfThePointLacksTheOffsetsOfAGroup(t *testing.T) {
 			target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeTopics, m.ExcludeGroups = nil, nil }))
 			awaitMirror(t, "the later offset", func() bool { return target.committed("g") == 1 })
 
-			_, err := target.promote(mirror.PromoteOptions{Failover: true})
-			wantMirrorError(t, err, "would skip the records whose results are set aside: g; nothing was promoted")
-			r, err := target.promote(mirror.PromoteOptions{Failover: true, Until: mirror.UntilPoint})
-			if target.must(err); !strings.Contains(fmt.Sprint(r.Warnings), "set aside: g; see weir group reset") {
-				t.Errorf("the warnings are %q", r.Warnings)
+			for _, until := range []mirror.Until{"", mirror.UntilPoint} {
+				_, err := target.promote(mirror.PromoteOptions{Failover: true, Until: until})
+				wantMirrorError(t, err, "would skip the records whose results are set aside: g; nothing was promoted")
 			}
+			target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeGroups = []string{"g"} }))
+			_, err := target.promote(mirror.PromoteOptions{Failover: true})
+			target.must(err)
 		})
 	}
 }
@@ -212,18 +214,119 @@ func TestTheDeletionOfAGroupIsFollowedAfterARehearsal(t *testing.T) {
 	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
 	source.create("t", 1)
 	source.produce("t", "a")
-	source.commit("g", "t", 1)
 	target.create("t", 1)
-	target.join("g", "t").Close()
+	target.create("other", 1)
+	for _, group := range []string{"g", "wider"} {
+		source.commit(group, "t", 1)
+		target.join(group, "t").Close()
+	}
+	target.commit("wider", "other", 0)
 	target.deleteTopic("t")
 	target.mirrorFrom(source)
 	_, stop := target.run()
-	awaitMirror(t, "the offset", func() bool { return target.committed("g") == 1 })
+	awaitMirror(t, "the offsets", func() bool { return target.committed("g") == 1 && target.offsetsOf("wider") == "[other:0 t:1]" })
 	stop()
-	_, err := kafka.Check(source.adm.DeleteGroups(t.Context(), "g"))
+	_, err := kafka.Check(source.adm.DeleteGroups(t.Context(), "g", "wider"))
 	source.must(err)
 	_, err = target.promote(mirror.PromoteOptions{})
-	if target.must(err); target.committed("g") != -1 {
+	target.must(err)
+	if got := target.offsetsOf("g") + target.offsetsOf("wider"); got != "[][other:0]" {
+		t.Error(got)
+	}
+}
+
+// offsetsOf describes the offsets of a group in topics with one partition.
+func (s *mirrorSite) offsetsOf(group string) string {
+	var all []string
+	fetched, _ := s.adm.FetchOffsets(s.t.Context(), group)
+	for _, o := range fetched.Sorted() {
+		all = append(all, fmt.Sprint(o.Topic, ":", o.At, o.Metadata))
+	}
+	return fmt.Sprint(all)
+}
+
+// awaitGroupsSynced waits until the runner has handled offsets that it has read from the source after the call.
+func (s *mirrorSite) awaitGroupsSynced() {
+	s.t.Helper()
+	since := time.Now()
+	for range 2 { // the first may have been read just before
+		awaitMirror(s.t, "a round of offsets", func() bool {
+			d, _ := mirror.Describe(s.t.Context(), s.Cluster, "m")
+			if !d.Status.GroupsSynced.After(since) {
+				return false
+			}
+			since = d.Status.GroupsSynced
+			return true
+		})
+	}
+}
+
+// The members of stale and none keep those from the source's offsets, and those of left did until the runner stopped. quiet has them.
+func TestAFailoverWithoutAPointGivesItsOffsetsToAGroupThatWasStartedEarly(t *testing.T) {
+	t.Parallel()
+	for name, until := range map[string]mirror.Until{"no point": "", "until the end": mirror.UntilEnd} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+			source.create("t", 1)
+			source.produce("t", "a", "b")
+			for _, group := range []string{"excluded", "left", "quiet", "stale"} {
+				source.commit(group, "t", 1)
+			}
+			target.mirrorFrom(source)
+			_, stop := target.run()
+			awaitMirror(t, "the offsets", func() bool { return target.groupsText() == "map[excluded:[0:1] left:[0:1] quiet:[0:1] stale:[0:1]]" })
+			members := map[string]*kgo.Client{}
+			for _, group := range []string{"excluded", "left", "none", "quiet", "stale"} {
+				members[group] = target.join(group, "t")
+			}
+			for _, group := range []string{"excluded", "left", "none", "stale"} {
+				source.must(source.adm.CommitAllOffsets(t.Context(), group, kadm.Offsets{"t": {0: {Topic: "t", At: 2, LeaderEpoch: -1, Metadata: "+m"}}}))
+			}
+			target.awaitGroupsSynced()
+			stop()
+			members["left"].LeaveGroup()
+			if until == "" {
+				store := valueOf(mirrorstate.Open(t.Context(), target.Cluster, false))
+				defer store.Close()
+				e, _ := store.Get("m")
+				target.must(store.Write(t.Context(), e.Mirror.PutPoint(nil)))
+			}
+
+			_, err := target.promote(mirror.PromoteOptions{Failover: true, Until: until, Timeout: time.Millisecond})
+			if wantMirrorError(t, err, "offsets: excluded, none, stale;"); target.tryProduce("t", "x") == nil {
+				t.Fatal("the topic was promoted")
+			}
+			target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeGroups = []string{"excluded"} }))
+			members["none"].LeaveGroup()
+			r, err := target.promote(mirror.PromoteOptions{Failover: true, Until: until, Progress: leaveWhenAwaited(members["stale"])})
+			target.must(err)
+			const want = "map[excluded:[0:1] left:[0:2] none:[0:2] quiet:[0:1] stale:[0:2]] [t:2+m] [quiet]"
+			if got := fmt.Sprint(target.groupsText(), " ", target.offsetsOf("none"), " ", r.LocalGroups); got != want {
+				t.Errorf("the offsets and the local groups are\n%s, want\n%s", got, want)
+			}
+		})
+	}
+}
+
+// The consumer has nothing to read, and so commits nothing. Without members there, the source lets its offsets expire.
+func TestAFailoverKeepsTheOffsetsOfAMovedGroupThatTheSourceHadLostBeforeThePoint(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+	source.create("t", 1)
+	source.produce("t", "a")
+	source.commit("g", "t", 1)
+	target.mirrorFrom(source)
+	target.run()
+	awaitMirror(t, "the offset", func() bool { return target.committed("g") == 1 })
+	target.join("g", "t").Close()
+	target.awaitGroupsSynced()
+	_, err := kafka.Check(source.adm.DeleteGroups(t.Context(), "g"))
+	source.must(err)
+	target.awaitGroupsSynced()
+	target.awaitPoint()
+	_, err = target.promote(mirror.PromoteOptions{Failover: true})
+	if target.must(err); target.committed("g") != 1 {
 		t.Errorf("the group is at %d", target.committed("g"))
 	}
 }

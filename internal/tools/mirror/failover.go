@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -37,13 +38,19 @@ func (p *promoter) checkPoint(ctx context.Context, topics []*logcopy.Topic) erro
 		return err
 	}
 	point := cmp.Or(p.entry.Failover(), p.entry.Point()) // other topics may have gone on since a failover of some was interrupted
-	switch {
-	case point == nil && p.Until == UntilPoint:
+	if point == nil && p.Until == UntilPoint {
 		return fmt.Errorf("the mirror has no point: %s; nothing was promoted; use --until end", p.whyNoPoint())
-	case point == nil || p.Until == UntilEnd:
-		return nil
 	}
-	return p.checkLosses(ctx, point, topics)
+	if point != nil && p.Until != UntilEnd {
+		if err := p.checkLosses(ctx, point, topics); err != nil {
+			return err
+		}
+	}
+	unlimited := ends{} // a runner has limited the withheld offsets, and asking for the ends may take time
+	for _, t := range topics {
+		unlimited[t.Name] = slices.Repeat([]int64{math.MaxInt64}, len(t.Leaders))
+	}
+	return p.awaitStored(ctx, p.withheldGroups(unlimited), unlimited.byPartition())
 }
 
 // checkLosses returns an error if a failover to a point gives up more than the operator has agreed to, or a group cannot go back to it.
@@ -55,40 +62,24 @@ func (p *promoter) checkLosses(ctx context.Context, point *mirrorstate.Point, to
 			at := point.Topics[t.Name].Partition(i)
 			copied[t.Name], goesBack = append(copied[t.Name], end), goesBack || end > at.Stable() && point.Covers(t.Name)
 			if lag := grown.Sub(point.At); lag > maxPointLag && end > at.End && point.Covers(t.Name) && p.Until == "" {
-				return fmt.Errorf("the last point that splits no transaction is from %s, and the copy of %s-%d is up to %v newer; "+untilChoice,
+				return fmt.Errorf("the last point that splits no transaction is from %s, and the copy of %s-%d is up to %v newer; nothing was promoted; "+
+					"add --until point to set the later records aside, or --until end to keep them",
 					point.At.Format(time.RFC3339), t.Name, i, lag.Round(time.Second))
 			}
 		}
 	}
 	if ahead := p.groupsWithout(point, copied); goesBack && ahead != "" {
-		const skips = "these groups or their topics were added to the mirror after its point, so they would skip the records whose results are set aside: "
-		if p.Until == "" {
-			return errors.New(skips + ahead + "; " + untilChoice)
-		}
-		p.warn(skips + ahead + "; see weir group reset")
+		return fmt.Errorf("these groups or their topics were added to the mirror after its point, so they would skip the records whose results are set "+
+			"aside: %s; nothing was promoted; use --until end to keep all records, or add the groups to --exclude-groups with weir mirror alter, and "+
+			"set their offsets with weir group reset", ahead)
 	}
-	return p.awaitPointMembers(ctx, point, topics, copied)
-}
-
-// awaitPointMembers waits until the groups can get the offsets of a point.
-func (p *promoter) awaitPointMembers(ctx context.Context, point *mirrorstate.Point, topics []*logcopy.Topic, copied ends) error {
 	covered := maps.Clone(copied)
 	maps.DeleteFunc(covered, func(name string, _ []int64) bool { return !point.Covers(name) })
 	if len(covered) == 0 {
 		return nil
 	}
-	j, s, err := p.jobAt(ctx, point)
-	if err != nil {
-		return err
-	}
-	defer j.close()
-	if err := p.awaitMembers(ctx, j, s, rewound(point, topics, copied, covered)); err != nil {
-		return fmt.Errorf("%w; nothing was promoted", err)
-	}
-	return nil
+	return p.awaitStored(ctx, p.pointGroups(point), rewound(point, topics, copied, covered))
 }
-
-const untilChoice = "nothing was promoted; add --until point to set the later records aside, or --until end to keep them"
 
 // groupsWithout names the groups that have got offsets in some topics which a point cannot take back, because it did not select them.
 func (p *promoter) groupsWithout(point *mirrorstate.Point, topics ends) string {
@@ -96,7 +87,8 @@ func (p *promoter) groupsWithout(point *mirrorstate.Point, topics ends) string {
 	now, _ := p.entry.Mirror.Selection()
 	return strings.Join(slices.DeleteFunc(sortedKeys(p.entry.Groups), func(name string) bool {
 		g := p.entry.Groups[name]
-		return !now.Group(name) || !slices.ContainsFunc(slices.Concat(sortedKeys(g.Committed), sortedKeys(g.Pending)), func(topic string) bool {
+		read := slices.Concat(sortedKeys(g.Committed), sortedKeys(g.Pending), sortedKeys(g.Members.Withheld.Offsets))
+		return !now.Group(name) || !slices.ContainsFunc(read, func(topic string) bool {
 			return topics[topic] != nil && (!then.Group(name) || !then.Topic(topic))
 		})
 	}), ", ")
@@ -161,11 +153,15 @@ func (p *promoter) exemptFromPoint(ctx context.Context, compared ends) error {
 }
 
 // endAtPoint makes sealed topics, whose ends are known, and their groups what they were at the mirror's point. It returns the topics
-// for which it has. It can be repeated.
+// for which it has. Elsewhere, groups get the last offsets that a runner has read. It can be repeated.
 //
 // No application may start before all of that is done, and they start as soon as they see a promoted topic. So the topics stay sealed.
 func (p *promoter) endAtPoint(ctx context.Context, copied ends) (atPoint ends, err error) {
-	if err := p.choosePoint(ctx, copied); err != nil || p.point == nil {
+	if err := p.choosePoint(ctx, copied); err != nil {
+		return nil, err
+	}
+	err = p.commitStored(ctx, p.withheldGroups(copied), func([]*logcopy.Topic) map[logcopy.TopicPartition]int64 { return copied.byPartition() })
+	if err != nil || p.point == nil {
 		return nil, err
 	}
 	var later map[string]laterRecords
@@ -187,10 +183,13 @@ func (p *promoter) endAtPoint(ctx context.Context, copied ends) (atPoint ends, e
 	if err == nil {
 		err = kafka.Retry(ctx, electionTimeout, func() error { return p.checkBrokersKnow(ctx, sortedKeys(later)) })
 	}
-	if err == nil && len(atPoint) > 0 {
-		err = p.commitPoint(ctx, copied, atPoint)
+	if err != nil || len(atPoint) == 0 {
+		return atPoint, err
 	}
-	return atPoint, err
+	p.entry.Status.GroupsSynced = p.point.At
+	return atPoint, p.commitStored(ctx, p.pointGroups(p.point), func(topics []*logcopy.Topic) map[logcopy.TopicPartition]int64 {
+		return rewound(p.point, topics, copied, atPoint)
+	})
 }
 
 // choosePoint sets p.point, and stores it first if it is new. The topics are sealed, so no runner changes them beyond what it reads.
@@ -288,62 +287,4 @@ func rewound(point *mirrorstate.Point, topics []*logcopy.Topic, copied, atPoint 
 		}
 	}
 	return all
-}
-
-// jobAt returns the groups of a point, and a job that can commit their offsets. A group that the point lacks had none.
-func (p *promoter) jobAt(ctx context.Context, point *mirrorstate.Point) (*job, *snapshot, error) {
-	entry := p.entry
-	entry.Mirror = point.Mirror
-	entry.Mirror.SourceConfig = "" // the source is not asked, so its properties need not be on this machine
-	entry.Mirror.ExcludeGroups = slices.Concat(point.Mirror.ExcludeGroups, p.entry.Mirror.ExcludeGroups)
-	j, err := newJob(ctx, p.target.Cluster, p.store, entry)
-	if err != nil {
-		return nil, nil, err
-	}
-	s := &snapshot{groups: map[string]*logcopy.Group{}, at: point.At, fromPoint: true}
-	for _, name := range slices.Concat(sortedKeys(p.entry.Groups), sortedKeys(point.Groups)) {
-		if j.selection.Group(name) {
-			s.groups[name] = groupAt(point.Groups[name])
-		}
-	}
-	return j, s, nil
-}
-
-// commitPoint gives the groups the offsets of the point.
-func (p *promoter) commitPoint(ctx context.Context, copied, atPoint ends) error {
-	j, s, err := p.jobAt(ctx, p.point)
-	if err != nil {
-		return err
-	}
-	defer j.close()
-	err = kafka.Retry(ctx, electionTimeout, func() error {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		meta, err := p.readTarget(ctx)
-		if err != nil {
-			return err
-		}
-		for name, t := range meta.Topics {
-			j.topics[name] = &topic{name: name, target: t}
-		}
-		return j.applyGroups(ctx, s, p.entry.Groups, copiesOf(rewound(p.point, slices.Collect(maps.Values(meta.Topics)), copied, atPoint), true))
-	})
-	if err != nil {
-		return fmt.Errorf("commit the offsets of the point: %w", err)
-	}
-	status := &p.entry.Status
-	status.Groups, status.GroupsSynced = j.groups.count, p.point.At
-	moved := slices.DeleteFunc(slices.Clone(status.LocalGroups), func(name string) bool { return !p.entry.Groups[name].IsEmpty() })
-	status.LocalGroups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(moved, j.groups.local))))
-	return nil
-}
-
-func groupAt(at mirrorstate.PointGroup) *logcopy.Group {
-	g := &logcopy.Group{Share: at.Share, Offsets: logcopy.Offsets{}}
-	for topic, offsets := range at.Offsets {
-		for index, o := range offsets {
-			g.Offsets[logcopy.TopicPartition{Topic: topic, Index: index}] = logcopy.Committed(o)
-		}
-	}
-	return g
 }

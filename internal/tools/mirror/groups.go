@@ -29,11 +29,20 @@ type groupStatus struct {
 
 // snapshot has the source's groups as they were before a given time.
 type snapshot struct {
-	groups    map[string]*logcopy.Group
-	at        time.Time
-	partial   bool // some groups were removed
-	fromPoint bool // it was stored, and the source may be gone
+	groups  map[string]*logcopy.Group
+	at      time.Time
+	partial bool // some groups were removed
+	kind    snapshotKind
 }
+
+// snapshotKind says where a snapshot comes from. A failover uses stored ones, since the source may be gone.
+type snapshotKind int8
+
+const (
+	fromSource   snapshotKind = iota
+	fromPoint                 // what it lacks did not exist at the point
+	fromWithheld              // see [mirrorstate.Members]; it says nothing about what it lacks
+)
 
 // maxOffsetDelay is how long offsets wait for the records that were written before them.
 const maxOffsetDelay = 10 * time.Second
@@ -285,7 +294,7 @@ func (j *job) readSides(ctx context.Context, s *snapshot, own map[string]mirrors
 	groups = map[string]groupSides{}
 	for name, target := range targets {
 		g := groupSides{target: target, own: own[name], others: append([]mirrorstate.Group{earlier.Groups[name], later.Groups[name]}, j.commits[name].failed...)}
-		g.atPoint = s.fromPoint
+		g.from = s.kind
 		source := s.groups[name]
 		known := source != nil && source.Err == nil
 		if known {
@@ -323,7 +332,7 @@ func (j *job) readTargetGroups(ctx context.Context, s *snapshot) (map[string]*lo
 // followShareConfigs copies the configs of the share groups that have offsets in the copies or none at all, and no members on the target.
 func (j *job) followShareConfigs(ctx context.Context, s *snapshot, relevant map[string]groupSides, targets map[string]*logcopy.Group) (failed []error) {
 	for name, g := range s.groups {
-		if _, ok := relevant[name]; g.Share && !s.fromPoint && (ok || g.Err == nil && len(g.Offsets) == 0) && !targets[name].Active {
+		if _, ok := relevant[name]; g.Share && s.kind == fromSource && (ok || g.Err == nil && len(g.Offsets) == 0) && !targets[name].Active {
 			if err := j.copyShareConfigs(ctx, name); err != nil {
 				failed = append(failed, fmt.Errorf("share group %s: %w; change that on the source, or add the group to --exclude-groups", name, err))
 			}

@@ -8,11 +8,40 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/logcopy"
+	"github.com/weirstream/weir/internal/tools/admin/mirrorstate"
 )
 
-// No one but its members can change the offsets of a group. Members on the target that have committed nothing are no sign that the group has
-// moved, though: an application may have been started early, and a site that was lost lists its dead members for a while. Promoted like
-// that, the group would repeat or skip records. So a promotion waits until they have left or committed, and otherwise stops.
+// Only its members can change the offsets of a group that has any. Members on the target that have committed nothing do not show that the
+// group has moved, though: an application may have been started early, and a site that was lost lists its dead members for a while. Promoted
+// like that, the group would repeat or skip records. So a promotion waits until they have left or committed, and otherwise stops.
+//
+// A runner stores the offsets that such members keep it from committing, so that a failover has them without the source or a point.
+
+// wasVisited reports whether the group may have had members since it got the mirror's offsets. They may have come and gone unseen.
+func (g groupSides) wasVisited() bool {
+	return g.target.Active || g.target.HadMembers && !g.own.Members.Rehearsed
+}
+
+// members returns the stored effects of the group's members, updated for the copies. Only a runner adds to them.
+func (g groupSides) members(c copies) mirrorstate.Members {
+	m := g.own.Clone().Members
+	for tp, end := range g.ends(c) {
+		want, wanted := g.source[tp]
+		have, has := g.target.Offsets[tp]
+		if m.Withheld.Offsets.Delete(tp.Topic, tp.Index); wanted || !has {
+			m.Kept.Delete(tp.Topic, tp.Index)
+		}
+		switch {
+		case c.final:
+		case wanted && g.target.Active:
+			m.Withheld.Offsets.Set(tp.Topic, tp.Index, mirrorstate.PointOffset(want.Clamped(end)))
+		case !wanted && has && !g.target.Share && g.wasVisited():
+			m.Kept.Set(tp.Topic, tp.Index, have.Offset)
+		}
+	}
+	m.Withheld.Share = g.target.Share && len(m.Withheld.Offsets) > 0
+	return m
+}
 
 // isStranded reports whether a group has such members, and needs other offsets. A stream app must also restart after a failover, because it
 // may have restored records that are set aside.
@@ -23,11 +52,11 @@ func (g groupSides) isStranded(name string, c copies) bool {
 	for tp, end := range g.ends(c) {
 		want, wanted := g.source[tp]
 		have, has := g.target.Offsets[tp]
-		if wanted && (!has || have.Offset != want.Clamped(end).Offset) || !wanted && has && g.atPoint {
+		if wanted && (!has || have.Offset != want.Clamped(end).Offset) || !wanted && has && !g.keepsUnwanted(tp) {
 			return true
 		}
 	}
-	return g.atPoint && slices.ContainsFunc(slices.Collect(maps.Keys(c.topics)), func(topic string) bool {
+	return g.from == fromPoint && slices.ContainsFunc(slices.Collect(maps.Keys(c.topics)), func(topic string) bool {
 		return isAppTopic(topic) && strings.HasPrefix(topic, name+"-")
 	})
 }

@@ -25,11 +25,11 @@ func copiesOf(ends map[logcopy.TopicPartition]int64, final bool) copies {
 
 // groupSides is a group in both clusters.
 type groupSides struct {
-	source  logcopy.Offsets // nil if they are unknown
-	target  *logcopy.Group
-	own     mirrorstate.Group   // the offsets that this job has stored as the mirror's
-	others  []mirrorstate.Group // more that the mirror may have committed: those of other jobs, and of commits that have failed
-	atPoint bool                // source is the group at the point of a failover
+	source logcopy.Offsets // nil if they are unknown
+	target *logcopy.Group
+	own    mirrorstate.Group   // the offsets that this job has stored as the mirror's
+	others []mirrorstate.Group // more that the mirror may have committed: those of other jobs, and of commits that have failed
+	from   snapshotKind        // of source
 }
 
 // offsetPlan makes the offsets of a group on the target follow the source's.
@@ -81,18 +81,23 @@ func (g groupSides) plan(c copies, renew bool) offsetPlan {
 		switch want = want.Clamped(end); {
 		case wanted:
 			plan.follow(tp, want, !has || have != want || g.commitsEqual(renew))
-		case has && g.keepsUnwanted(): // members may have come and gone unseen; it stays the mirror's
+		case has && g.keepsUnwanted(tp): // it stays the mirror's
 			plan.follow(tp, have, false)
 		default:
 			plan.drop(tp, has)
 		}
 	}
 	plan.deleteGroup = g.deletes(plan, c)
+	if len(g.own.Committed)+len(g.own.Pending) == 0 { // these are the mirror's first offsets
+		plan.before.Members.Rehearsed = g.target.HadMembers && len(plan.commit) > 0 && !plan.deleteGroup
+	}
+	plan.after.Members = g.members(c)
+	plan.after.Members.Rehearsed = plan.before.Members.Rehearsed && len(plan.after.Committed) > 0
 	return plan
 }
 
 // deletes reports whether the group is deleted before the commits of a plan. So is the empty one that a rehearsal has left: its
-// members were there before the mirror's offsets, and must not count for [groupSides.keepsUnwanted].
+// members were there before the mirror's offsets, and must not count for [groupSides.wasVisited].
 func (g groupSides) deletes(plan offsetPlan, c copies) bool {
 	if len(g.target.Offsets) == 0 {
 		return !g.target.Share && g.target.HadMembers && len(plan.commit) > 0 && !c.final
@@ -100,16 +105,22 @@ func (g groupSides) deletes(plan offsetPlan, c copies) bool {
 	return !g.target.Share && len(g.source) == 0 && len(plan.remove) == len(g.target.Offsets)
 }
 
-// keepsUnwanted reports whether the group keeps an offset that the source lacks. Every group must lose those that it got after the
-// point, or it would skip records whose results are set aside.
-func (g groupSides) keepsUnwanted() bool {
-	return !g.atPoint && (g.target.Share || g.target.HadMembers)
+// keepsUnwanted reports whether the group keeps an offset that the snapshot lacks.
+//
+// A consumer that has moved commits nothing while it has nothing to read, and the source then lets its offsets expire. But a group must
+// lose those that it got after the point of a failover, or it would skip records whose results are set aside.
+func (g groupSides) keepsUnwanted(tp logcopy.TopicPartition) bool {
+	if g.from == fromPoint {
+		_, kept := g.own.Members.Kept[tp.Topic][tp.Index]
+		return kept
+	}
+	return g.from == fromWithheld || g.target.Share || g.wasVisited()
 }
 
 // commitsEqual reports whether offsets are committed that the target already has. A share group loses those of a whole topic at once.
 func (g groupSides) commitsEqual(renew bool) bool {
 	if g.target.Share {
-		return g.atPoint
+		return g.from == fromPoint
 	}
 	return renew
 }
@@ -122,6 +133,10 @@ func (g groupSides) planLocal(c copies) offsetPlan {
 	plan := offsetPlan{commit: logcopy.Offsets{}, local: true}
 	if givenUp := g.source != nil && len(g.source) == 0; !givenUp && !g.hasMoved(c) {
 		plan.before, plan.after = g.own, g.own
+		if g.source != nil && !c.final {
+			plan.after.Members = g.members(c)
+		}
+		plan.after.Members.Rehearsed = false
 	}
 	for tp, want := range g.source {
 		if end, copied := c.ends[tp]; copied && c.final && !g.target.Active && g.target.Offsets[tp].Offset > end {
@@ -134,6 +149,7 @@ func (g groupSides) planLocal(c copies) offsetPlan {
 // ends returns the ends of the copies in which the group has an offset on either side, or the mirror has stored one.
 func (g groupSides) ends(c copies) map[logcopy.TopicPartition]int64 {
 	partitions := slices.AppendSeq(slices.Collect(maps.Keys(g.source)), maps.Keys(g.target.Offsets))
+	partitions = slices.AppendSeq(partitions, maps.Keys(groupAt(g.own.Members.Withheld).Offsets))
 	for _, offsets := range []mirrorstate.Offsets{g.own.Committed, g.own.Pending} {
 		for topic, indexes := range offsets {
 			for index := range indexes {

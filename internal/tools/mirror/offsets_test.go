@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -33,7 +34,8 @@ func TestThePlanOfAGroup(t *testing.T) {
 		target       logcopy.Group
 		others       []mirrorstate.Group
 		final, renew bool
-		atPoint      bool
+		from         snapshotKind
+		members      mirrorstate.Members
 		want         string
 	}{
 		"equal":                        {source: offsetsAt(2, 2), target: logcopy.Group{Offsets: offsetsAt(2, 2)}, want: "commit 0, remove 0, keep 2"},
@@ -50,8 +52,16 @@ func TestThePlanOfAGroup(t *testing.T) {
 		"deleted":                      {target: logcopy.Group{Offsets: offsetsAt(2, 2)}, want: "delete, commit 0, remove 2, keep 0"},
 		"deleted, after a short visit": {target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, want: "commit 0, remove 0, keep 2"},
 		"later than the point, after a rehearsal": {
-			source: offsetsAt(2), target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, atPoint: true, want: "commit 0, remove 1, keep 1",
+			source: offsetsAt(2), target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, from: fromPoint, want: "commit 0, remove 1, keep 1",
 		},
+		"lost before the point": {
+			target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, members: mirrorstate.Members{Kept: mirrorstate.Offsets{"t": {0: 2}}},
+			from: fromPoint, want: "commit 0, remove 1, keep 1",
+		},
+		"deleted, after a rehearsal with others": {
+			target: logcopy.Group{HadMembers: true, Offsets: with("other")}, members: mirrorstate.Members{Rehearsed: true}, want: "commit 0, remove 2, keep 0",
+		},
+		"withheld in one partition":        {source: offsetsAt(4), target: logcopy.Group{Offsets: offsetsAt(2, 2)}, from: fromWithheld, want: "commit 1, remove 0, keep 2"},
 		"what a rehearsal has left":        {source: offsetsAt(2, 2), target: logcopy.Group{HadMembers: true}, want: "delete, " + follows},
 		"started early":                    {source: offsetsAt(4, 4), target: logcopy.Group{Active: true, Offsets: offsetsAt(2, 2)}, want: "local, commit 0, remove 0, keep 2"},
 		"moved, and expired on the source": {source: offsetsAt(), target: logcopy.Group{Active: true, Offsets: offsetsAt(2, 2)}, want: local},
@@ -59,7 +69,8 @@ func TestThePlanOfAGroup(t *testing.T) {
 		"deleted, but share group":         {target: logcopy.Group{Share: true, Offsets: offsetsAt(2, 2)}, want: "commit 0, remove 0, keep 2"},
 	} {
 		copied := copiesOf(map[logcopy.TopicPartition]int64{{Topic: "t"}: 9, {Topic: "t", Index: 1}: 9}, c.final)
-		plan := groupSides{source: c.source, target: &c.target, own: own, others: c.others, atPoint: c.atPoint}.plan(copied, c.renew)
+		own := mirrorstate.Group{Committed: own.Committed, Members: c.members}
+		plan := groupSides{source: c.source, target: &c.target, own: own, others: c.others, from: c.from}.plan(copied, c.renew)
 		got := fmt.Sprintf("commit %d, remove %d, keep %d", len(plan.commit), len(plan.remove), len(plan.after.Committed["t"]))
 		if plan.local {
 			got = "local, " + got
@@ -68,6 +79,36 @@ func TestThePlanOfAGroup(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestARunnerRecordsWhatMembersKeepAGroupFrom(t *testing.T) {
+	t.Parallel()
+	copied := copiesOf(map[logcopy.TopicPartition]int64{{Topic: "t"}: 9, {Topic: "t", Index: 1}: 9}, false)
+	var own mirrorstate.Group
+	target := &logcopy.Group{HadMembers: true, Offsets: logcopy.Offsets{{Topic: "other"}: {}}}
+	for _, step := range []struct {
+		name   string
+		source logcopy.Offsets
+		active bool
+		want   string // withheld, kept, rehearsed
+	}{
+		{"members before any offset", offsetsAt(1, 1), true, "map[t:map[0:{1 } 1:{1 }]] map[] false"},
+		{"and the source deletes it", offsetsAt(), true, "map[] map[] false"},
+		{"the first offsets", offsetsAt(2, 2), false, "map[] map[] true"},
+		{"later ones", offsetsAt(3, 3), false, "map[] map[] true"},
+		{"later members", offsetsAt(12), true, "map[t:map[0:{9 }]] map[t:map[1:3]] false"},
+		{"the source does not respond", nil, true, "map[t:map[0:{9 }]] map[t:map[1:3]] false"},
+		{"they have left", offsetsAt(4), false, "map[] map[t:map[1:3]] false"},
+		{"the source has it again", offsetsAt(4, 4), false, "map[] map[] false"},
+	} {
+		target.Active = step.active
+		plan := groupSides{source: step.source, target: target, own: own}.plan(copied, false)
+		maps.Copy(target.Offsets, plan.commit)
+		own = plan.after
+		if got := fmt.Sprint(own.Members.Withheld.Offsets, own.Members.Kept, own.Members.Rehearsed); got != step.want {
+			t.Fatalf("%s: %s, want %s", step.name, got, step.want)
 		}
 	}
 }

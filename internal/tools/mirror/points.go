@@ -259,7 +259,7 @@ func (j *job) readCutGroups(ctx context.Context) (map[string]*logcopy.Group, err
 func (c *pendingCut) addGroups(taken *cut.Cut) (count int) {
 	c.point.Groups = map[string]mirrorstate.PointGroup{}
 	for name, g := range taken.Groups {
-		offsets := map[string]map[int32]mirrorstate.PointOffset{}
+		offsets := mirrorstate.ByPartition[mirrorstate.PointOffset]{}
 		for tp, o := range g.Offsets {
 			if int(tp.Index) >= len(c.point.Topics[tp.Topic].Partitions) {
 				continue
@@ -267,10 +267,8 @@ func (c *pendingCut) addGroups(taken *cut.Cut) (count int) {
 			if b, ok := taken.Bounds[tp]; ok {
 				o = o.Clamped(b.End)
 			}
-			if count++; offsets[tp.Topic] == nil {
-				offsets[tp.Topic] = map[int32]mirrorstate.PointOffset{}
-			}
-			offsets[tp.Topic][tp.Index] = mirrorstate.PointOffset(o)
+			offsets.Set(tp.Topic, tp.Index, mirrorstate.PointOffset(o))
+			count++
 		}
 		if len(offsets) > 0 {
 			c.point.Groups[name] = mirrorstate.PointGroup{Share: g.Share, Offsets: offsets}

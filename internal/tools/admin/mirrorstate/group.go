@@ -7,10 +7,28 @@ type Group struct {
 	Committed Offsets
 	// Pending is stored before a commit. After a crash or a lost response, the target has either these offsets or Committed.
 	Pending Offsets
+	Members Members
 }
 
-// IsEmpty reports whether the mirror has no offsets in the group.
-func (g Group) IsEmpty() bool { return len(g.Committed)+len(g.Pending) == 0 }
+// Members records how members on the target have kept a group from following the source, which may be gone when a failover needs to know.
+type Members struct {
+	// Withheld has the source's offsets that the group could not get, because it had members.
+	Withheld PointGroup `json:"withheld,omitzero"`
+	// Kept has the offsets that the source has lost, and that the group keeps because it has had members.
+	Kept Offsets `json:"kept,omitempty"`
+	// Rehearsed is set if the group had members before it got the mirror's first offsets, and none have been seen since.
+	Rehearsed bool `json:"rehearsed,omitempty"`
+}
+
+func (m Members) isEmpty() bool { return len(m.Withheld.Offsets)+len(m.Kept) == 0 && !m.Rehearsed }
+
+func (m Members) equal(other Members) bool {
+	return m.Rehearsed == other.Rehearsed && m.Withheld.Share == other.Withheld.Share &&
+		maps.EqualFunc(m.Withheld.Offsets, other.Withheld.Offsets, maps.Equal) && maps.EqualFunc(m.Kept, other.Kept, maps.Equal)
+}
+
+// IsEmpty reports whether the mirror has no offsets in or for the group.
+func (g Group) IsEmpty() bool { return len(g.Committed)+len(g.Pending) == 0 && g.Members.isEmpty() }
 
 // Has reports whether the mirror may have committed an offset.
 func (g Group) Has(topic string, partition int32, offset int64) bool {
@@ -20,29 +38,36 @@ func (g Group) Has(topic string, partition int32, offset int64) bool {
 }
 
 // Clone returns a copy that can be modified.
-func (g Group) Clone() Group { return Group{g.Committed.clone(), g.Pending.clone()} }
+func (g Group) Clone() Group {
+	m := g.Members
+	m.Withheld.Offsets, m.Kept = m.Withheld.Offsets.clone(), m.Kept.clone()
+	return Group{g.Committed.clone(), g.Pending.clone(), m}
+}
 
-// Offsets are the offsets of a group, by topic and partition.
-type Offsets map[string]map[int32]int64
+// Offsets are the offsets of a group.
+type Offsets = ByPartition[int64]
 
-func (o Offsets) clone() Offsets {
-	c := make(Offsets, len(o))
+// ByPartition has values by topic and partition.
+type ByPartition[V any] map[string]map[int32]V
+
+func (o ByPartition[V]) clone() ByPartition[V] {
+	c := make(ByPartition[V], len(o))
 	for topic, partitions := range o {
 		c[topic] = maps.Clone(partitions)
 	}
 	return c
 }
 
-// Set sets the offset of a partition.
-func (o Offsets) Set(topic string, partition int32, offset int64) {
+// Set sets the value of a partition.
+func (o ByPartition[V]) Set(topic string, partition int32, value V) {
 	if o[topic] == nil {
-		o[topic] = map[int32]int64{}
+		o[topic] = map[int32]V{}
 	}
-	o[topic][partition] = offset
+	o[topic][partition] = value
 }
 
-// Delete deletes the offset of a partition.
-func (o Offsets) Delete(topic string, partition int32) {
+// Delete deletes the value of a partition.
+func (o ByPartition[V]) Delete(topic string, partition int32) {
 	if delete(o[topic], partition); len(o[topic]) == 0 {
 		delete(o, topic)
 	}

@@ -57,8 +57,8 @@ func (p PointPartition) Stable() int64 {
 
 // PointGroup is a group at a point.
 type PointGroup struct {
-	Share   bool                             `json:"share,omitempty"`
-	Offsets map[string]map[int32]PointOffset `json:"offsets"` // by topic and partition
+	Share   bool                     `json:"share,omitempty"`
+	Offsets ByPartition[PointOffset] `json:"offsets"`
 }
 
 // PointOffset is a committed offset.

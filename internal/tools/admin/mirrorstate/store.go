@@ -33,6 +33,7 @@ const (
 	topicKind    = "topic"
 	groupKind    = "group"
 	pendingKind  = "pending"
+	membersKind  = "members"
 	aclKind      = "acl"
 	pointKind    = "point"
 	failoverKind = "failover"
@@ -80,6 +81,13 @@ func (m *Mirror) PutGroup(name string, old, g Group) (changes []Change) {
 	}
 	put(groupKind, old.Committed, g.Committed) // first, since it may take over an offset that was pending
 	put(pendingKind, old.Pending, g.Pending)
+	switch {
+	case old.Members.equal(g.Members):
+	case g.Members.isEmpty():
+		changes = append(changes, Change{key: m.key(membersKind, name)})
+	default:
+		changes = append(changes, Change{m.key(membersKind, name), g.Members})
+	}
 	return changes
 }
 
@@ -219,14 +227,15 @@ func applyProgress(e *Entry, kind, item string, value []byte) {
 		e.failover = slices.Clone(value)
 	case topicKind:
 		_ = applyTo(e.Topics, item, value)
-	case groupKind, pendingKind:
+	case groupKind, pendingKind, membersKind:
 		g := e.Groups[item]
-		offsets := &g.Committed
-		if kind == pendingKind {
-			offsets = &g.Pending
-		}
-		if *offsets = nil; json.Unmarshal(value, offsets) != nil {
-			*offsets = nil
+		switch kind {
+		case groupKind:
+			g.Committed = decodeOrZero[Offsets](value)
+		case pendingKind:
+			g.Pending = decodeOrZero[Offsets](value)
+		default:
+			g.Members = decodeOrZero[Members](value)
 		}
 		if e.Groups[item] = g; g.IsEmpty() {
 			delete(e.Groups, item)
@@ -239,6 +248,14 @@ func applyProgress(e *Entry, kind, item string, value []byte) {
 			delete(e.ACLs, a)
 		}
 	}
+}
+
+func decodeOrZero[V any](value []byte) V {
+	var v, zero V
+	if json.Unmarshal(value, &v) != nil {
+		return zero
+	}
+	return v
 }
 
 func applyTo[V any](all map[string]V, key string, value []byte) error {
