@@ -22,11 +22,7 @@ func TestRestoreCanBeUndone(t *testing.T) {
 		for _, written := range []int{0, 2, 12} {
 			t.Run(fmt.Sprint(claimed, written), func(t *testing.T) {
 				onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
-					s.write(0, 0, 3)
-					s.settle()
-					old := s.snapshot()
-					s.write(0, 3, 10)
-					s.settle()
+					old := s.writeWithSnapshot(3, 10)
 					s.stopAll()
 
 					if old.startAll(); claimed {
@@ -71,14 +67,10 @@ func TestClaimKeepsTheSegmentsOfRecordsThatTheSuccessorHasToo(t *testing.T) {
 		old := s.snapshot()
 		s.bucket.heal()
 		s.settle()
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		s.replaceWith(old)
 		old.settle()
 		old.wantStarts(0, 0, 7)
-		old.stopAll()
-		s.startAll()
-		s.claim()
+		old.replaceWith(s)
 		s.settle()
 		s.wantRecords(0, 0, 8)
 	})
@@ -100,18 +92,12 @@ func TestNewerCopyGetsItsOwnRecords(t *testing.T) {
 				}
 				s.write(0, 10, 14)
 				s.settle()
-				s.stopAll()
-
-				older.startAll()
-				older.claim()
+				s.replaceWith(older)
 				for range 12 {
 					older.writeOther(1)
 					older.settle()
 				}
-				older.stopAll()
-
-				newer.startAll()
-				newer.claim()
+				older.replaceWith(newer)
 				newer.settle()
 				newer.write(0, 10, 12)
 				newer.settle()
@@ -163,9 +149,7 @@ func TestTwoHistoriesThatFitAreNotGuessedAt(t *testing.T) {
 		other.base += 1000
 		other.write(0, 3, 8)
 		other.settle()
-		other.stopAll()
-		old.startAll()
-		old.claim()
+		other.replaceWith(old)
 		if old.settle(); !strings.Contains(fmt.Sprint(old.report()), "belong to two histories") {
 			t.Fatal(old.report())
 		}
@@ -182,11 +166,7 @@ func TestRestoredCopyGetsTheSegmentsThatHaveOnlyExpired(t *testing.T) {
 	for _, retention := range []string{"retention.bytes=5000", "retention.bytes=2000", "retention.ms=1"} {
 		t.Run(retention, func(t *testing.T) {
 			onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
-				s.write(0, 0, 6)
-				s.settle()
-				old := s.snapshot()
-				s.write(0, 6, 10)
-				s.settle()
+				old := s.writeWithSnapshot(6, 10)
 				s.set(retention)
 				s.settle()
 				s.stopAll()
@@ -214,13 +194,9 @@ func TestCopyFromWhenTieringWasOffSparesTheLaterUploads(t *testing.T) {
 		s.set("remote.storage.enable=true")
 		s.write(0, 3, 8)
 		s.settle()
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		s.replaceWith(old)
 		old.settle()
-		old.stopAll()
-		s.startAll()
-		s.claim()
+		old.replaceWith(s)
 		s.settle()
 		s.wantRecords(0, 2, 8)
 	})
@@ -228,14 +204,8 @@ func TestCopyFromWhenTieringWasOffSparesTheLaterUploads(t *testing.T) {
 
 func TestDirectoryWhoseStrayWasDeletedServesNoOtherRecords(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
-		s.write(0, 0, 3)
-		s.settle()
-		old := s.snapshot()
-		s.write(0, 3, 10)
-		s.settle()
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		old := s.writeWithSnapshot(3, 10)
+		s.replaceWith(old)
 		for range 6 {
 			old.writeOther(1)
 			old.settle()
@@ -258,15 +228,9 @@ func TestClaimKeepsTheExpiredRecordsThatTheSuccessorLacks(t *testing.T) {
 	for _, shared := range []int64{0, 6} {
 		t.Run(fmt.Sprint(shared), func(t *testing.T) {
 			onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
-				s.write(0, 0, shared)
-				s.settle()
-				old := s.snapshot()
-				s.write(0, shared, 10)
-				s.settle()
+				old := s.writeWithSnapshot(shared, 10)
 				s.expireAllOf(0, 10)
-				s.stopAll()
-				old.startAll()
-				old.claim()
+				s.replaceWith(old)
 				old.settle()
 				old.restart()
 				old.settle()

@@ -55,11 +55,7 @@ func TestManifestThatArrivedAfterItsSweepIsNotAdopted(t *testing.T) {
 
 func TestReadersRetryUntilANewOwnerHasRepairedItsHead(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
-		s.write(0, 0, 4)
-		s.settle()
-		old := s.snapshot()
-		s.write(0, 4, 8)
-		s.settle()
+		old := s.writeWithSnapshot(4, 8)
 		s.stopAll()
 		s.bucket.on(func(_ context.Context, op, _ string) error {
 			if op == "list" {
@@ -89,9 +85,7 @@ func TestClaimKeepsTheCopysExpiredSegments(t *testing.T) {
 		s.write(0, 7, 12)
 		s.settle()
 		s.expireAllOf(0, 12)
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		s.replaceWith(old)
 		old.settle()
 		old.wantRanges(0, restoreExpired, "restored 0-3")
 		old.settle()
@@ -110,9 +104,7 @@ func TestClaimMakesAStrayOfExpiredSegmentsWithoutAncestry(t *testing.T) {
 		old := s.snapshot()
 		time.Sleep(30 * time.Second)
 		s.wantRanges(0, listHistory, "expired 4-6")
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		s.replaceWith(old)
 		old.settle()
 		old.wantRanges(0, listHistory, "stray 4-6")
 	})
@@ -120,19 +112,11 @@ func TestClaimMakesAStrayOfExpiredSegmentsWithoutAncestry(t *testing.T) {
 
 func TestExpiredSegmentsAreRestoredAfterAClaimIsUndone(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {
-		s.write(0, 0, 4)
-		s.settle()
-		old := s.snapshot()
-		s.write(0, 4, 8)
-		s.settle()
+		old := s.writeWithSnapshot(4, 8)
 		s.expireAllOf(0, 8)
-		s.stopAll()
-		old.startAll()
-		old.claim()
+		s.replaceWith(old)
 		old.settle()
-		old.stopAll()
-		s.startAll()
-		s.claim()
+		old.replaceWith(s)
 		s.set("retention.ms=-1")
 		s.settle()
 		if got := s.history(0, listHistory).Ranges; len(got) != 2 || got[0].Last != 7 || got[1].Last != 2 {
@@ -213,26 +197,18 @@ func TestRebuildTellsTwoStraysApart(t *testing.T) {
 	for _, sameSize := range []bool{false, true} {
 		t.Run(fmt.Sprint(sameSize), func(t *testing.T) {
 			onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
-				s.write(0, 0, 4)
-				s.settle()
-				wrong := s.snapshot()
-				s.write(0, 4, 8)
-				s.settle()
+				wrong := s.writeWithSnapshot(4, 8)
 				right := s.snapshot()
 				s.write(0, 8, 10)
 				s.settle()
-				s.stopAll()
-				wrong.startAll()
-				wrong.claim()
+				s.replaceWith(wrong)
 				if wrong.base++; sameSize {
 					wrong.write(0, 4, 9)
 				} else {
 					wrong.writeOther(3)
 				}
 				wrong.settle()
-				wrong.stopAll()
-				right.startAll()
-				right.claim()
+				wrong.replaceWith(right)
 				right.write(0, 8, 11)
 				right.settle()
 				right.lose(right.objects(".manifest")...)

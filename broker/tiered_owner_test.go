@@ -36,6 +36,25 @@ func (s tieredSite) snapshot() tieredSite {
 	return copied
 }
 
+// writeWithSnapshot writes and uploads the records before the offset end, and returns a snapshot that has those before at.
+func (s tieredSite) writeWithSnapshot(at, end int64) tieredSite {
+	s.t.Helper()
+	s.write(0, 0, at)
+	s.settle()
+	old := s.snapshot()
+	s.write(0, at, end)
+	s.settle()
+	return old
+}
+
+// replaceWith stops the cluster, starts another copy of it, and makes that the owner.
+func (s tieredSite) replaceWith(successor tieredSite) {
+	s.t.Helper()
+	s.stopAll()
+	successor.startAll()
+	successor.claim()
+}
+
 func (s tieredSite) startAll() {
 	var started sync.WaitGroup
 	for i := range s.disks {
