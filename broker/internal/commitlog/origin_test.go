@@ -93,7 +93,8 @@ func TestACopyLosesNoRecordToBytesThatItsSourceDidNotHave(t *testing.T) {
 		"set aside, and an own record":           {origin: copiedUpTo(2, extension.Span{From: 2, To: 6, Bytes: 4 * size}), segments: 7, want: 1},
 		"compacted":                              {origin: copiedUpTo(6), compact: true, segments: 7, want: 0},
 		"compacted, and own records fill it":     {origin: copiedUpTo(6), compact: true, segments: 9, want: 7},
-		"compacted, on a disk that stays full":   {origin: copiedUpTo(6), compact: true, full: true, segments: 7, want: 5},
+		"compacted, on a disk that stays full":   {origin: copiedUpTo(6), compact: true, full: true, segments: 7, want: 0},
+		"set aside, on a disk that stays full":   {origin: copiedUpTo(2, extension.Span{From: 2, To: 6, Bytes: 4 * size}), full: true, segments: 6, want: 0},
 		"set aside, and own records have passed": {origin: copiedUpTo(2, extension.Span{From: 2, To: 3, Bytes: size}), segments: 9, want: 7},
 	} {
 		d := openDir(t, env.NewMemFS(), DirOptions{})

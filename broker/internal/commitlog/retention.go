@@ -193,10 +193,10 @@ func (l *Log) expired(scope retentionScope) (n int, err error) {
 //
 // They must not make retention.bytes delete a copied record. Records that are set aside are among them. So is all of a compacted
 // copy: it may have values and tombstones that the source had removed, and that the cleaner has to keep for a while. Its copied records
-// thus go once its own exceed the limit, or if the disk stays full.
+// thus go once its own exceed the limit. A full disk is no exception: it stops producers, which an operator can undo.
 func (l *Log) copiedSurplus(segs []*segment.Segment, c *Config) (bytes int64) {
 	switch {
-	case c.Tiered || l.dir.fullChecks.Load() >= maxFullChecks:
+	case c.Tiered:
 		return 0
 	case !c.Compact:
 		return c.Origin.SetAsideBytes(l.tp.Partition, segs[0].Base)
