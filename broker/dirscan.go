@@ -52,7 +52,7 @@ func (s *dirScan) scan(ctx context.Context, dir string, unassigned map[string]bo
 		_, suffix, isSegment := segment.ParseName(e.Name())
 		switch {
 		case isSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records
-		case strings.HasSuffix(e.Name(), layout.StraySuffix):
+		case layout.IsStray(e.Name()):
 			s.add(ctx, path, extension.Stray)
 		case unassigned[e.Name()]:
 			s.add(ctx, path, extension.Unassigned)

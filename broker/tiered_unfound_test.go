@@ -18,11 +18,11 @@ func (s tieredSite) wantUnfound(segments int) {
 	const node = 0
 	var all []string
 	if len(s.files(node, "", "t-0")) > 0 {
-		all = s.files(node, "t-0", "-unfound")
+		all = s.files(node, "t-0", "-unfound-stray")
 	}
-	dirs := s.files(node, "", "-unfound")
+	dirs := s.files(node, "", "-unfound-stray")
 	for _, dir := range dirs {
-		all = slices.Concat(all, s.files(node, dir, ".log"), s.files(node, dir, "-unfound"))
+		all = slices.Concat(all, s.files(node, dir, ".log"), s.files(node, dir, "-unfound-stray"))
 	}
 	if len(all) != segments || segments == 0 && len(dirs) > 0 {
 		s.t.Fatalf("broker %d keeps %v in %v, want %d segments", node, all, dirs, segments)

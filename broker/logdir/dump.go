@@ -133,7 +133,6 @@ func (d directory) dump(name string, o DumpOptions, visit func(Entry) error) err
 
 // holdsBatches reports whether a suffix belongs to a .log file, or to a -stray file of truncated records.
 func holdsBatches(suffix string) bool {
-	suffix, _, _, _ = layout.CutUnfound(suffix)
 	return suffix == segment.LogSuffix || strings.HasPrefix(suffix, segment.LogSuffix+".") && strings.HasSuffix(suffix, layout.StraySuffix)
 }
 

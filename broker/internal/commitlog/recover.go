@@ -9,7 +9,6 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/datadir"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
@@ -144,7 +143,7 @@ func (l *Log) scanFiles(entries []fs.DirEntry) (contents, error) {
 		base, suffix, ok := segment.ParseName(e.Name())
 		path := filepath.Join(l.path, e.Name())
 		switch {
-		case strings.HasSuffix(e.Name(), layout.StraySuffix): // kept for an operator to inspect
+		case isStray(e): // kept for an operator to inspect
 		case isUnfound(e):
 			l.hasUnfound.Store(true)
 		case filepath.Ext(e.Name()) == segment.DeletedSuffix:

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -88,4 +87,4 @@ func allButStrayFiles(fsys env.FS, dir string) (paths []string, err error) {
 	return paths, err
 }
 
-func isStray(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), layout.StraySuffix) }
+func isStray(e fs.DirEntry) bool { return layout.IsStray(e.Name()) }

@@ -16,7 +16,7 @@ import (
 
 // A replica of a tiered partition may have to give up its log before the store has confirmed the uploads: it has fallen behind its
 // leader's disk, or was moved. Waiting would let an outage of the store keep it out of the ISR. So it renames its segments, or if it
-// was moved its directory, to end in -unfound. Unlike a -stray file, the broker deletes those by itself.
+// was moved its directory, to end in -unfound-stray. Unlike other -stray files, the broker deletes those by itself.
 
 // Unfound is a directory with such segments.
 type Unfound struct {

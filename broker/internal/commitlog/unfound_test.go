@@ -81,6 +81,14 @@ func TestSettingAsideLosesNoRecordInAPowerFailure(t *testing.T) {
 	}
 }
 
+// The previous release deletes every other file that has the name of a segment which the log lacks.
+func TestUnfoundSegmentsLookLikeStraysAfterARollback(t *testing.T) {
+	name := segment.LogSuffix + layout.UnfoundSuffix([16]byte{1}, 4)
+	if !strings.HasSuffix(name, "-stray") || layout.IsStray(name) {
+		t.Error(name)
+	}
+}
+
 func TestUnfoundSegmentsAreReleasedInOrder(t *testing.T) {
 	for name, setAside := range map[string]func(d *Dir, l *Log) error{
 		"behind": func(_ *Dir, l *Log) error { return l.Quiesce(func(q Quiesced) error { return q.SetAside(3) }) },

@@ -155,9 +155,9 @@ func (w *world) checkStrays(i int) {
 			continue
 		}
 		files := fileNames(m.disk, "/data/"+dir)
-		saved := slices.DeleteFunc(files, func(name string) bool { return !strings.HasSuffix(name, layout.StraySuffix) })
+		saved := slices.DeleteFunc(files, func(name string) bool { return !layout.IsStray(name) })
 		compacted := slices.ContainsFunc([]string{compactedTopic, tableTopic, sizedTopic, "__"}, func(name string) bool { return strings.HasPrefix(dir, name) })
-		if len(saved) > 0 && !w.crashed && !compacted || len(saved) == 0 && strings.HasSuffix(dir, layout.StraySuffix) {
+		if len(saved) > 0 && !w.crashed && !compacted || len(saved) == 0 && layout.IsStray(dir) {
 			w.t.Errorf("set-aside: broker %d has %s %v", i+1, dir, saved)
 		}
 	}

@@ -116,7 +116,13 @@ type UnfoundName struct {
 	End            int64 // the store must have the records before it
 }
 
-const unfoundSuffix = "-unfound"
+// unfoundSuffix ends like a stray, because an earlier version deletes any other unknown file of a segment after a rollback.
+const unfoundSuffix = "-unfound" + StraySuffix
+
+// IsStray reports whether a file or directory is kept until an operator deletes it.
+func IsStray(name string) bool {
+	return strings.HasSuffix(name, StraySuffix) && !strings.HasSuffix(name, unfoundSuffix)
+}
 
 // UnfoundSuffix returns the suffix of such a directory's RetiredName, or of a single segment. With all facts in the name, one rename
 // records them.
