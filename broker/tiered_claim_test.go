@@ -128,6 +128,51 @@ func TestExpiredSegmentsAreRestoredAfterAClaimIsUndone(t *testing.T) {
 	})
 }
 
+// The copy takes all of the owner's expired segments into its log. In the second case the owner has no others.
+func TestExpiredSegmentsThatASuccessorAdoptedAreRestored(t *testing.T) {
+	for name, c := range map[string]struct {
+		retention, want string
+		end             int64
+	}{"some": {"retention.bytes=5000", "restored 0-1", 10}, "all": {"retention.ms=1", "restored 0-5", 6}} {
+		t.Run(name, func(t *testing.T) {
+			onTieredSite(t, 1, map[string]string{"log.local.retention.ms": "1", "log.retention.ms": "-1"}, func(_ *testing.T, s tieredSite) {
+				old := s.writeWithSnapshot(6, c.end)
+				s.set(c.retention)
+				s.settle()
+				s.set("retention.ms=-1", "retention.bytes=-1")
+				s.replaceWith(old)
+				old.settle()
+				old.restart()
+				old.settle()
+				old.wantRecords(0, 0, 6)
+				old.replaceWith(s)
+				s.settle()
+				s.wantRanges(0, restoreExpired, c.want)
+				s.settle()
+				s.wantRecords(0, 0, c.end)
+			})
+		})
+	}
+}
+
+func TestAdoptedListOfExpiredSegmentsIsNotReportedAndGoesWithThem(t *testing.T) {
+	onTieredSite(t, 1, map[string]string{delayKey: "600000"}, func(t *testing.T, s tieredSite) {
+		old := s.writeWithSnapshot(10, 10)
+		s.set("retention.bytes=5000")
+		s.settle()
+		s.replaceWith(old)
+		old.set("retention.bytes=5000")
+		old.settle()
+		if old.wantRanges(0, listHistory, "expired 0-1"); len(old.report().Problems) > 0 {
+			t.Error(old.report())
+		}
+		time.Sleep(11 * time.Minute)
+		old.restart() // for a sweep
+		old.settle()
+		old.wantSegments(7)
+	})
+}
+
 // The former owner was about to begin a term when it lost power, and that write takes effect after the claim.
 func TestLateMarkUndoesNoClaim(t *testing.T) {
 	onTieredSite(t, 1, nil, func(t *testing.T, s tieredSite) {

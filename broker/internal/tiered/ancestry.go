@@ -56,7 +56,7 @@ func (t *task) adopt(ctx context.Context, remote *remotelog.Log, others []*other
 	return nil, nil
 }
 
-// storedObjects holds the names of a partition's objects. A manifest is no proof that they exist: a write that has failed may take
+// storedObjects holds the names of a partition's objects. A manifest does not prove that they exist: a write that has failed may take
 // effect after the sweep that deleted its segments, which the leader has then uploaded again.
 type storedObjects map[string]bool
 
@@ -149,7 +149,7 @@ func (t *task) adoptUpToLocalStart(remote *remotelog.Log, others []*otherLog, st
 			continue
 		}
 		if best = stored.better(best, other.upTo(remote, local, local), local); !stored.has(other.segments[n]) {
-			continue // an upload that was swept is no second history
+			continue // an upload that was swept does not count as a second history
 		}
 		if first == nil {
 			first, id = other, other.segments[n].ID
@@ -175,7 +175,7 @@ func (o *otherLog) withExpired(others []*otherLog) *otherLog {
 	return &longer
 }
 
-// mayFollow reports whether the log may have been written after a head's manifest. That is necessary to descend from it, and no proof.
+// mayFollow reports whether the log may have been written after a head's manifest. That is necessary to descend from it, but not sufficient.
 // The head's own Seq does not tell, because DeleteRecords raises it.
 func (o *otherLog) mayFollow(remote *remotelog.Log) bool {
 	if name, ok := format.ParseName(remote.Manifest); ok {

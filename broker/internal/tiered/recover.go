@@ -206,17 +206,17 @@ func describeForeign(err error) error {
 // that the log lacks. Having the same records is not enough for the first: that directory finds them only by their segments. d is the
 // repaired log, or nil. The stray has no pages, which it might share with the head.
 func (t *task) keepOther(ctx context.Context, remote *remotelog.Log, d *draft, other *otherLog, headLost bool) (err error) {
-	if d != nil && d.includes(other) {
+	if d != nil && other.kind != format.ExpiredKind && d.includes(other) {
 		if other.kind == format.StrayKind { // as after a claim that is undone
 			d.obsolete = append(d.obsolete, other.Manifest)
 		}
 		return nil
 	}
-	head, keep := other.RemoteLog, false
+	head, keep, adopted := other.RemoteLog, false, false
 	switch n := len(other.segments); {
 	case other.kind == format.ExpiredKind && n > 0: // the other history may have expired them by mistake, and so been replaced
 		head.First, head.All, head.End = other.segments[0].Span, spanOf(other.segments), other.segments[n-1].End
-		keep = t.isForeign(other) && head.End > keptStart(remote) && (d == nil || !d.hasLastOf(other))
+		keep, adopted = t.isForeign(other) && head.End > keptStart(remote), d != nil && d.hasLastOf(other)
 	case other.kind != format.ManifestKind:
 	case headLost || t.isForeign(other):
 		keep = true
@@ -227,8 +227,10 @@ func (t *task) keepOther(ctx context.Context, remote *remotelog.Log, d *draft, o
 		return err
 	}
 	name := format.StrayName(other.Manifest)
-	t.logger.Error("the store has committed records that the log lacks, keeping their objects", slog.String("stray", name), slog.Int64("end", head.End))
-	return t.m.putEncoded(ctx, other.Dir, name, format.Manifest{Topic: t.p.Topic(), Head: head, Stamp: other.stamp, Segments: other.segments})
+	if !adopted {
+		t.logger.Error("the store has committed records that the log lacks, keeping their objects", slog.String("stray", name), slog.Int64("end", head.End))
+	}
+	return t.m.putEncoded(ctx, other.Dir, name, format.Manifest{Topic: t.p.Topic(), Head: head, Stamp: other.stamp, Segments: other.segments, Adopted: adopted})
 }
 
 // keptStart returns the offset from which a remote log has records, or keeps those that have expired.

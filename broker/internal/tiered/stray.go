@@ -50,12 +50,21 @@ func header(r segment.Range) []byte {
 }
 
 // keepStray adds the objects of a stray to the live ones, and returns what to report. It does neither for one that has expired.
+// One that the log has adopted keeps only itself, for as long as its last segment is live.
 func (t *task) keepStray(ctx context.Context, name string, live map[string]bool) (report string, _ error) {
 	stray, err := logOf(ctx, t.p.RemoteLog(), name)
 	if remotelog.IsMissing(err) {
 		return "", nil
 	} else if err != nil {
 		return "", describeForeign(err)
+	}
+	m, err := stray.LoadManifest(ctx)
+	if err != nil {
+		return "", describeForeign(err)
+	}
+	if n, _ := format.ParseName(name); m.Adopted {
+		live[n.ID] = len(m.Segments) > 0 && live[m.Segments[len(m.Segments)-1].ID]
+		return "", nil
 	}
 	if over, err := t.strayIsOver(ctx, stray); over || err != nil {
 		return "", err

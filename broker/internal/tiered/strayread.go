@@ -45,6 +45,9 @@ func (t *task) listStrays(ctx context.Context) (ranges []extension.HistoryRange,
 		if err != nil {
 			return nil, describeForeign(err)
 		}
+		if m, err := stray.LoadManifest(ctx); err == nil && m.Adopted {
+			continue
+		}
 		fork, err := t.findFork(ctx, stray)
 		if err != nil {
 			return nil, err

@@ -40,6 +40,9 @@ type Manifest struct {
 	Stamp    metadata.Stamp     `json:"stamp,omitzero"` // of the writer's metadata
 	Pages    []Entry            `json:"pages,omitempty"`
 	Segments []Entry            `json:"segments,omitempty"`
+	// Adopted marks the stray of a list of expired segments that the log has taken over. It has no records that the log lacks, and
+	// exists because the earlier owner finds those segments only by the name of their list.
+	Adopted bool `json:"adopted,omitempty"`
 }
 
 // Page lists older segments.
