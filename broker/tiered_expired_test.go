@@ -223,6 +223,43 @@ func TestExpiredSegmentsDoNotFillTheDisk(t *testing.T) {
 	})
 }
 
+// Shortening the retention is how an operator frees a full disk, so that must not wait for the store.
+func TestFullDiskGivesUpOnlyExpiredSegments(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.bucket.fail()
+		s.write(0, 0, 8)
+		disk := s.disks[0].(*env.MemFS)
+		disk.SetCapacity(disk.Used())
+		end := int64(8)
+		for s.dial(0).produce("t", plain(valueAt(end))).ErrorCode == 0 { // into the space that is already allocated
+			end++
+		}
+		time.Sleep(time.Minute)
+		s.wantStarts(0, 0, 0)
+		s.set("retention.bytes=2000")
+		s.settle()
+		s.wantStarts(0, end-3, end-3)
+		s.wantRecords(0, end-3, end)
+	})
+}
+
+// To a broker without a witness, a clock that is two hours ahead at its start looks like these two hours of downtime.
+func TestRecordsThatExpireAtAStartAreRestored(t *testing.T) {
+	onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+		s.write(0, 0, 4)
+		s.set("retention.ms=3600000")
+		s.settle()
+		s.stopAll()
+		time.Sleep(2 * time.Hour)
+		s.startAll()
+		time.Sleep(time.Minute)
+		s.wantStarts(0, 4, 4)
+		s.set("retention.ms=-1")
+		s.wantRanges(0, restoreExpired, "restored 0-3")
+		s.wantRecords(0, 0, 4)
+	})
+}
+
 // The outage is longer than the delay, so the records that were not uploaded are lost. Consumers skip them only on request.
 func TestRestoreAfterAnOutageHasAGap(t *testing.T) {
 	onTieredSite(t, 1, map[string]string{delayKey: "900000"}, func(t *testing.T, s tieredSite) {

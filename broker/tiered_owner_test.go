@@ -178,6 +178,36 @@ func TestOriginalWinsOverACloneThatStartedFirst(t *testing.T) {
 	})
 }
 
+// Nothing tells this clone from the original after a restart, so it becomes the owner.
+func TestOriginalThatWasDownGetsItsHistoryBackFromAClone(t *testing.T) {
+	for _, retention := range []string{"retention.ms=-1", "retention.ms=1", "retention.bytes=2000"} {
+		for _, written := range []int{0, 4} {
+			t.Run(fmt.Sprint(retention, " ", written), func(t *testing.T) {
+				onTieredSite(t, 1, nil, func(_ *testing.T, s tieredSite) {
+					s.write(0, 0, 6)
+					s.settle()
+					s.stopAll()
+					c := s.snapshot()
+					c.startAll()
+					c.writeOther(written)
+					c.set(retention)
+					time.Sleep(time.Minute)
+					c.wantOwner(true)
+					s.startAll()
+					s.settle()
+					s.wantAdviceToClaim()
+					s.wantRecords(0, 0, 6)
+					s.claim()
+					s.write(0, 6, 8)
+					s.settle()
+					s.wantStarts(0, 0, 7)
+					s.wantRecords(0, 0, 8)
+				})
+			})
+		}
+	}
+}
+
 func TestOwnerNeedsNoClaim(t *testing.T) {
 	for name, mishap := range map[string]func(s tieredSite){
 		"restart": func(s tieredSite) { s.stopAll(); s.startAll() },
