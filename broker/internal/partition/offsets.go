@@ -74,7 +74,10 @@ func (p *Partition) boundary(which, limit int64) (offset int64, epoch int32) {
 	if offset < local {
 		return offset, remote.EpochAt(offset)
 	}
-	return offset, p.localEpochAt(offset)
+	if epoch = p.localEpochAt(offset); offset < p.log.StartOffset() { // a deletion has just removed the record, and perhaps its epoch
+		return p.boundary(which, limit)
+	}
+	return offset, epoch
 }
 
 // searchTime looks up a timestamp or TimeMax in both tiers.

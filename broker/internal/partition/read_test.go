@@ -189,6 +189,31 @@ func TestOffsetsByTime(t *testing.T) {
 	}
 }
 
+func TestEarliestOffsetHasItsEpochWhileRecordsAreDeleted(t *testing.T) {
+	const end = 20_000
+	r := newFixture(t, nil)
+	r.p.Lead(singleReplica(3))
+	for range end / 100 {
+		r.append(batch(100))
+	}
+	r.sync()
+	done := make(chan struct{})
+	defer func() { <-done }()
+	go func() {
+		defer close(done)
+		for offset := range int64(end) {
+			r.p.Log().RaiseStart(offset)
+		}
+	}()
+	for offset := int64(0); offset < end-1; {
+		var epoch int32
+		var err error
+		if offset, _, epoch, err = r.p.OffsetForTime(partition.TimeEarliest, false, -1); epoch != 3 || err != nil {
+			t.Fatalf("offset %d has epoch %d: %v", offset, epoch, err)
+		}
+	}
+}
+
 func TestDeleteRecords(t *testing.T) {
 	r := newFixture(t, nil)
 	r.append(batch(3))
