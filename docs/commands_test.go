@@ -151,12 +151,16 @@ func runPage(t *testing.T, page, clone, scratch string) {
 	}
 }
 
-// environment returns an environment with an empty home directory, which also receives the output of go install, and
-// with weir on the PATH. Go's caches are shared with the caller.
+// environment returns an environment with weir on the PATH, in which no program finds the state of another run: the temporary directory
+// and the home directory are empty. The latter also receives the output of go install. Go's caches are shared with the caller.
 func environment(t *testing.T, scratch string) []string {
 	t.Helper()
-	home := filepath.Join(scratch, "home")
-	env := append(os.Environ(), "HOME="+home, "GOPATH="+filepath.Join(home, "go"), "GOBIN=", "XDG_DATA_HOME=", "PATH="+filepath.Join(scratch, "bin")+":"+os.Getenv("PATH"),
+	home, tmp := filepath.Join(scratch, "home"), filepath.Join(scratch, "tmp")
+	if err := os.Mkdir(tmp, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "XDG_") }) // their defaults are in the home directory
+	env = append(env, "HOME="+home, "TMPDIR="+tmp, "GOPATH="+filepath.Join(home, "go"), "GOBIN=", "PATH="+filepath.Join(scratch, "bin")+":"+os.Getenv("PATH"),
 		"GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false", pageEnv+"=") // the copy has no history
 	for _, key := range []string{"GOMODCACHE", "GOCACHE", "GOENV"} {
 		value, err := exec.Command("go", "env", key).Output()
@@ -166,6 +170,18 @@ func environment(t *testing.T, scratch string) []string {
 		env = append(env, key+"="+strings.TrimSpace(string(value)))
 	}
 	return env
+}
+
+func TestEachPageHasDirectoriesOfItsOwn(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	leave := block{language: "sh", text: `for dir in "$HOME" "$TMPDIR" "${XDG_CACHE_HOME:-$HOME/.cache}"; do mkdir -p "$dir"; mkdir "$dir/state"; done`}
+	for range 2 {
+		s := session{dir: t.TempDir(), env: environment(t, t.TempDir()), log: t.Logf}
+		if err := s.run(t.Context(), []block{leave}); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // copyTree copies the files that a clone would have, including uncommitted changes.
