@@ -134,6 +134,7 @@ func TestRegistryWhileBrokerGoesDownAndReturns(t *testing.T) {
 	}
 	expectRegistry(t, url+"/healthz", "", "ok")
 	startBroker()
-	expectRegistry(t, url+"/subjects/b/versions", "long", `{"id":2}`)
-	expectRegistry(t, url+"/schemas/ids/3", "", "40403")
+	expectRegistry(t, url+"/subjects/b/versions", "long", `{"id":`)
+	expectRegistry(t, url+"/subjects/b/versions/1/schema", "", `"long"`)
+	expectRegistry(t, url+"/schemas/ids/2", "", "40403") // the restart has left a gap
 }

@@ -107,7 +107,7 @@ func (o *idOracle) steps() []recoveryStep {
 		o.broker.Start()
 	}
 	return []recoveryStep{
-		{"restart the broker", false, restart},
+		{"restart the broker", true, restart},
 		{"restart the registry", false, stopped(func() {})},
 		{"restart the broker and the registry", true, stopped(restart)},
 		{"restore a backup", true, stopped(o.restoreBackup)},
@@ -185,6 +185,7 @@ func (o *idOracle) save() {
 	_, store := memStore()
 	o.site().backUp(store)
 	o.backups, o.copies = append(o.backups, store), append(o.copies, o.broker.Copy())
+	clear(o.last) // the copy restarts the broker
 }
 
 func (o *idOracle) restoreBackup() { o.restore(o.backups[o.rand.IntN(len(o.backups))]) }
@@ -278,6 +279,7 @@ func TestNoSchemaIDIsAssignedAgainAfterALostQuorum(t *testing.T) {
 		return err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions[0].CurrentVoters) == 3
 	})
 	saved := o.broker.Copy()
+	clear(o.last)
 	o.register("")
 	o.register(":.late:")
 	o.stop()
@@ -299,7 +301,8 @@ func TestNoSchemaIDIsAssignedAgainAfterAnUncleanElection(t *testing.T) {
 		moving, err := adm.ListPartitionReassignments(t.Context(), kadm.TopicsSet{"_schemas": {0: {}}})
 		return err == nil && len(moving["_schemas"]) == 0
 	})
-	o.register("") // a new leader leaves no gap
+	clear(o.last)
+	o.register("") // after a gap, because of the new leader
 	follower.Stop()
 	o.register("")
 	o.register(":.late:")

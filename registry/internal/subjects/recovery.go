@@ -10,8 +10,9 @@ import (
 // A recovery can remove the end of the log, while producers and records still have the ids that it assigned. The invariant is that
 // an id follows the highest one directly only in a log that is proven to have all ids so far. Any other log gets a gap first.
 //
-// Restored data directories look like a restart, but both begin a new leader epoch. So the log has a mark with the latest epoch for which
-// the proof holds, and only an instance that has watched the log across a change of leader carries it into the next.
+// Restored data directories look like a restart, but both begin a new leader epoch. So the log has a mark with the epoch of its last gap,
+// and is proven only in that epoch. A running instance cannot vouch for a change of leader: another may have assigned an id just before it,
+// which was lost before this one could read it.
 //
 // The width of a gap is random, because two restores of one copy start from the same state. If they assign n ids between them before
 // their next gaps, they overlap with a probability of n in the span of the gap. The span is a share of the ids that are left, so those
@@ -33,8 +34,8 @@ const (
 
 // History is what an instance can see of the past of its log, apart from the records.
 type History struct {
-	Log          string // the cluster id and the topic id
-	Since, Epoch int32  // the leader epoch in which the instance began to watch the log, and the current one
+	Log   string // the cluster id and the topic id
+	Epoch int32  // the leader epoch; only a write needs it
 	// These two matter only in a log without a mark.
 	Successor      bool // the log is a copy of another one, or has replaced one
 	MaybeSuccessor bool // the cluster would no longer know if it had
@@ -43,7 +44,7 @@ type History struct {
 // mark is the value of the record that says in which history the ids so far were assigned.
 type mark struct {
 	Log   string `json:"log"`
-	Epoch int32  `json:"epoch"`           // the latest leader epoch in which the log is proven to have all ids
+	Epoch int32  `json:"epoch"`           // the leader epoch in which the log is proven to have all ids
 	Floor int    `json:"floor,omitempty"` // new ids are above it in every context, also in one that the log has lost altogether
 	Time  int64  `json:"ts"`              // Unix milliseconds
 }
@@ -69,16 +70,14 @@ func (s *State) ShowsLoss(h History) bool {
 
 // isProven reports whether a log that shows no loss is known to have all ids so far.
 func (s *State) isProven(h History) bool {
-	return s.mark.Epoch >= h.Since && (s.mark.Log != "" || !h.MaybeSuccessor)
+	return s.mark.Epoch == h.Epoch && (s.mark.Log != "" || !h.MaybeSuccessor)
 }
 
 // NeedsMark reports whether the records of [State.Mark] should not wait for the next change, because only this instance may know
 // what they say, or because the last mark is old. A new log stays empty, so that a restore or a mirror can fill it.
 func (s *State) NeedsMark(h History, now time.Time) bool {
-	return !s.foreign && (s.ShowsLoss(h) || len(s.maxIDs) > 0 && (s.hasNewProof(h) || s.isMarkOld(now)))
+	return !s.foreign && (s.ShowsLoss(h) || len(s.maxIDs) > 0 && s.isMarkOld(now))
 }
-
-func (s *State) hasNewProof(h History) bool { return s.isProven(h) && h.Epoch > s.mark.Epoch }
 
 func (s *State) isMarkOld(now time.Time) bool {
 	return s.mark.Log == "" || now.Sub(time.UnixMilli(s.mark.Time)) > MarkLifetime
@@ -92,12 +91,12 @@ func (s *State) Mark(h History, now time.Time, random float64) []Record {
 		return nil
 	case s.ShowsLoss(h):
 		return s.gap(h, now, lossShare, random)
-	case !s.hasNewProof(h) && !s.isMarkOld(now):
+	case !s.isMarkOld(now):
 		return nil
 	}
 	next := mark{Log: h.Log, Epoch: unproven, Floor: s.floor, Time: now.UnixMilli()}
 	if s.isProven(h) {
-		next.Epoch = max(h.Epoch, s.mark.Epoch) // this instance's metadata may be stale
+		next.Epoch = h.Epoch
 	}
 	return []Record{next.record()}
 }

@@ -46,17 +46,17 @@ func TestRecoveriesReuseNoID(t *testing.T) {
 				case 0:
 					history = History{Log: fmt.Sprint("c/", step), Successor: true}
 				case 1: // while no instance runs
-					history.Since, history.Epoch = history.Epoch+1, history.Epoch+1
+					history.Epoch++
 				default:
 					w.KeepIDs(earlier)
 					w.SuspectLoss()
 				}
-			case 1: // the instance watches an election
+			case 1: // an election
 				history.Epoch++
+				clear(last)
 			}
-			if random.IntN(2) == 0 { // it idles, and is restarted
+			if random.IntN(2) == 0 { // it idles
 				w.apply(w.Mark(history, now, random.Float64())...)
-				history.Since = history.Epoch
 			}
 			context := []string{"", ":.a:"}[random.IntN(2)]
 			id := w.change(fmt.Sprint(context, "s", step), fmt.Sprint("w", step), history, now, random.Float64())
@@ -75,7 +75,7 @@ func TestIDsOutlastFiftyYearsOfDailyRestarts(t *testing.T) {
 	w.add("s", "a")
 	for day := range int32(50 * 365) {
 		before := w.MaxID("")
-		for _, r := range w.GapBefore(command, History{Log: "c/t", Since: day + 1, Epoch: day + 1}, time.Unix(0, 0), 0.5) {
+		for _, r := range w.GapBefore(command, History{Log: "c/t", Epoch: day + 1}, time.Unix(0, 0), 0.5) {
 			if err := w.Apply(r); err != nil {
 				t.Fatal(err)
 			}
@@ -88,13 +88,13 @@ func TestIDsOutlastFiftyYearsOfDailyRestarts(t *testing.T) {
 
 func TestOnlyANewIDFollowsAGap(t *testing.T) {
 	now := time.Unix(0, 0)
-	for _, h := range []History{{Log: "c/t", Since: 1, Epoch: 2}, {Log: "c/t", MaybeSuccessor: true}} {
+	for _, h := range []History{{Log: "c/t", Epoch: 2}, {Log: "c/t", MaybeSuccessor: true}} {
 		w := &world{State: empty(), t: t}
 		w.add("s", "a")
 		if id := w.change("twin", "a", h, now, 0.5); id != 1 || w.MaxID("") != 1 || w.NeedsMark(h, now) {
 			t.Errorf("%+v: a known schema got the id %d, and the highest is %d", h, id, w.MaxID(""))
 		}
-		h.MaybeSuccessor, h.Since = false, h.Epoch // the next instance finds records
+		h.MaybeSuccessor = false // the next instance finds records
 		if id := w.change("t", "b", h, now, 0); id < 1<<16 {
 			t.Errorf("%+v: a new schema got the id %d", h, id)
 		}

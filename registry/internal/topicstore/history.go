@@ -19,29 +19,23 @@ import (
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 
-// maxUnwatched is the longest time without a look at the end of the topic after which an instance still vouches for it. Its anchor covers
-// only what it has read. Given longer, another instance may have assigned ids, and a restore may have removed them.
-const maxUnwatched = time.Minute
-
-// describe returns the lineage of the topic, and its leader epoch. That may be stale.
-func (s *Store) describe(ctx context.Context) (log kafka.Lineage, epoch int32, _ error) {
+// describe returns the lineage of the topic.
+func (s *Store) describe(ctx context.Context) (log kafka.Lineage, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	resp, err := kafka.MetadataWithOrigins(ctx, s.cl, []string{s.o.Topic})
 	if err != nil {
-		return log, 0, err
+		return log, err
 	}
 	if len(resp.Topics) != 1 {
-		return log, 0, errMissing
+		return log, errMissing
 	}
 	t := &resp.Topics[0]
-	if log, err = kafka.LineageOf(resp, t); len(t.Partitions) > 0 {
-		epoch = t.Partitions[0].LeaderEpoch
-	}
-	return log, epoch, cmp.Or(s.checkPartitions(t), err)
+	log, err = kafka.LineageOf(resp, t)
+	return log, cmp.Or(s.checkPartitions(t), err)
 }
 
-// leaderEpoch asks the leader itself. With a stale epoch, an instance would later believe that it had watched the election.
+// leaderEpoch asks the leader itself. The epoch in the metadata may be stale, and would hide a recovery.
 func (s *Store) leaderEpoch(ctx context.Context) (int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -71,7 +65,7 @@ func (t *tail) advance(record *kgo.Record) bool {
 
 // compare reports whether a replica is proven to be still that of the topic, and if not, whether the topic lacks records that the replica has.
 func (s *Store) compare(ctx context.Context, r *replica) (same, lost bool, _ error) {
-	log, epoch, err := s.describe(ctx)
+	log, err := s.describe(ctx)
 	if err != nil {
 		return false, false, err
 	}
@@ -95,11 +89,10 @@ func (s *Store) compare(ctx context.Context, r *replica) (same, lost bool, _ err
 	defer r.mu.Unlock()
 	// A topic can be filled and promoted between two calls.
 	moved := log.Origin.ReadOnly() != r.log.Origin.ReadOnly() || !slices.Equal(log.CopiedEnds(0), r.log.CopiedEnds(0))
-	if moved || s.o.Clock.Now().Sub(r.watched) > maxUnwatched {
-		return false, false, nil
+	if !moved {
+		r.tail.checked = t.last
 	}
-	r.tail.checked, r.past.Epoch = t.last, max(r.past.Epoch, epoch)
-	return true, false, nil
+	return !moved, false, nil
 }
 
 // isLost waits for a leader that can tell, until ctx is done.
@@ -112,24 +105,17 @@ func (s *Store) isLost(ctx context.Context, a kafka.Anchor) (lost bool, err erro
 	}
 }
 
-// succeed hands the knowledge of an instance to a replica that it has just loaded in a leader epoch.
-func (r *replica) succeed(earlier *subjects.State, lost bool, epoch int32, p predecessor) {
+// succeed hands the knowledge of an instance to a replica that it has just loaded.
+func (r *replica) succeed(earlier *subjects.State, lost bool, p predecessor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.live.KeepIDs(earlier); lost {
 		r.live.SuspectLoss()
 	}
-	r.snapshot, r.past.Since, r.past.Epoch = nil, epoch, epoch
+	r.snapshot = nil
 	if r.tail.last == nil {
 		r.past.Successor, r.past.MaybeSuccessor = r.past.Successor || p == knownPredecessor, p == possiblePredecessor
 	}
-}
-
-// watch states that the replica has had all records of the topic at a time.
-func (r *replica) watch(at time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.watched = at
 }
 
 func (r *replica) history() subjects.History {
@@ -151,7 +137,7 @@ const (
 
 // findPredecessor decides about a missing or empty topic. The witness is the registry's transactional id, which outlasts the topic.
 func (s *Store) findPredecessor(ctx context.Context) (predecessor, error) {
-	if log, _, err := s.describe(ctx); err == nil {
+	if log, err := s.describe(ctx); err == nil {
 		if ends, _ := kadm.NewClient(s.cl).ListEndOffsets(ctx, s.o.Topic); ends[s.o.Topic][0].Offset > 0 || log.Origin.ReadOnly() {
 			return noPredecessor, nil // the records tell
 		}
@@ -162,7 +148,24 @@ func (s *Store) findPredecessor(ctx context.Context) (predecessor, error) {
 	if expired, err := s.mayHaveExpired(ctx); expired || err != nil {
 		return possiblePredecessor, err
 	}
+	if restored, err := s.mayBeRestored(ctx); restored || err != nil {
+		return possiblePredecessor, err
+	}
 	return noPredecessor, nil
+}
+
+// mayBeRestored reports whether the cluster may be a copy from before a registry's first start, which has no trace of that registry. All
+// partitions of such a copy are in a later leader epoch than their first.
+func (s *Store) mayBeRestored(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	topics, err := kafka.DescribeTopics(ctx, s.cl, nil)
+	if err != nil {
+		return false, fmt.Errorf("list the topics: %w", err)
+	}
+	return slices.ContainsFunc(topics, func(t kmsg.MetadataResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.LeaderEpoch > 0 })
+	}), nil
 }
 
 // mayHaveExpired reports whether the cluster may have forgotten a transactional id. It has not if it has no transaction log, or if that still
@@ -219,7 +222,7 @@ func isListTransactions(k kmsg.ApiVersionsResponseApiKey) bool {
 	return k.ApiKey == kmsg.ListTransactions.Int16()
 }
 
-// keepMarked writes the mark without waiting for a change, so that a loss or a proof that only this instance has seen outlasts it.
+// keepMarked writes the mark without waiting for a change, so that a loss that only this instance has seen outlasts it.
 func (s *Store) keepMarked(ctx context.Context) {
 	for failures := 0; (env.Backoff{Min: checkInterval, Max: time.Hour}).Wait(ctx, s.o.Clock, failures+1); {
 		if s.Err() != nil || s.replica.Load().log.Origin.ReadOnly() {

@@ -4,10 +4,14 @@ package topicstore
 
 import (
 	"context"
+	"net"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
@@ -94,29 +98,44 @@ func TestHistoriesOfOneCopyShareNoID(t *testing.T) {
 	}
 }
 
-func TestAWatchedLeaderChangeLeavesNoGap(t *testing.T) {
+// The first instance finds the log as it has left it, although another has assigned an id in the meantime.
+func TestAnInstanceThatWasCutOffReusesNoID(t *testing.T) {
 	w, b := newRestorableWorld(t, nil)
-	s, stop := w.startStoppable(Options{})
-	w.wantID(s, "a", 1)
-	commits := s.Counts.Commits.Load()
-	b.Stop()
-	b.Start()
-	w.await("the record of the new epoch", func() bool { return s.Counts.Commits.Load() > commits })
+	var cutOff atomic.Bool
+	behindLink := *w
+	behindLink.cluster.Options = []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if cutOff.Load() {
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	})}
+	first, _ := behindLink.startStoppable(Options{})
+	w.wantID(first, "a", 1)
+	second, stop := w.startStoppable(Options{})
+	cutOff.Store(true)
+	saved := b.Copy()
+	lost, err := w.register(second, "b", text("b"))
+	w.must(err)
 	stop()
-	w.wantID(w.start(), "b", 2)
+	b.Replace(saved)
+	b.Start()
+	cutOff.Store(false)
+	if id, err := w.register(first, "c", text("c")); err != nil || id <= 2 || id == lost {
+		t.Errorf("got the id %d, %v; want one after a gap, and not %d", id, err, lost)
+	}
 }
 
-// The first instance finds the log as it has left it, although another has assigned an id in the meantime.
-func TestAnInstanceThatWasCutOffProvesNothing(t *testing.T) {
+// The copy has neither the topic nor the transactional id.
+func TestACopyFromBeforeTheFirstStartReusesNoID(t *testing.T) {
 	w, b := newRestorableWorld(t, nil)
-	clock := &skippingClock{Clock: env.RealClock()}
-	s, _ := w.startStoppable(Options{Clock: clock})
-	w.wantID(s, "a", 1)
-	b.Stop()
-	clock.skipped.Add(int64(time.Hour))
+	_, err := kafka.EnsureTopic(t.Context(), w.cl, kafka.Topic{Name: "orders", Partitions: 1, Replicas: 1})
+	w.must(err)
+	saved := b.Copy()
+	lost := w.registerOnce("a")
+	b.Replace(saved)
 	b.Start()
-	if id, err := w.register(s, "b", text("b")); err != nil || id <= 2 {
-		t.Errorf("got the id %d, %v; want one after a gap", id, err)
+	if id := w.registerOnce("b"); id == 1 || id == lost {
+		t.Errorf("got the id %d after %d", id, lost)
 	}
 }
 

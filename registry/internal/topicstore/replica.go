@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -32,7 +31,6 @@ type replica struct {
 	committed bool            // whether that transaction has been read
 	tail      tail
 	past      subjects.History
-	watched   time.Time // when it was last known to have all records of the topic
 }
 
 func (s *Store) newReplica() *replica {
@@ -113,7 +111,7 @@ func (r *replica) awaitExpected(ctx context.Context) error {
 
 // load reads the topic from its start and replaces the replica. lost says that the topic lacks records that it has had.
 func (s *Store) load(ctx context.Context, lost bool) error {
-	log, _, err := s.describe(ctx)
+	log, err := s.describe(ctx)
 	if err != nil {
 		return err
 	}
@@ -133,13 +131,7 @@ func (s *Store) load(ctx context.Context, lost bool) error {
 	if err != nil {
 		return err
 	}
-	epoch, err := s.leaderEpoch(ctx)
-	if err != nil {
-		r.close()
-		return err
-	}
-	r.watch(s.o.Clock.Now())
-	r.succeed(old.state(), lost, epoch, s.predecessor)
+	r.succeed(old.state(), lost, s.predecessor)
 	if !log.Origin.ReadOnly() && r.state().ShowsLoss(r.history()) {
 		s.log.Warn("the topic was restored, moved, replaced or truncated, and may lack schemas; new ids begin after a gap")
 	}
@@ -152,9 +144,9 @@ func (s *Store) load(ctx context.Context, lost bool) error {
 var errMissing = errors.New("the topic does not exist, and records cannot be read without their schemas; restore it. To go on " +
 	"without them, create it with one partition, cleanup.policy=compact and max.message.bytes=" + strconv.Itoa(maxRecordSize))
 
-// catchUp reads all committed records. It loads the topic again if that was replaced, promoted, truncated or long out of reach, or its reader has failed.
+// catchUp reads all committed records. It loads the topic again if that was replaced, promoted or truncated, or its reader has failed.
 func (s *Store) catchUp(ctx context.Context) error {
-	r, began := s.replica.Load(), s.o.Clock.Now()
+	r := s.replica.Load()
 	same, lost, err := s.compare(ctx, r)
 	if err != nil {
 		return err
@@ -164,11 +156,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	if err := r.table.AwaitCommitted(ctx); err != nil {
-		return err
-	}
-	r.watch(began)
-	return nil
+	return r.table.AwaitCommitted(ctx)
 }
 
 // follow answers calls of Refresh, and checks the topic at intervals.

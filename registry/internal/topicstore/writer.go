@@ -181,10 +181,14 @@ func (w *writer) attempt(ctx context.Context, batch *[]*update, alone bool) erro
 			*batch = drain(slices.DeleteFunc(*batch, (*update).abandoned), w.updates)
 		}
 		w.rival, _ = w.target.progress()
-		records, err := w.decide(*batch)
+		epoch, err := w.leaderEpoch(ctx)
+		if err != nil {
+			return err
+		}
+		records, err := w.decide(*batch, epoch)
 		if err == nil && len(records) > 0 {
 			w.sent = len(*batch)
-			err = w.transact(ctx, p, records, alone)
+			err = w.transact(ctx, p, records, epoch, alone)
 		}
 		if err == nil {
 			w.answer(*batch)
@@ -194,8 +198,9 @@ func (w *writer) attempt(ctx context.Context, batch *[]*update, alone bool) erro
 }
 
 // decide runs the commands in order, each on the state that those before it leave, and after the mark that this state needs.
-func (w *writer) decide(batch []*update) (records []*kgo.Record, err error) {
+func (w *writer) decide(batch []*update, epoch int32) (records []*kgo.Record, err error) {
 	draft, history := w.target.state().Clone(), w.target.history()
+	history.Epoch = epoch
 	add := func(decided []subjects.Record) {
 		for _, r := range decided {
 			if applyErr := draft.Apply(r); applyErr != nil {
@@ -217,8 +222,9 @@ func (w *writer) decide(batch []*update) (records []*kgo.Record, err error) {
 	return records, err
 }
 
-// transact commits records and reads them back, so that the next batch is decided with them in view.
-func (w *writer) transact(ctx context.Context, p *kafka.TxnProducer, records []*kgo.Record, oneByOne bool) error {
+// transact commits records and reads them back, so that the next batch is decided with them in view. They must arrive in the leader
+// epoch that they were decided for.
+func (w *writer) transact(ctx context.Context, p *kafka.TxnProducer, records []*kgo.Record, epoch int32, oneByOne bool) error {
 	name := rand.Text()
 	records[len(records)-1].Headers[0].Value = []byte(name)
 	w.target.expect(name)
@@ -229,7 +235,11 @@ func (w *writer) transact(ctx context.Context, p *kafka.TxnProducer, records []*
 	if err != nil {
 		return err
 	}
-	if changed, _ := w.target.progress(); !same || changed != w.rival {
+	current, err := w.leaderEpoch(ctx)
+	if err != nil {
+		return err
+	}
+	if changed, _ := w.target.progress(); !same || current != epoch || changed != w.rival {
 		return errOvertaken
 	}
 	if err := p.Commit(ctx); err != nil {

@@ -136,7 +136,6 @@ func registry() Role {
 		Needs: []Need{
 			need(acl.Topic, "{storage-topic}", "the schemas", acl.Read, acl.Write, acl.Create, acl.DescribeConfigs),
 			need(acl.TransactionalID, "weir-registry-{storage-topic}", "let one instance write at a time", acl.Write),
-			need(acl.Topic, "__transaction_state", "see that no earlier registry has assigned ids, so that they can begin at 1", acl.Describe),
 			need(acl.Group, "{group}", "see that the former registry has stopped, for --take-over", acl.Describe),
 		},
 	}
