@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
@@ -147,16 +149,125 @@ func TestRestoredDirectoryStopsAUsersOwnSink(t *testing.T) {
 	s.waitForRows(u, "1 2 3 5")
 }
 
-// The copy is from an earlier version, which has stored no epoch.
-func TestADirectoryFromBeforeAnUpgradeStopsAUsersOwnSink(t *testing.T) {
+// The cluster has no epoch of the sink, and the target has the offset 2 without an anchor.
+func TestADirectoryWithoutAStoredEpochStopsASink(t *testing.T) {
+	for name, committed := range map[string]int64{"from before an upgrade": 1, "from before the first start": 0} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, s, db := testcluster.StartRestorable(t, nil), newOwnSink(t), newTarget(t, nil)
+			produce(t, b.Addr, "numbers", "1")
+			log := logOfNumbers(t, b.Addr)
+			if committed > 0 {
+				commitNumbers(t, b.Addr, committed, "weir.log="+log)
+				commitNumbersOf(t, b.Addr, "jdbc", committed, "weir.log="+log)
+			}
+			s.next[plugin.Place{Topic: "numbers"}] = 2
+			db.setOldOffset("jdbc", 2, log)
+			restoreAndRegrow(t, b, b.Copy(), "3", "4")
+			u := s.start(b.Addr)
+			u.want(http.StatusCreated, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Own", "topics": "numbers"})
+			u.want(http.StatusCreated, "PUT", "/connectors/jdbc/config", db.config)
+			u.waitForFailure("jdbc", "offsets_reused")
+			u.waitForFailure("c", "offsets_reused")
+			u.changeOffsets("jdbc", "PATCH", offsetOfNumbers(1))
+			db.waitForRows(u, "3 4")
+		})
+	}
+}
+
+// setOldOffset creates the offsets table of a version without anchors.
+func (d *target) setOldOffset(connector string, next int, log string) {
+	d.t.Helper()
+	d.run(fmt.Sprintf(`CREATE TABLE weir_offsets (connector TEXT, topic TEXT, topic_partition INT, next_offset BIGINT, log_id TEXT,
+		PRIMARY KEY (connector, topic, topic_partition));
+		INSERT INTO weir_offsets VALUES ('%s', 'numbers', 0, %d, '%s')`, connector, next, log))
+}
+
+// An earlier version has crashed before a commit, at the upgrade. Then another has, while it took turns with this one.
+func TestAnUpgradedJDBCSinkMayBeAheadOfItsGroup(t *testing.T) {
 	t.Parallel()
-	b, s := testcluster.StartRestorable(t, nil), newOwnSink(t)
+	b, db := testcluster.StartRestorable(t, nil), newTarget(t, nil)
 	produce(t, b.Addr, "numbers", "1")
-	commitNumbers(t, b.Addr, 1, "weir.log="+logOfNumbers(t, b.Addr))
-	s.next[plugin.Place{Topic: "numbers"}] = 2
-	restoreAndRegrow(t, b, b.Copy(), "3", "4")
-	u := s.start(b.Addr)
-	u.want(http.StatusCreated, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Own", "topics": "numbers"})
+	log := logOfNumbers(t, b.Addr)
+	b.Stop()
+	b.Start()
+	produce(t, b.Addr, "numbers", "2", "3", "4")
+	commitNumbers(t, b.Addr, 2, "weir.log="+log)
+	db.setOldOffset("c", 3, log)
+	u := startWorker(t, b.Addr, nil)
+	u.want(http.StatusCreated, "PUT", "/connectors/c/config", db.config)
+	db.waitForRows(u, "4")
+	u.stop()
+
+	b.Stop()
+	b.Start()
+	produce(t, b.Addr, "numbers", "5", "6", "7")
+	commitNumbers(t, b.Addr, 5, "weir.log="+log)
+	db.run("UPDATE weir_offsets SET next_offset = 6")
+	db.waitForRows(startWorker(t, b.Addr, nil), "4 7")
+}
+
+// compactNumbers overwrites the key k, which the record at an offset has, until compaction has removed that record.
+func compactNumbers(t *testing.T, addr string, offset int64) {
+	t.Helper()
+	cluster := kafka.Cluster{Brokers: []string{addr}}
+	err := env.Backoff{Min: 10 * time.Millisecond, Max: 100 * time.Millisecond}.Retry(t.Context(), env.RealClock(), func(int) (bool, error) {
+		end, remains := produceKeyed(t, addr, "k", "later")+1, false
+		err := kafka.ReadPartition(t.Context(), cluster, "numbers", 0, offset, end, func(r *kgo.Record) { remains = remains || r.Offset == offset })
+		return remains, err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func createCompactedNumbers(t *testing.T, addr string) {
+	t.Helper()
+	configs := map[string]*string{"cleanup.policy": new("compact"), "segment.ms": new("1"), "min.cleanable.dirty.ratio": new("0")}
+	if _, err := admin(t, addr).CreateTopic(t.Context(), 1, 1, configs, "numbers"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// produceKeyed writes a record to the topic numbers, and returns its offset.
+func produceKeyed(t *testing.T, addr, key, value string) int64 {
+	t.Helper()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	r := &kgo.Record{Topic: "numbers", Key: []byte(key), Value: []byte(value)}
+	if err := kafka.Produce(t.Context(), cl, r); err != nil {
+		t.Fatal(err)
+	}
+	return r.Offset
+}
+
+// Both histories have the offset 1 in the same leader epoch, and compaction removes the record that would tell them apart.
+func TestRestoredDirectoryStopsASinkWhoseAnchorWasCompacted(t *testing.T) {
+	t.Parallel()
+	b, db, s := testcluster.StartRestorable(t, nil), newTarget(t, nil), &anchoredSink{anchors: map[plugin.Place]string{}}
+	c := plugin.Connector{Class: "Once", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return s, nil }}
+	awaitBoth := func(u *restClient, want string) {
+		db.waitForRows(u, want)
+		u.waitUntil("all records", func() bool { return s.String() == want })
+		u.stop()
+	}
+	createCompactedNumbers(t, b.Addr)
+	produceKeyed(t, b.Addr, "first", "1")
+	u := startWorker(t, b.Addr, nil, c)
+	u.want(http.StatusCreated, "PUT", "/connectors/jdbc/config", db.config)
+	u.want(http.StatusCreated, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Once", "topics": "numbers"})
+	awaitBoth(u, "1")
+	saved := b.Copy()
+	produceKeyed(t, b.Addr, "k", "2")
+	awaitBoth(startWorker(t, b.Addr, nil, c), "1 2")
+
+	restoreAndRegrow(t, b, saved)
+	compactNumbers(t, b.Addr, produceKeyed(t, b.Addr, "k", "3"))
+	u = startWorker(t, b.Addr, nil, c)
+	u.waitForFailure("jdbc", "offsets_reused")
 	u.waitForFailure("c", "offsets_reused")
 }
 
@@ -192,9 +303,14 @@ func TestAUsersOwnSinkMayBeAheadOfItsGroup(t *testing.T) {
 // commitNumbers sets the offset of the stopped connector c.
 func commitNumbers(t *testing.T, addr string, offset int64, metadata string) {
 	t.Helper()
+	commitNumbersOf(t, addr, "c", offset, metadata)
+}
+
+func commitNumbersOf(t *testing.T, addr, connector string, offset int64, metadata string) {
+	t.Helper()
 	offsets, adm := kadm.Offsets{}, admin(t, addr)
 	offsets.Add(kadm.Offset{Topic: "numbers", At: offset, LeaderEpoch: -1, Metadata: metadata})
-	if err := kafka.Retry(t.Context(), time.Minute, func() error { return adm.CommitAllOffsets(t.Context(), "connect-c", offsets) }); err != nil {
+	if err := kafka.Retry(t.Context(), time.Minute, func() error { return adm.CommitAllOffsets(t.Context(), "connect-"+connector, offsets) }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -283,15 +399,20 @@ func TestTheKeysOfTheHTTPSinkTellRecordsAtOneOffsetApart(t *testing.T) {
 	api.want(u, 5, "1 2 3 4")
 }
 
+// addOldKeys adds the keys that a version without checksums has sent for the first records.
+func (a *idempotentAPI) addOldKeys(log string, records int) {
+	for offset := range records {
+		a.keys[fmt.Sprintf("%.8x-0-%d", sha256.Sum256([]byte(log+"\nnumbers\nc")), offset)] = true
+	}
+}
+
 // An earlier version has sent three records, and committed the first. The copy from before the upgrade lacks the last.
 func TestRecordsFromBeforeAnUpgradeKeepTheirKeys(t *testing.T) {
 	t.Parallel()
 	b, api := testcluster.StartRestorable(t, nil), newIdempotentAPI(t)
 	produce(t, b.Addr, "numbers", "1", "2")
 	log := logOfNumbers(t, b.Addr)
-	for offset := range 3 {
-		api.keys[fmt.Sprintf("%.8x-0-%d", sha256.Sum256([]byte(log+"\nnumbers\nc")), offset)] = true
-	}
+	api.addOldKeys(log, 3)
 	commitNumbers(t, b.Addr, 1, "weir.log="+log)
 
 	restoreAndRegrow(t, b, b.Copy(), "new")
@@ -304,6 +425,55 @@ func TestRecordsFromBeforeAnUpgradeKeepTheirKeys(t *testing.T) {
 	})
 	u.changeOffsets("c", "DELETE", nil)
 	api.want(u, 5, "new")
+}
+
+// An earlier version has sent two records, and committed the first, which compaction has since removed.
+func TestRecordsFromBeforeAnUpgradeKeepTheirKeysAfterCompaction(t *testing.T) {
+	t.Parallel()
+	b, api := testcluster.StartRestorable(t, nil), newIdempotentAPI(t)
+	createCompactedNumbers(t, b.Addr)
+	for range 3 { // so that the epoch must be searched for
+		b.Stop()
+		b.Start()
+	}
+	produceKeyed(t, b.Addr, "k", "1")
+	produceKeyed(t, b.Addr, "other", "2")
+	log := logOfNumbers(t, b.Addr)
+	api.addOldKeys(log, 3)
+	commitNumbers(t, b.Addr, 1, "weir.log="+log)
+	b.Stop()
+	b.Start()
+	produceKeyed(t, b.Addr, "another", "new") // at an offset whose key is taken, as after a restore
+	compactNumbers(t, b.Addr, 0)
+	u := startWorker(t, b.Addr, nil)
+	u.want(http.StatusCreated, "PUT", "/connectors/c/config", api.config)
+	var first string
+	u.waitUntil("a new record", func() bool {
+		api.mu.Lock()
+		defer api.mu.Unlock()
+		first, _, _ = strings.Cut(strings.Join(api.applied, " "), " ")
+		return first != ""
+	})
+	if first != "new" {
+		t.Errorf("the API has applied %s first", first)
+	}
+}
+
+// The connector is stopped throughout the upgrade, and its offsets change before this version has run it.
+func TestRecordsFromBeforeAnUpgradeKeepTheirKeysAfterARewind(t *testing.T) {
+	for method, body := range map[string]any{"DELETE": nil, "PATCH": offsetOfNumbers(0)} {
+		t.Run(method, func(t *testing.T) {
+			at, api := startBroker(t), newIdempotentAPI(t)
+			produce(t, at, "numbers", "1", "2")
+			log := logOfNumbers(t, at)
+			api.addOldKeys(log, 2)
+			commitNumbers(t, at, 2, "weir.log="+log)
+			u := startWorker(t, at, nil)
+			u.want(http.StatusCreated, "POST", "/connectors", map[string]any{"name": "c", "config": api.config, "initial_state": "STOPPED"})
+			u.changeOffsets("c", method, body)
+			api.want(u, 2, "")
+		})
+	}
 }
 
 // anchoredSink is a deduplicator that stores anchors in its target.

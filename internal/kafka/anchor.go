@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -93,20 +95,34 @@ func (a Anchor) lost(ctx context.Context, s *Scanner) (bool, error) {
 	return a.isBeyondEpoch(ctx, s)
 }
 
-// AnchorAt returns the anchor of the record at an offset, and reports whether the log has one there. It asks like [Anchor.Lost].
-func AnchorAt(ctx context.Context, cl *kgo.Client, topic string, partition int32, offset int64) (_ Anchor, exists bool, _ error) {
-	s := &Scanner{Client: cl, Topic: topic, Partition: partition, MaxBytes: 1}
-	r, inRange, err := s.recordAt(ctx, offset)
-	if err == nil && !inRange { // it fails if a new leader does not serve the record yet
-		_, err = Anchor{Offset: offset}.isBeyondEnd(ctx, s)
+// EpochAt returns the leader epoch in which an offset was written, also if compaction has removed its record, and reports whether the log
+// has reached the offset. Below the log start, the epoch may be too low.
+func EpochAt(ctx context.Context, adm *kadm.Client, topic string, partition int32, offset int64) (epoch int32, reached bool, _ error) {
+	for high := int32(math.MaxInt32); epoch < high; { // search for the first epoch that ends after the offset
+		probe := epoch + min(epoch, (high-epoch)/2) // most epochs are low
+		end, err := epochEnd(ctx, adm, topic, partition, probe)
+		switch {
+		case err != nil:
+			return 0, false, fmt.Errorf("find the leader epoch of offset %d of %s-%d: %w", offset, topic, partition, err)
+		case end < 0 || end > offset:
+			high, reached = probe, end > offset
+		default:
+			epoch = probe + 1
+		}
 	}
-	if err != nil {
-		return Anchor{}, false, fmt.Errorf("read the record at offset %d of %s-%d: %w", offset, topic, partition, err)
+	return epoch, reached, nil
+}
+
+// epochEnd returns the offset after a leader epoch, or -1 if the epoch is later than all of the log.
+func epochEnd(ctx context.Context, adm *kadm.Client, topic string, partition, epoch int32) (int64, error) {
+	req := kadm.OffsetForLeaderEpochRequest{}
+	req.Add(topic, partition, epoch)
+	ends, err := adm.OffsetForLeaderEpoch(ctx, req)
+	end, ok := ends[topic][partition]
+	if err == nil && !ok {
+		err = kerr.LeaderNotAvailable
 	}
-	if r == nil {
-		return Anchor{}, false, nil
-	}
-	return AnchorOf(r), true, nil
+	return end.EndOffset, cmp.Or(err, end.Err)
 }
 
 // recordAt returns the record at an offset, or nil, and reports whether the offset is in the range that the leader serves.
@@ -183,17 +199,11 @@ func (a Anchor) isBeyondEpoch(ctx context.Context, s *Scanner) (bool, error) {
 	if a.Epoch < 0 {
 		return false, nil
 	}
-	req := kadm.OffsetForLeaderEpochRequest{}
-	req.Add(s.Topic, s.Partition, a.Epoch)
-	ends, err := kadm.NewClient(s.Client).OffsetForLeaderEpoch(ctx, req)
+	end, err := epochEnd(ctx, kadm.NewClient(s.Client), s.Topic, s.Partition, a.Epoch)
 	if err != nil {
 		return false, err
 	}
-	end, ok := ends[s.Topic][s.Partition]
-	if !ok || end.Err != nil {
-		return false, end.Err
-	}
 	// An epoch that is later than all of the log has no end. If the record was read in it, the log has another at that offset. But the
 	// epoch of an unread one is only a bound, and a stale leader may not know it.
-	return end.EndOffset <= a.Offset && (end.EndOffset >= 0 || !a.Unread), nil
+	return end <= a.Offset && (end >= 0 || !a.Unread), nil
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkposition"
@@ -34,8 +36,8 @@ const (
 // have the partition, or is not connected to its broker. So the anchor is checked after an assignment and after each new connection.
 //
 // The anchor is committed with the group's offset. That is not enough if the target knows offsets too: restored data directories take
-// the group back along with the log, so the two agree, and only the target is ahead. Such a target stores the anchor itself. If it has no
-// place for one, see [epochs].
+// the group back along with the log, so the two agree, and only the target is ahead. Such a target stores the anchor itself. Where it has
+// none, or compaction has removed the record, [epochs] decides.
 //
 // A failover withdraws records without a new connection. So an anchor says whether its topic was still mirrored, and the task rejoins
 // before it writes what it has fetched from such a topic after its failover. The assignment then finds out whether the sink is affected.
@@ -75,12 +77,12 @@ func (a *anchors) isLost(ctx context.Context, tp plugin.Place, anchor kafka.Anch
 	return anchor.Lost(ctx, cl, tp.Topic, tp.Partition)
 }
 
-func (a *anchors) read(ctx context.Context, tp plugin.Place, offset int64) (_ kafka.Anchor, exists bool, _ error) {
+func (a *anchors) epochAt(ctx context.Context, tp plugin.Place, offset int64) (epoch int32, reached bool, _ error) {
 	cl, err := a.client()
 	if err != nil {
-		return kafka.Anchor{}, false, err
+		return 0, false, err
 	}
-	return kafka.AnchorAt(ctx, cl, tp.Topic, tp.Partition, offset)
+	return kafka.EpochAt(ctx, kadm.NewClient(cl), tp.Topic, tp.Partition, offset)
 }
 
 // formatAnchor returns the stored form of an anchor. It names its log, because it says nothing about another one, not even about a copy.
@@ -95,15 +97,15 @@ func parseAnchor(text string, log kafka.LogID) (kafka.Anchor, bool) {
 
 // loadAnchors adopts the stored anchors of newly assigned partitions, and returns the partitions that are found to have lost theirs.
 func (s *Sink) loadAnchors(
-	ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets, inTarget map[plugin.Place]int64,
+	ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets, inTarget map[plugin.Place]int64, targetLogs map[plugin.Place]string,
 ) (lost map[plugin.Place]bool, err error) {
 	stored, err := s.targetAnchors(ctx, logs)
 	if err != nil {
 		return nil, fmt.Errorf("read the last records that the target has: %w", err)
 	}
-	var unread map[plugin.Place]kafka.Anchor
-	if stored == nil {
-		if unread, err = s.loadWrittenEpochs(ctx, logs, committed, inTarget); err != nil {
+	var ahead map[plugin.Place]kafka.Anchor
+	if s.keeper != nil || stored != nil {
+		if ahead, err = s.loadWrittenEpochs(ctx, logs, committed, s.targetEnds(logs, inTarget, targetLogs, stored)); err != nil {
 			return nil, err
 		}
 	}
@@ -116,8 +118,8 @@ func (s *Sink) loadAnchors(
 			next = groupOffset(committed, tp)
 		}
 		s.adoptAnchor(tp, log.id, next, stored[tp])
-		if a, has := unread[tp]; has {
-			a.Mirrored = s.anchors.last[tp].Mirrored
+		if a, has := ahead[tp]; has {
+			a.Mirrored = a.Mirrored || s.anchors.last[tp].Mirrored
 			s.anchors.last[tp] = a
 		}
 		if a, has := s.anchors.last[tp]; has {
@@ -125,6 +127,23 @@ func (s *Sink) loadAnchors(
 		}
 	}
 	return lost, ctx.Err()
+}
+
+// targetEnds returns the last record that the target has of each log, given its offsets, their log ids and its anchors. A target has no
+// anchor for that record if it has no place for one, or an earlier version has written the record.
+func (s *Sink) targetEnds(
+	logs map[plugin.Place]partitionLog, next map[plugin.Place]int64, ids, anchors map[plugin.Place]string,
+) map[plugin.Place]kafka.Anchor {
+	ends := map[plugin.Place]kafka.Anchor{}
+	for tp, log := range logs {
+		switch a, ok := parseAnchor(anchors[tp], log.id); {
+		case ok && (s.keeper == nil || a.Offset == next[tp]-1):
+			ends[tp] = a
+		case next[tp] > 0 && (ids[tp] == "" || ids[tp] == log.id.String()):
+			ends[tp] = kafka.Anchor{Offset: next[tp] - 1, Epoch: math.MaxInt32, Unread: true}
+		}
+	}
+	return ends
 }
 
 // adoptAnchor chooses between the anchors of the group and the target, for a partition that resumes at next.

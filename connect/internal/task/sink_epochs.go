@@ -2,10 +2,14 @@ package task
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
@@ -20,12 +24,12 @@ type EpochStore interface {
 	SetEpochs(ctx context.Context, epochs map[plugin.Place]int32, logs map[string]kafka.LogID) error
 }
 
-// epochs protects the targets that know offsets but cannot store an anchor. It rests on one fact: the records that a restored log gets have
+// epochs protects the targets that know offsets, where no anchor can. It rests on one fact: the records that a restored log gets have
 // a higher leader epoch than any that the restored cluster remembers. The task's lock guards it.
 type epochs struct {
-	// written is for a [plugin.Keeper]. The invariant is that its target has no record of a later epoch, so the task stores an epoch
+	// written is for a target with offsets or anchors. The invariant is that it has no record of a later epoch, so the task stores an epoch
 	// before it writes the first record of that. If the log then has a later epoch below the target's offset, the record there is another.
-	// An anchor that is stored before each write would do too, but would cost a round trip for each batch.
+	// The epoch in the target's anchor cannot show that, because the restored log may use it again. This one is restored with the log.
 	written map[plugin.Place]int32
 	// plain is for a deduplicator. Its records up to this epoch have no [plugin.Origin.Checksum], because a version without checksums may
 	// have sent them. It is the epoch of the last record that such a version has committed, so no record after a restore is among them.
@@ -46,45 +50,68 @@ func logIDs(logs map[plugin.Place]partitionLog) map[plugin.Place]kafka.LogID {
 	return ids
 }
 
-// loadWrittenEpochs returns the anchors of the newly assigned partitions in which a keeper's target is ahead of its group.
+// loadWrittenEpochs prepares newly assigned partitions, given the last records that the target has. It returns those that are ahead of the
+// group, with epochs no later than the written ones.
 func (s *Sink) loadWrittenEpochs(
-	ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets, inTarget map[plugin.Place]int64,
+	ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets, ends map[plugin.Place]kafka.Anchor,
 ) (map[plugin.Place]kafka.Anchor, error) {
-	if s.keeper == nil || s.WrittenEpochs == nil || len(logs) == 0 {
+	if s.WrittenEpochs == nil || len(logs) == 0 {
 		return nil, nil
 	}
 	stored, err := s.WrittenEpochs.Epochs(ctx, logIDs(logs))
 	if err != nil {
 		return nil, fmt.Errorf("read the stored leader epochs: %w", err)
 	}
-	ahead, first := map[plugin.Place]kafka.Anchor{}, map[plugin.Place]int32{}
-	limited, cancel := context.WithTimeout(ctx, assignmentCheckTimeout)
-	defer cancel()
+	ahead, changed := map[plugin.Place]kafka.Anchor{}, map[plugin.Place]int32{}
 	for tp, log := range logs {
 		group := groupOffset(committed, tp)
+		end, has := ends[tp]
+		isAhead := has && end.Offset >= group
 		epoch, known := stored[tp]
-		isAhead := inTarget[tp] > max(group, 0)
-		if !known { // the sink is new or upgraded, or a user has set its offset
-			if epoch = log.epoch; isAhead && s.committedLogs[tp] == log.id.String() {
-				epoch = s.committedEpoch(limited, tp, group, log.epoch)
+		switch {
+		case isAhead && s.mayLackEpochs(tp, known):
+			before, err := s.epochBefore(ctx, tp, group)
+			if err != nil {
+				return nil, err
 			}
-			if epoch >= 0 {
-				first[tp] = epoch
-			}
+			epoch = max(epoch, before)
+		case !known: // the sink is new or upgraded, or a user has set its offset
+			epoch = log.epoch
+		case !has: // the target may have an offset from a mirror's source, which has been copied further since
+			epoch = max(epoch, log.epoch)
 		}
-		if s.epochs.written[tp] = epoch; isAhead && (known || epoch < log.epoch) {
-			ahead[tp] = kafka.Anchor{Offset: inTarget[tp] - 1, Epoch: epoch, Unread: true}
+		if s.epochs.written[tp] = epoch; epoch < 0 {
+			continue
+		}
+		if !known || epoch != stored[tp] {
+			changed[tp] = epoch
+		}
+		if end.Epoch = min(end.Epoch, epoch); isAhead {
+			ahead[tp] = end
 		}
 	}
-	return ahead, s.storeEpochs(ctx, s.WrittenEpochs, first)
+	return ahead, s.storeEpochs(ctx, s.WrittenEpochs, changed)
 }
 
-// committedEpoch returns the epoch of the record before a group offset, or the fallback if that cannot be read.
-func (s *Sink) committedEpoch(ctx context.Context, tp plugin.Place, next int64, fallback int32) int32 {
-	if last, exists, _ := s.anchors.read(ctx, tp, max(next-1, 0)); exists {
-		return last.Epoch
+// mayLackEpochs reports whether a keeper may have written records whose epochs are not stored. An earlier version may have written them, or
+// the restored copy may be from before the sink's first start.
+func (s *Sink) mayLackEpochs(tp plugin.Place, stored bool) bool {
+	return s.keeper != nil && (!stored || s.anchors.committed[tp] == "")
+}
+
+// epochBefore returns the epoch of the record before a group offset. Without one, only the first epoch is certain to precede any restore.
+func (s *Sink) epochBefore(ctx context.Context, tp plugin.Place, next int64) (epoch int32, err error) {
+	reached := false
+	if next > 0 {
+		err = kafka.Retry(ctx, anchorCheckTimeout, func() (err error) {
+			epoch, reached, err = s.anchors.epochAt(ctx, tp, next-1)
+			return err
+		})
 	}
-	return fallback
+	if !reached {
+		return 0, err
+	}
+	return epoch, nil
 }
 
 // raiseWrittenEpochs stores the epochs of fetched records, if they are new. It is called before those are written.
@@ -158,12 +185,12 @@ func (s *Sink) findPlainEpochs(ctx context.Context, partitions []plugin.Place) e
 		if !unknown {
 			continue
 		}
-		last, exists, err := s.anchors.read(ctx, tp, offset)
+		last, reached, err := s.anchors.epochAt(ctx, tp, offset)
 		if err != nil {
 			return err
 		}
-		if epoch, stored := s.epochs.plain[tp]; exists && (!stored || last.Epoch > epoch) {
-			found[tp] = last.Epoch
+		if epoch, stored := s.epochs.plain[tp]; reached && (!stored || last > epoch) {
+			found[tp] = last
 		}
 		settled = append(settled, tp)
 	}
@@ -175,6 +202,33 @@ func (s *Sink) findPlainEpochs(ctx context.Context, partitions []plugin.Place) e
 		delete(s.epochs.upgraded, tp)
 	}
 	return nil
+}
+
+// SavePlainEpochs stores what a task would derive from the offsets that a version without checksums has committed; see [epochs]. It must be
+// called before a user's change replaces those offsets, because the connector may not have run since the upgrade.
+func SavePlainEpochs(ctx context.Context, adm *kadm.Client, group string, store EpochStore) error {
+	committed, err := adm.FetchOffsets(ctx, group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return err
+	}
+	found, logs := map[plugin.Place]int32{}, map[string]kafka.LogID{}
+	for _, o := range committed.Sorted() {
+		log, isPlain := strings.CutPrefix(o.Metadata, logMetadata)
+		if !isPlain || o.At <= 0 {
+			continue
+		}
+		epoch, reached, err := kafka.EpochAt(ctx, adm, o.Topic, o.Partition, o.At-1)
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return err
+		}
+		if reached {
+			found[plugin.Place{Topic: o.Topic, Partition: o.Partition}], logs[o.Topic] = epoch, kafka.ParseLogID(log)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return store.SetEpochs(ctx, found, logs)
 }
 
 // checksum returns the [plugin.Origin.Checksum] of a record. The caller holds the task's lock.

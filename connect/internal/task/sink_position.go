@@ -138,7 +138,7 @@ func (s *Sink) resume(ctx context.Context, logs map[plugin.Place]partitionLog, c
 	if err := s.startNew(ctx, logs, inTarget, committed); err != nil {
 		return err
 	}
-	lost, err := s.loadAnchors(ctx, logs, committed, inTarget)
+	lost, err := s.loadAnchors(ctx, logs, committed, inTarget, stored)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,8 @@ func (s *Sink) reusedOffsetsError(tp plugin.Place, d sinkstate.Deduplicator) err
 
 func (s *Sink) truncationError(tp plugin.Place, next int64) error {
 	return s.offsetsReused(tp, "the target has offset %d for %s-%d, but the log there ended before it: the topic was re-created, restored or "+
-		"truncated, and the same offsets now hold other records. To continue, %s", next, tp.Topic, tp.Partition, s.recoveryAdvice())
+		"truncated, and the same offsets now hold other records. To continue, %s. If none of that has happened, set the same offset again",
+		next, tp.Topic, tp.Partition, s.recoveryAdvice())
 }
 
 func (s *Sink) recoveryAdvice() string {

@@ -3,7 +3,10 @@ package worker
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -25,6 +28,16 @@ func writtenEpochKey(p plugin.Place) map[string]any {
 // plainEpochKey outlasts a change of the offsets, as the keys and ids that a target has do.
 func plainEpochKey(p plugin.Place) map[string]any {
 	return map[string]any{"sink_epoch": "plain", "topic": p.Topic, "partition": int64(p.Partition)}
+}
+
+// changeGroup is [Worker.withGroup] for a function that replaces offsets.
+func (w *Worker) changeGroup(ctx context.Context, name string, config map[string]string, f func(adm *kadm.Client, group string) error) error {
+	return w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
+		if err := task.SavePlainEpochs(ctx, adm, group, sinkEpochs{w, name, plainEpochKey}); err != nil {
+			return err
+		}
+		return f(adm, group)
+	})
 }
 
 // Epochs implements task.EpochStore.

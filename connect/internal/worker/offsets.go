@@ -143,7 +143,7 @@ func (w *Worker) deleteStoredOffsets(ctx context.Context, name string, config ma
 		if err := w.alterTargetOffsets(ctx, name, config, nil); err != nil {
 			return err
 		}
-		err := w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error { return resetGroup(ctx, adm, group) })
+		err := w.changeGroup(ctx, name, config, func(adm *kadm.Client, group string) error { return resetGroup(ctx, adm, group) })
 		if errors.Is(err, kerr.GroupIDNotFound) {
 			return nil
 		}
@@ -235,7 +235,7 @@ func (w *Worker) alterSinkOffsets(ctx context.Context, name string, config map[s
 	if err := w.alterTargetOffsets(ctx, name, config, next); err != nil {
 		return err
 	}
-	return w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
+	return w.changeGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
 		if len(offsets) > 0 {
 			if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
 				return conflictIfActive(err)

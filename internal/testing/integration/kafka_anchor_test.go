@@ -3,11 +3,13 @@
 package integration_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
@@ -85,10 +87,23 @@ func TestAnAnchorIsLostOnlyByATruncation(t *testing.T) {
 	compact(overwritten)
 	compact(replacedAndOverwritten)
 	check("compacted", "compacted", overwritten, false)
+	if epoch, reached, err := kafka.EpochAt(t.Context(), s.adm, "compacted", 0, overwritten.Offset); err != nil || !reached || epoch != overwritten.Epoch {
+		t.Errorf("the compacted record %v has the epoch %d: %t, %v", overwritten, epoch, reached, err)
+	}
+	last := write("compacted", "k")
+	if epoch, reached, err := kafka.EpochAt(t.Context(), s.adm, "compacted", 0, last.Offset); err != nil || !reached || epoch != last.Epoch {
+		t.Errorf("the last record %v has the epoch %d: %t, %v", last, epoch, reached, err)
+	}
+	if _, reached, err := kafka.EpochAt(t.Context(), s.adm, "compacted", 0, last.Offset+1); err != nil || reached {
+		t.Errorf("the log end has an epoch: %t, %v", reached, err)
+	}
 	check("replaced and compacted", "compacted", replacedAndOverwritten, true)
 	replacedAndOverwritten.Epoch += 100 // the lost history had more elections than this one has had so far
 	check("replaced in a later epoch, and compacted", "compacted", replacedAndOverwritten, true)
 	if _, err := kept.Lost(t.Context(), s.cl, "missing", 0); err == nil {
 		t.Error("a missing topic has an answer")
+	}
+	if _, _, err := kafka.EpochAt(t.Context(), s.adm, "missing", 0, 0); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		t.Errorf("the epoch of a missing topic: %v", err)
 	}
 }
