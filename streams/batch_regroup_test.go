@@ -110,7 +110,7 @@ func TestRegroupedWindowsExpire(t *testing.T) {
 		if sessions {
 			streams.TopTable(allInOne(views.WindowedBySession(streams.Sessions(time.Second)).Count()), 2, cmp.Compare[int64], streams.Store("top"))
 		} else {
-			streams.TopTable(allInOne(views.WindowedBy(streams.Tumbling(time.Minute)).Count()), 2, cmp.Compare[int64], streams.Store("top"))
+			streams.TopTable(allInOne(views.WindowedBy(streams.Tumbling(time.Minute).Grace(0)).Count()), 2, cmp.Compare[int64], streams.Store("top"))
 		}
 		d := mustValue(streamstest.New(mustValue(b.Build())))
 		defer d.Close()
@@ -166,7 +166,7 @@ func TestRegroupingDropsTheChangesOfAClosedWindow(t *testing.T) {
 	t.Parallel()
 	b, text := streams.NewBuilder(), serde.String()
 	count := func(topic string) windowedCounts {
-		return streams.GroupByKey(streams.From(b, topic, text, text)).WindowedBy(streams.Tumbling(ms(10))).Count()
+		return streams.GroupByKey(streams.From(b, topic, text, text)).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Count()
 	}
 	both := streams.OuterJoinTables(count("left"), count("right"), func(streams.Windowed[string], *int64, *int64) int64 { return 1 })
 	streams.ToStreamBy(allInOne(both).Count(), func(w streams.Windowed[string], _ int64) string { return keyText(w) }).To("out", text, serde.JSON[int64]())

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Days returns windows from one midnight in a time zone to the next, with no grace period. A day on which the clocks change is
+// Days returns windows from one midnight in a time zone to the next. A day on which the clocks change is
 // shorter or longer than 24 hours. All instances must agree on the zone, so it cannot be [time.Local]: use [time.LoadLocation].
 //
 //	time in UTC         ...16:00..........16:00...

@@ -83,14 +83,16 @@ func aggregateCombined(
 		return &table{}
 	}
 	x.Builder.Graph.SetCombines(out.Name)
-	var windows *aggregate.Windows
 	var bounds *grid.Grid
 	if k.windows != nil {
-		windows = new(k.windows.millis())
-		bounds = &windows.Grid
+		bounds = new(k.windows.grid())
 	}
 	whole := op.State{Operator: out.Name, Store: x.store.Name, Key: g.s.key, Value: value}
 	read(x, g.s, true, out.Into(func(a *assembly, next op.Next) (op.Next, error) {
+		var windows *aggregate.Windows
+		if k.windows != nil {
+			windows = new(k.windows.millis(k.closes.Default))
+		}
 		local, nodes := !g.s.rekeyed, x.Builder.Graph
 		how := aggregate.Combining{Windows: windows, Local: local, Off: nodes.NeedsEveryChange(x.Name) || local && nodes.IsLookedUp(x.Name)}
 		process := f.Combiner(a.Env, whole, how, next)

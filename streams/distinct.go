@@ -44,7 +44,7 @@ func (g *grouped) countDistinct(k storeKind, m distinct.Members, opts []Option) 
 	x := k.beginSteps(g.s.b, "KSTREAM-AGGREGATE", "distinct counts", opts)
 	x.groups = build.GroupStore(x.store, distinct.MembersSuffix, "members")
 	if k.windows != nil && k.windows.shape == aligned { // a scan of one window then reads no rows of others
-		x.groups.SegmentMs = max(k.windows.advance, time.Second).Milliseconds()
+		x.groups.SegmentMs, x.groups.RowOrder = max(k.windows.advance, time.Second).Milliseconds(), 0
 	}
 	return aggregateSteps(x, g, k, untyped.SerdeOf(serde.Int64()), checkMembers(x.Step, m).OfStream())
 }

@@ -49,7 +49,7 @@ func (l *timedLines) app(change func(*streams.Config)) *streams.App {
 	b := streams.NewBuilder()
 	lines := from(b, l.prefix+"-lines").Peek(func(key, _ string) { l.peek(key) })
 	counts := streams.GroupBy(lines, func(_, _ string) string { return "all" }, str).
-		WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(streams.OnWindowClose).Count(store("minutes"))
+		WindowedBy(streams.Tumbling(time.Minute).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(store("minutes"))
 	l.writeMinutes(counts)
 	return l.appOf(b, func(c *streams.Config) {
 		c.Guarantee, c.DisableTransactions = l.guarantee, l.guarantee == streams.AtLeastOnce
@@ -138,7 +138,7 @@ func TestRecordThatFailsAfterARepartitionOnBroker(t *testing.T) {
 			if shuffled.Add(1); partition == "2" {
 				panic(errUser)
 			}
-		})).WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(streams.OnWindowClose).Count()
+		})).WindowedBy(streams.Tumbling(time.Minute).Grace(0)).EmitStrategy(streams.OnWindowClose).Count()
 		l.writeMinutes(counts)
 		app := l.appOf(b, func(c *streams.Config) {
 			c.Guarantee, c.DisableTransactions = l.guarantee, l.guarantee == streams.AtLeastOnce
@@ -208,7 +208,7 @@ func TestBoundedRunReleasesWhatIsNotAWindowOnBroker(t *testing.T) {
 	b := streams.NewBuilder()
 	lines := from(b, l.prefix+"-lines")
 	out(streams.GroupByKey(lines).Count().Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded())), l.prefix+"-counts", digits{})
-	streams.GroupByKey(lines).WindowedBy(streams.Tumbling(time.Minute)).Count(streams.DeadLetterLate())
+	streams.GroupByKey(lines).WindowedBy(streams.Tumbling(time.Minute).Grace(0)).Count(streams.DeadLetterLate())
 	must(t, l.appOf(b, stopAtEnd).Run(t.Context()))
 	l.want("0=3")
 	letters := 0

@@ -13,7 +13,7 @@ import (
 
 // finalCounts counts the records of each key in windows of 10 ms.
 func finalCounts(in *strs, opts ...streams.Option) {
-	streams.GroupByKey(in).WindowedBy(streams.Tumbling(ms(10))).EmitStrategy(streams.OnWindowClose).Count(opts...).
+	streams.GroupByKey(in).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(opts...).
 		ToStream().To("out", windowText{}, digits{})
 }
 
@@ -31,16 +31,16 @@ func lateTo(topic string) streams.Option {
 func TestOnLate(t *testing.T) {
 	t.Parallel()
 	for name, build := range map[string]func(b *builder, late streams.Option){
-		"tumbling": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Tumbling(ms(10))).Count(late) },
+		"tumbling": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Count(late) },
 		"hopping": func(b *builder, late streams.Option) {
-			single(b).WindowedBy(streams.Hopping(ms(10), ms(5))).Count(late)
+			single(b).WindowedBy(streams.Hopping(ms(10), ms(5)).Grace(0)).Count(late)
 		},
-		"sliding": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Sliding(ms(10))).Count(late) },
+		"sliding": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(late) },
 		"sessions": func(b *builder, late streams.Option) {
 			single(b).WindowedBySession(streams.Sessions(ms(10))).Count(late)
 		},
 		"cogroup": func(b *builder, late streams.Option) {
-			double(b).WindowedBy(streams.Tumbling(ms(10))).Aggregate(zero, digits{}, late)
+			double(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Aggregate(zero, digits{}, late)
 		},
 		"join": func(b *builder, late streams.Option) {
 			streams.Join(from(b, "in"), from(b, "other"), joinPlus, streams.Within(ms(10)), late)
@@ -157,7 +157,7 @@ func TestClosedWindowsAreJoinedOnce(t *testing.T) {
 	t.Parallel()
 	d := start(t, func(b *builder) {
 		count := func(topic string) *streams.Table[streams.Windowed[string], int64] {
-			return streams.GroupByKey(from(b, topic)).WindowedBy(streams.Tumbling(ms(10))).EmitStrategy(streams.OnWindowClose).Count()
+			return streams.GroupByKey(from(b, topic)).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).EmitStrategy(streams.OnWindowClose).Count()
 		}
 		streams.JoinTables(count("l"), count("r"), func(_ streams.Windowed[string], l, r int64) int64 { return 10*l + r }).
 			ToStream().To("out", windowText{}, digits{})

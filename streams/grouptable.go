@@ -37,6 +37,8 @@ type tableGroups struct {
 	kind     *storeKind     // the store for the windows in the keys if they are those of a stream, or nil
 	plainKey *untyped.Serde // with kind: of a group without its window
 	windowed *op.WindowedKeys
+	// defaultGrace is set with windows. It returns the default grace period of an aggregation.
+	defaultGrace func() build.DefaultGrace
 	// identifyRows puts the key of its row into each swap. It returns what opens a store that has those keys as the names of its rows.
 	identifyRows func(store string) func(*op.Env) (*op.GroupStore, error)
 }
@@ -66,12 +68,12 @@ func (t *table) groupBy(f op.Grouper, key, value *untyped.Serde, w *Windows, win
 	if st.Failed {
 		return &groupedTable{}
 	}
-	groups := aggregate.Grouping{Of: f, Key: key, Windowed: windowed}
+	groups, known := aggregate.Grouping{Of: f, Key: key, Windowed: windowed}, &tableGroups{windows: w, windowed: windowed}
 	if w != nil {
-		groups.Grid = w.grid()
+		groups.Grid, known.defaultGrace = w.grid(), w.defaultGrace
 		key = windowed.Serde(key, &groups.Grid, w.size)
 	}
-	return t.regroup(st, groups, key, value, &tableGroups{windows: w, windowed: windowed})
+	return t.regroup(st, groups, key, value, known)
 }
 
 func (t *table) beginGrouping(f op.Grouper, key, value *untyped.Serde, opts []Option) *build.Step {

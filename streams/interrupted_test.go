@@ -228,7 +228,7 @@ func (r *interruptedRun) AwaitAcks() error {
 func TestCommitAfterAPunctuationHasTheWindowsThatItClosed(t *testing.T) {
 	t.Parallel()
 	b, text, now := streams.NewBuilder(), serde.String(), time.Now()
-	streams.GroupByKey(streams.From(b, "in", text, text)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).
+	streams.GroupByKey(streams.From(b, "in", text, text)).WindowedBy(streams.Tumbling(time.Second).Grace(0)).EmitStrategy(streams.OnWindowClose).
 		Count(streams.Combine()).ToStream().To("out", serde.TimeWindowed(text, time.Second), serde.Int64())
 	r := &interruptedRun{
 		pipeline: &pipeline{topics: []string{"in"}}, t: t, topo: mustValue(b.Build()), disk: mustValue(statestore.Memory().Open("")),

@@ -103,7 +103,7 @@ func operatorsOfJoins() map[string]func(b *builder) {
 			to(streams.LeftJoinGlobal(from(b, "s"), streams.GlobalTableFrom(b, "g", str, str), valueKeyIfSet, orRight), "out", str)
 		},
 		"jointable-windowed": func(b *builder) {
-			w := streams.Tumbling(10 * time.Millisecond)
+			w := streams.Tumbling(10 * time.Millisecond).Grace(0)
 			counts := streams.GroupByKey(from(b, "t")).WindowedBy(w).Count(streams.NoCache())
 			twice := func(_ streams.Windowed[string], x, y int64) int64 { return 10*x + y }
 			streams.JoinTable(counts.ToStream(), counts, twice).To("out", windowText{}, digits{})

@@ -49,7 +49,7 @@ func TestDropsAndMisses(t *testing.T) {
 	rows, global := streams.TableFrom(b, "rows", str, str), streams.GlobalTableFrom(b, "global", str, str, store("all"))
 	both, same := func(_, l, _ string) string { return l }, func(k, _ string) (string, bool) { return k, k != "" }
 	counts := streams.GroupByKey(in).Count(streams.Named("count"))
-	streams.GroupByKey(in).WindowedBy(streams.Tumbling(time.Second)).Count(streams.Named("window"))
+	streams.GroupByKey(in).WindowedBy(streams.Tumbling(time.Second).Grace(0)).Count(streams.Named("window"))
 	streams.JoinTable(in, rows, both, streams.Named("table"))
 	streams.JoinGlobal(in, global, same, both, streams.Named("global"))
 	streams.Join(in, in.Filter(func(_, _ string) bool { return false }), both, streams.Within(time.Second), streams.Named("streams"))

@@ -55,7 +55,7 @@ func byOwnTime(b *builder, w streams.Windows) *streams.GroupedTable[streams.Wind
 
 // groupOperators returns the topologies of the transcripts for distinct counts, rankings and the windows of tables.
 func groupOperators() map[string]func(b *builder) {
-	ten, closed := streams.Tumbling(ms(10)), streams.UntilWindowCloses(streams.Unbounded())
+	ten, closed := streams.Tumbling(ms(10)).Grace(0), streams.UntilWindowCloses(streams.Unbounded())
 	none := streams.DeleteWhen(func(n int64) bool { return n == 0 })
 	return map[string]func(b *builder){
 		"countdistinct": func(b *builder) { showText(streams.CountDistinct(streams.GroupByKey(from(b, "in")), value)) },

@@ -142,7 +142,7 @@ func TestJoinOfCachedTables(t *testing.T) {
 		},
 		"windows": func(b *builder) *streams.GroupedTable[string, string] {
 			last := func(topic string) *streams.Table[streams.Windowed[string], string] {
-				return streams.GroupByKey(streams.From(b, topic, str, str)).WindowedBy(streams.Tumbling(10 * time.Millisecond)).Reduce(newer)
+				return streams.GroupByKey(streams.From(b, topic, str, str)).WindowedBy(streams.Tumbling(10 * time.Millisecond).Grace(0)).Reduce(newer)
 			}
 			return groupWindows(streams.JoinTables(last("l"), last("r"), leftRightOf))
 		},

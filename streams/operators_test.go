@@ -198,7 +198,7 @@ func operators() map[string]func(b *builder) {
 
 func operatorsOfStreams() map[string]func(b *builder) {
 	ms := time.Millisecond
-	ten := streams.Tumbling(10 * ms)
+	ten := streams.Tumbling(10 * ms).Grace(0)
 	return map[string]func(b *builder){
 		"filter":    func(b *builder) { to(from(b, "in").Filter(long), "out", str) },
 		"filternot": func(b *builder) { to(from(b, "in").FilterNot(long), "out", str) },
@@ -285,7 +285,7 @@ func operatorsOfStreams() map[string]func(b *builder) {
 func windowOperators() map[string]func(b *builder) {
 	ms := time.Millisecond
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
-	ten, slide, gap := streams.Tumbling(10*ms), streams.Sliding(10*ms), streams.Sessions(10*ms)
+	ten, slide, gap := streams.Tumbling(10*ms).Grace(0), streams.Sliding(10*ms).Grace(0), streams.Sessions(10*ms)
 	join := func(_, x, y string) string { return x + y }
 	two := func(b *builder) *streams.Cogrouped[string, string] {
 		return streams.CogroupWith(streams.Cogroup(streams.GroupByKey(from(b, "one")), list), streams.GroupByKey(from(b, "two")), list)

@@ -83,7 +83,8 @@ func otherSerde(s *untyped.Serde) Option {
 }
 
 // Retention sets how long, in event time, a windowed store keeps its rows. The default and minimum is the window size
-// plus the grace period. The windows of joined tables stay until both sides have passed them.
+// plus the grace period; a shorter one is extended for the default of [Windows.Grace]. The windows of joined tables stay
+// until both sides have passed them.
 //
 // The changelog has retention.ms=-1, because brokers would measure it by their own clock. The app deletes the records that are older than the
 // retention plus one day, in event time. If [TopicConfig] sets retention.ms, the app raises that to match the store, and never lowers it.

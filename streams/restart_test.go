@@ -178,16 +178,16 @@ func bufferingTopologies() map[string]func(b *builder) {
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 	return map[string]func(b *builder){
 		"time windows on close": func(b *builder) {
-			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sliding windows on close": func(b *builder) {
-			showWindows(byKey(b).WindowedBy(streams.Sliding(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Sliding(10*ms).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sessions on close": func(b *builder) {
 			showWindows(byKey(b).WindowedBySession(streams.Sessions(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"suppressed until closed": func(b *builder) {
-			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms)).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms).Grace(0)).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 		},
 		"join with late rows": func(b *builder) {
 			s := from(b, "in")

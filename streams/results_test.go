@@ -71,17 +71,17 @@ func deferredResults() map[string]struct {
 	}{
 		"cache": {func(b *builder, f func() bool) { failBad(byKey(b).Reduce(first).ToStream(), f) }, "x", 0},
 		"cached window": {func(b *builder, f func() bool) {
-			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms)).Reduce(first).ToStream(), f)
+			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms).Grace(0)).Reduce(first).ToStream(), f)
 		}, "x", 0},
 		"cached session": {func(b *builder, f func() bool) {
 			failBad(byKey(b).WindowedBySession(streams.Sessions(10*ms)).Reduce(first).ToStream(), f)
 		}, "x", 0},
 		"suppression": {func(b *builder, f func() bool) {
 			closed := streams.UntilWindowCloses(streams.Unbounded())
-			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms)).Reduce(first).Suppress(closed).ToStream(), f)
+			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms).Grace(0)).Reduce(first).Suppress(closed).ToStream(), f)
 		}, "x", 0},
 		"closing window": {func(b *builder, f func() bool) {
-			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms)).EmitStrategy(streams.OnWindowClose).Reduce(first).ToStream(), f)
+			failBad(byKey(b).WindowedBy(streams.Tumbling(10*ms).Grace(0)).EmitStrategy(streams.OnWindowClose).Reduce(first).ToStream(), f)
 		}, "x", 2},
 		"closing session": {func(b *builder, f func() bool) {
 			failBad(byKey(b).WindowedBySession(streams.Sessions(10*ms)).EmitStrategy(streams.OnWindowClose).Reduce(first).ToStream(), f)

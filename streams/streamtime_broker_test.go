@@ -20,10 +20,10 @@ func (w *wordCount) countLines(stateDir string) {
 	b := streams.NewBuilder()
 	lines := streams.GroupByKey(from(b, w.prefix+"-lines"))
 	for _, t := range []*streams.Table[streams.Windowed[string], int64]{
-		lines.WindowedBy(streams.Tumbling(time.Minute)).Count(),
-		lines.WindowedBy(streams.Sliding(time.Minute)).Count(),
+		lines.WindowedBy(streams.Tumbling(time.Minute).Grace(0)).Count(),
+		lines.WindowedBy(streams.Sliding(time.Minute).Grace(0)).Count(),
 		lines.WindowedBySession(streams.Sessions(time.Minute)).Count(),
-		streams.Cogroup(lines, countOne).WindowedBy(streams.Hopping(time.Hour, time.Hour)).Aggregate(zero, digits{}),
+		streams.Cogroup(lines, countOne).WindowedBy(streams.Hopping(time.Hour, time.Hour).Grace(0)).Aggregate(zero, digits{}),
 	} {
 		t.ToStream().To(w.prefix+"-counts", windowText{}, digits{})
 	}

@@ -68,7 +68,7 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 		},
 		"cogroup in sliding windows, one stream ahead": {
 			func(b *builder) {
-				showWindows(double(b).WindowedBy(streams.Sliding(ms(10))).Aggregate(zero, digits{}), digits{})
+				showWindows(double(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Aggregate(zero, digits{}), digits{})
 			},
 			"a@20 a@20 b@200 a=w@20",
 			map[string]string{"a[10,20)": "2", "b[190,200)": "1"},
@@ -81,19 +81,19 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 			map[string]string{"a[20,20)": "2", "b[200,200)": "1"},
 		},
 		"tumbling, late after a restart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{}) },
 			"a@2 a@2 a@2 b@200 | a@2 b@300",
 			map[string]string{"a[0,60)": "3", "b[180,240)": "1", "b[300,360)": "1"},
 		},
 		"hopping without cache, late after a restart": {
 			func(b *builder) {
-				showWindows(single(b).WindowedBy(streams.Hopping(ms(60), ms(30))).Count(streams.NoCache()), digits{})
+				showWindows(single(b).WindowedBy(streams.Hopping(ms(60), ms(30)).Grace(0)).Count(streams.NoCache()), digits{})
 			},
 			"a@2 a@2 b@200 | a@2",
 			map[string]string{"a[0,60)": "2", "b[150,210)": "1", "b[180,240)": "1"},
 		},
 		"sliding, late after a restart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
 			"a@20 a@20 b@200 | a@20",
 			map[string]string{"a[10,20)": "2", "b[190,200)": "1"},
 		},
@@ -104,14 +104,14 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 		},
 		"longer retention, late after a restart": {
 			func(b *builder) {
-				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(streams.Retention(time.Hour)), digits{})
+				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(streams.Retention(time.Hour)), digits{})
 			},
 			"a@2 a@2 b@200 | a@2",
 			map[string]string{"a[0,60)": "2", "b[180,240)": "1"},
 		},
 		"on close, late after a restart": {
 			func(b *builder) {
-				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 			},
 			"a@2 a@2 b@200 | a@2 b@300",
 			map[string]string{"a[0,60)": "2", "b[180,240)": "1"},
@@ -126,7 +126,7 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 		},
 		"final sliding windows in their last millisecond": {
 			func(b *builder) {
-				counts := single(b).WindowedBy(streams.Sliding(ms(10))).Count()
+				counts := single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count()
 				showWindows(counts.Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 			},
 			"a@1000 b@1000 a@1000 b@2000",
@@ -138,7 +138,7 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 			map[string]string{"a[1000,1005)": "2", "b[1005,1005)": "1"},
 		},
 		"sliding windows of records their size apart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
 			"a@20 b@29 b@30 a@30",
 			map[string]string{
 				"a[10,20)": "1", "a[20,30)": "2", "a[21,31)": "1", "b[19,29)": "1", "b[20,30)": "2", "b[30,40)": "1",
@@ -174,7 +174,7 @@ func TestCachedWindowsJoinAfterClosing(t *testing.T) {
 		want  map[string]string
 	}{
 		"windows": {func(b *builder, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64] {
-			return single(b).WindowedBy(streams.Tumbling(ms(60))).Count(opts...)
+			return single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(opts...)
 		}, map[string]string{"a[0,60)": "22", "b[180,240)": "11"}},
 		"sessions": {func(b *builder, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64] {
 			return single(b).WindowedBySession(streams.Sessions(ms(10))).Count(opts...)
@@ -217,11 +217,11 @@ func legacyMetadata(t *testing.T, metadata string) string {
 // still do not overwrite windows.
 func TestLegacyCommitMetadata(t *testing.T) {
 	for name, build := range map[string]func(b *builder){
-		"tumbling": func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
+		"tumbling": func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{}) },
 		"on close": func(b *builder) {
-			showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
-		"sliding":  func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+		"sliding":  func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
 		"sessions": func(b *builder) { showWindows(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
 	} {
 		for _, wipe := range []bool{false, true} {
@@ -255,7 +255,7 @@ func TestOlderWindowStoresStillOpen(t *testing.T) {
 	b := streams.NewBuilder()
 	in := from(b, "in")
 	single(b).WindowedBySession(streams.Sessions(ms(5*minutes + 1))).Count(store("session"))
-	single(b).WindowedBy(streams.Sliding(ms(5 * minutes))).Count(store("sliding"))
+	single(b).WindowedBy(streams.Sliding(ms(5 * minutes)).Grace(0)).Count(store("sliding"))
 	join := func(_, v, w string) string { return v + w }
 	to(streams.Join(in, from(b, "other"), join, within(5*minutes).Grace(ms(1)), store("join")), "out", str)
 	topo, err := b.Build()

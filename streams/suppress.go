@@ -59,7 +59,7 @@ func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
 }
 
 // UntilWindowCloses suppresses the updates of a window until it closes, so that only the final result is emitted. The
-// buffer must be unbounded or use [Buffer.ShutDownWhenFull].
+// buffer must be unbounded or use [Buffer.ShutDownWhenFull]. It shortens the default of [Windows.Grace].
 func UntilWindowCloses(b Buffer) Suppressed { return Suppressed{final: true, buffer: b} }
 
 // Suppress buffers table updates and emits only the latest one for each key. t is materialized, and the buffer has a
@@ -152,6 +152,7 @@ func suppression(b *build.Builder, operator string, key *untyped.Type, s Suppres
 	if c.Key != key {
 		return by, errors.New("the keys were changed after the windowed aggregation")
 	}
-	by.Wait, by.End, by.LastEnd = c.After, c.End, c.LastEnd
+	c.Default.EmitOnce()
+	by.Wait, by.End, by.LastEnd = c.Wait(), c.End, c.LastEnd
 	return by, nil
 }

@@ -43,9 +43,11 @@ const closesWindows = build.DropLate | build.ForLate
 // closeWindows declares when the windows of an aggregation of g close. It returns what keeps late changes from its processor.
 func closeWindows(x *aggregation, g *groupedTable, parent string) func(*assembly, op.Next) (op.Next, error) {
 	closes := x.Options.Has(closesWindows)
+	var unset build.DefaultGrace
 	if g.windows != nil {
+		unset = g.defaultGrace()
 		x.Builder.WindowCloses[x.Name] = build.WindowClose{
-			After: millis(g.windows.grace), Key: g.key.Type, End: g.windowed.End, Windows: *g.windows,
+			After: millis(g.windows.grace), Default: unset, Key: g.key.Type, End: g.windowed.End, Windows: *g.windows,
 			LastEnd: func(at int64) int64 { return x.store.Grid.Last(max(at, 0)).End },
 		}
 	}
@@ -57,8 +59,8 @@ func closeWindows(x *aggregation, g *groupedTable, parent string) func(*assembly
 	exact := x.Builder.Graph.IsCopyOfTopic(g.out.Name)
 	late := newLateRecords(x.Step, &stream{b: g.b, out: &flow{Name: parent}, key: g.key, value: g.value}, x.Name) // these options exclude Combine
 	x.CheckLate()
-	closing := aggregate.ClosingWindows{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(), End: g.windowed.End, Exact: exact}
 	return func(a *assembly, process op.Next) (op.Next, error) {
+		closing := aggregate.ClosingWindows{Operator: x.Name, Store: x.store.Name, Windows: g.windows.millis(unset), End: g.windowed.End, Exact: exact}
 		divert, err := late.open(a)
 		return aggregate.DropLateChanges(a.Env, closing, process, divert), err
 	}

@@ -159,7 +159,7 @@ func TestMappedTombstones(t *testing.T) {
 func TestLateMappedTombstone(t *testing.T) {
 	t.Parallel()
 	d := driveText(t, func(_ *streams.Builder, in textStream) {
-		streams.GroupByKey(mapUpper(in)).WindowedBy(streams.Tumbling(time.Millisecond)).Count(streams.OnLate(writeText))
+		streams.GroupByKey(mapUpper(in)).WindowedBy(streams.Tumbling(time.Millisecond).Grace(0)).Count(streams.OnLate(writeText))
 	})
 	if got := pipeText(t, d, "a=1 a=2 a=3") + pipeText(t, d, "a=~"); got != "a=~" {
 		t.Errorf("got %q", got)

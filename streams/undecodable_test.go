@@ -42,7 +42,7 @@ func storingOperators(key, value serde.Serde[string]) map[string]func(b *streams
 	return map[string]func(b *streams.Builder) *stream{
 		"cache": func(b *streams.Builder) *stream { return grouped(b).Reduce(last).ToStream() },
 		"closing window": func(b *streams.Builder) *stream {
-			return unwindow(grouped(b).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).Reduce(last))
+			return unwindow(grouped(b).WindowedBy(streams.Tumbling(time.Second).Grace(0)).EmitStrategy(streams.OnWindowClose).Reduce(last))
 		},
 		"closing session": func(b *streams.Builder) *stream {
 			return unwindow(grouped(b).WindowedBySession(streams.Sessions(time.Second)).EmitStrategy(streams.OnWindowClose).Reduce(last))

@@ -8,5 +8,5 @@ import "time"
 //	in                  --(a,x)@1--(a,y)@8--(a,z)@99--->
 //	Count, Unlimited 5  -----------a[5,∞):1--a[5,∞):2-->
 func Unlimited(start time.Time) Windows {
-	return Windows{shape: unlimited, start: start.UnixMilli(), size: Forever, grace: Forever}
+	return Windows{shape: unlimited, start: start.UnixMilli(), size: Forever, grace: Forever, hasGrace: true}
 }

@@ -19,6 +19,7 @@ type Windows struct {
 	start                int64 // unlimited windows only
 	size, advance, grace time.Duration
 	offset               time.Duration
+	hasGrace             bool // otherwise grace is 0, and each aggregation has a [build.DefaultGrace]
 
 	unit     grid.Unit // calendar windows only
 	zone     *time.Location
@@ -34,9 +35,12 @@ const (
 )
 
 // Grace returns w with a grace period: a window accepts late records until the watermark reaches its end plus d. With
-// [Forever], windows never close: no record is late, and no row expires.
+// [Forever], windows never close: no record is late, and no row expires. With 0, there is no grace period.
+//
+// The default is a minute. It is 2 seconds for an aggregation whose results wait for their window to close: with [OnWindowClose], or with
+// [UntilWindowCloses] on its table or on one that is derived from it.
 func (w Windows) Grace(d time.Duration) Windows {
-	w.grace = d
+	w.grace, w.hasGrace = d, true
 	return w
 }
 
@@ -44,13 +48,13 @@ func (w Windows) Grace(d time.Duration) Windows {
 // 24 hours, and a single window may be shorter or longer.
 func (w Windows) Size() time.Duration { return w.size }
 
-// Tumbling returns fixed-size, non-overlapping windows with no grace period.
+// Tumbling returns fixed-size, non-overlapping windows. See [Windows.Grace] for when they close.
 //
 //	time      0.........10........20........30
 //	Tumbling  [0,10)    [10,20)   [20,30)
 func Tumbling(size time.Duration) Windows { return Hopping(size, size) }
 
-// Hopping returns fixed-size, overlapping windows with no grace period. A new window starts every advance.
+// Hopping returns fixed-size, overlapping windows. A new window starts every advance.
 //
 //	time     0....5....10...15...20
 //	Hopping  [0,10)    [10,20)
@@ -97,29 +101,45 @@ func (t *timeWindowed) aggregate(f aggregateSpec, opts []Option) *table {
 
 // kind keeps a row for each key and window.
 func (t *timeWindowed) kind() storeKind {
+	unset := t.w.defaultGrace()
+	if t.emit == OnWindowClose {
+		unset.EmitOnce()
+	}
+	return t.kindWith(unset)
+}
+
+// kindWith is kind for windows that stay open for at least a default grace period.
+func (t *timeWindowed) kindWith(unset build.DefaultGrace) storeKind {
 	w := t.w
 	return storeKind{
 		allowed: build.Retention | build.ForLate | build.Combine,
 		windows: &w,
-		closes:  build.WindowClose{After: millis(w.openAfterEnd()), Key: t.keys.Type, End: t.keys.End, Windows: w},
+		closes: build.WindowClose{
+			After: millis(w.openAfterEnd()), Default: unset, Inclusive: w.shape == sliding, Key: t.keys.Type, End: t.keys.End, Windows: w,
+		},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
-			st.Retain(&s, w.configureStore(&s, t.emit), w.shape == sliding)
+			minimum := w.configureStore(&s, t.emit)
+			st.Retain(&s, minimum, w.shape == sliding)
+			if extra := unset.Period() - w.grace; extra > 0 {
+				build.RetainAtLeast(&s, saturatingSum(minimum, extra), w.shape == sliding)
+			}
 			return s
 		},
 		key: func(key *untyped.Serde) *untyped.Serde { return t.keys.Serde(key, new(w.grid()), w.size) },
 		open: func(e *op.Env, s op.State, next op.Next) (aggregates, error) {
-			rows, err := aggregate.OpenWindows(e, s, t.keys, w.grid(), w.shape == sliding, next)
+			windows := w.millis(unset)
+			rows, err := aggregate.OpenWindows(e, s, t.keys, windows, w.shape == sliding, next)
 			own := stepped(e, func(operator string, step aggregate.Step) op.Next {
-				return aggregate.Window(e, operator, rows, w.millis(), step)
+				return aggregate.Window(e, operator, rows, windows, step)
 			})
 			if w.shape == sliding {
 				own = aggregates{fold: func(operator string, f aggregate.Fold) op.Next {
-					return aggregate.Slide(e, operator, rows, millis(w.size), millis(w.grace), f)
+					return aggregate.Slide(e, operator, rows, millis(w.size), windows.Grace, f)
 				}}
 			}
 			own.within = func(operator string, step aggregate.Step) op.Next {
-				return aggregate.WithinWindows(e, operator, rows, w.millis(), w.shape == sliding, t.keys, step)
+				return aggregate.WithinWindows(e, operator, rows, windows, w.shape == sliding, t.keys, step)
 			}
 			return own, err
 		},
@@ -175,9 +195,17 @@ func (w Windows) configureStore(s *graph.Store, emit EmitStrategy) (minimum time
 	return saturatingSum(minimum, w.grace)
 }
 
-// millis returns the windows in milliseconds.
-func (w Windows) millis() aggregate.Windows {
-	return aggregate.Windows{Grid: w.grid(), Start: w.start, Grace: millis(w.grace)}
+// defaultGrace returns the default grace period for a new aggregation, which is empty if w has its own.
+func (w Windows) defaultGrace() build.DefaultGrace {
+	if w.hasGrace {
+		return nil
+	}
+	return build.NewDefaultGrace()
+}
+
+// millis returns the windows in milliseconds. Their grace period is final once the topology is built.
+func (w Windows) millis(unset build.DefaultGrace) aggregate.Windows {
+	return aggregate.Windows{Grid: w.grid(), Start: w.start, Grace: millis(max(w.grace, unset.Period())), GivenGrace: millis(w.grace)}
 }
 
 // millis converts a duration to milliseconds, and Forever to op.NoEnd.

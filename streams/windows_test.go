@@ -114,7 +114,7 @@ func TestWindowStoreRetention(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := start(t, func(b *builder) {
-				w := streams.GroupByKey(from(b, "in")).WindowedBy(streams.Tumbling(500 * time.Millisecond))
+				w := streams.GroupByKey(from(b, "in")).WindowedBy(streams.Tumbling(500 * time.Millisecond).Grace(0))
 				w.Count(append(tc.opts, streams.Store("counts"), streams.NoCache())...)
 			})
 			in := streamstest.Input(d, "in", str, str)

@@ -97,7 +97,7 @@ func TestWhyFindsTheQuietPartition(t *testing.T) {
 	must(t, err)
 	s.produce(event(0, 30), event(0, 10), event(1, 10))
 	b := streams.NewBuilder()
-	counts := streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())).WindowedBy(streams.Tumbling(time.Minute)).
+	counts := streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())).WindowedBy(streams.Tumbling(time.Minute).Grace(0)).
 		EmitStrategy(streams.OnWindowClose).Count(streams.Named("count"), streams.Store("counts")).ToStream()
 	streams.Map(counts, func(k streams.Windowed[string], _ int64) (string, string) { return k.Key, "" }).
 		To("out", serde.String(), serde.String())

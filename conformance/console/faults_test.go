@@ -29,7 +29,7 @@ func (s session) runCounter(id, topic string) {
 	s.createTopic(id, 1)
 	b := streams.NewBuilder()
 	counts := streams.GroupByKey(streams.From(b, topic, serde.String(), serde.String())).
-		WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(streams.OnWindowClose).Count()
+		WindowedBy(streams.Tumbling(time.Minute).Grace(0)).EmitStrategy(streams.OnWindowClose).Count()
 	streams.ToStreamBy(counts, func(w streams.Windowed[string], _ int64) string { return w.Key }).To(id, serde.String(), serde.Int64())
 	topology, err := b.Build()
 	check(s.t, err)

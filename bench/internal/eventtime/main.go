@@ -76,7 +76,7 @@ func (o options) runApp(ctx context.Context, app string, window time.Duration, r
 	for range repartitions {
 		in = streams.Map(in, func(key, value string) (string, string) { return value, key }).Repartition(streams.KeySerde(text), streams.ValueSerde(text))
 	}
-	counts := streams.GroupByKey(in).WindowedBy(streams.Tumbling(window)).EmitStrategy(streams.OnWindowClose).Count()
+	counts := streams.GroupByKey(in).WindowedBy(streams.Tumbling(window).Grace(0)).EmitStrategy(streams.OnWindowClose).Count()
 	streams.ToStreamBy(counts, func(w streams.Windowed[string], _ int64) string { return strconv.FormatInt(w.End, 10) }).To(app+"-out", text, serde.Int64())
 	topology, err := b.Build()
 	if err != nil {

@@ -32,7 +32,7 @@ func concat(a, b string) string { return a + b }
 func joinValues(_, a, b string) string { return a + b }
 
 func tumbling(b *streams.Builder) *streams.TimeWindowed[string, string] {
-	return streams.GroupByKey(streamFrom(b, "l")).WindowedBy(streams.Tumbling(10 * time.Millisecond))
+	return streams.GroupByKey(streamFrom(b, "l")).WindowedBy(streams.Tumbling(10 * time.Millisecond).Grace(0))
 }
 
 func unwindowed(t *streams.Table[streams.Windowed[string], string]) *stream {

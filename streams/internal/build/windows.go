@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -14,12 +15,23 @@ const Forever time.Duration = math.MaxInt64
 
 // WindowClose describes when an operator's windows close, for a downstream suppression or regrouping.
 type WindowClose struct {
-	After int64 // event time from the end of a window until it closes
-	Key   *untyped.Type
-	End   func(a *op.Arena, key op.Value) int64 // returns the window end of a key
+	After     int64        // event time from the end of a window until it closes, without Default
+	Default   DefaultGrace // see [WindowClose.Wait]
+	Inclusive bool         // the windows include their end
+
+	Key *untyped.Type
+	End func(a *op.Arena, key op.Value) int64 // returns the window end of a key
 
 	LastEnd func(at int64) int64 // see buffered.Suppression
 	Windows any                  // the Windows or SessionWindows of package streams
+}
+
+// Wait returns the event time from the end of a window until it closes.
+func (c WindowClose) Wait() int64 {
+	if c.Inclusive {
+		return max(c.After, c.Default.Period().Milliseconds()+1)
+	}
+	return max(c.After, c.Default.Period().Milliseconds())
 }
 
 // FindWindowClose finds the nearest windowing operator on every path upstream of an operator, and returns the windows
@@ -36,6 +48,7 @@ func (b *Builder) FindWindowClose(operator string) (found WindowClose, ok bool) 
 		if found.End == nil || c.After > found.After {
 			found.After, found.Key, found.End, found.Windows = c.After, c.Key, c.End, c.Windows
 		}
+		found.Default, found.Inclusive = append(found.Default, c.Default...), found.Inclusive || c.Inclusive
 		if c.LastEnd != nil {
 			found.LastEnd = c.LastEnd
 		}
@@ -54,6 +67,16 @@ func setRetention(s *graph.Store, retention time.Duration, inclusive bool) {
 	s.RetentionMs = max(1, retention.Milliseconds())
 	if inclusive {
 		ExtendRetention(s, s.RetentionMs+1)
+	}
+}
+
+// RetainAtLeast extends the retention of a store for a default grace period. Its rows keep their segments and their order, so a state
+// directory and a migration that began without that period continue. For inclusive, see [setRetention].
+func RetainAtLeast(s *graph.Store, retention time.Duration, inclusive bool) {
+	var wanted graph.Store
+	if setRetention(&wanted, retention, inclusive); wanted.RetentionMs > s.RetentionMs {
+		s.RowOrder = cmp.Or(s.SegmentMs, s.RetentionMs)
+		ExtendRetention(s, wanted.RetentionMs)
 	}
 }
 

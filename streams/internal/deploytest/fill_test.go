@@ -174,7 +174,7 @@ func TestFillPassesTheRepartitionOfASourceOnBroker(t *testing.T) {
 
 // perMinute returns the sums of a topic's rows per key and minute.
 func perMinute(b *streams.Builder, topic string, emit streams.EmitStrategy, opts ...streams.Option) *streams.Table[streams.Windowed[string], row] {
-	return streams.GroupByKey(streams.From(b, topic, text, rowJSON)).WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(emit).
+	return streams.GroupByKey(streams.From(b, topic, text, rowJSON)).WindowedBy(streams.Tumbling(time.Minute).Grace(0)).EmitStrategy(emit).
 		Reduce(plus, append(opts, streams.Store("minutes"), streams.Retention(time.Hour))...)
 }
 

@@ -144,7 +144,7 @@ func TestMigrationContinuesOnlyInTheOrderThatItBeganInOnBroker(t *testing.T) {
 	in, changelog, n := c.topic("in"), c.id+"-minutes-changelog", 3000
 	version := func(retention time.Duration, opts ...streams.Option) program {
 		return func(b *streams.Builder, _ func()) {
-			streams.GroupByKey(streams.From(b, in, text, rowJSON)).WindowedBy(streams.Tumbling(time.Minute)).
+			streams.GroupByKey(streams.From(b, in, text, rowJSON)).WindowedBy(streams.Tumbling(time.Minute).Grace(0)).
 				Reduce(plus, append(opts, streams.Store("minutes"), streams.Retention(retention))...)
 		}
 	}

@@ -81,11 +81,11 @@ func declareAll(b *streams.Builder, out *results) {
 		t.ToStream().ForEach(func(key string, n int64) { out.update(name+" "+key, digits(n)) })
 	}
 	views, clicks := streams.From(b, "views", text, text), streams.From(b, "clicks", text, text)
-	byKey, tumbling := streams.GroupByKey(views), streams.Tumbling(size*ms)
+	byKey, tumbling := streams.GroupByKey(views), streams.Tumbling(size*ms).Grace(0)
 	counts("count", byKey.Count())
 	counts("fixed", streams.GroupByKey(views.Repartition(streams.Partitions(2))).Count())
 	windows("final", byKey.WindowedBy(tumbling).EmitStrategy(streams.OnWindowClose).Count(streams.Retention(time.Hour)))
-	windows("sliding", byKey.WindowedBy(streams.Sliding(size*ms)).EmitStrategy(streams.OnWindowClose).Count())
+	windows("sliding", byKey.WindowedBy(streams.Sliding(size*ms).Grace(0)).EmitStrategy(streams.OnWindowClose).Count())
 	windows("session", byKey.WindowedBySession(streams.Sessions(gap*ms)).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())))
 	byPage := streams.GroupBy(views, func(_, v string) string { return v[:1] }, text)
 	windows("page", byPage.WindowedBy(tumbling).EmitStrategy(streams.OnWindowClose).Count())

@@ -176,7 +176,7 @@ func TestFinalResultsNeedKnownKeysOrAMultiple(t *testing.T) {
 	t.Parallel()
 	got := &results{}
 	r := newRig(t, map[string]int32{"in": 2}, func(b *streams.Builder) {
-		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).Count(streams.Store("counts")).
+		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(streams.Store("counts")).
 			ToStream().ForEach(func(w streams.Windowed[string], _ int64) { got.final("%s", w.Key) })
 	})
 	for i, key := range []string{"k0", "k1", "k2", "k3"} {
@@ -197,7 +197,7 @@ func TestFinalResultsNeedKnownKeysOrAMultiple(t *testing.T) {
 func TestKeysThatDoNotFitTheirStore(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, map[string]int32{"in": 1}, func(b *streams.Builder) {
-		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second)).Count(streams.Store("counts"))
+		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second).Grace(0)).Count(streams.Store("counts"))
 	})
 	r.drain()
 	r.send(record(changelog, "short", "x"))

@@ -119,6 +119,7 @@ type Store struct {
 	Persistent       bool              // on disk instead of in memory
 	Held             bool              // window and session stores: rows stay until the operator expires them
 	SegmentMs        int64             // window and session stores: the segment interval; 0 for the default
+	RowOrder         int64             // identifies the order of the rows, if SegmentMs and RetentionMs do not
 	TTLMs            int64             // key-value stores: how long a row lives after its timestamp; 0 for no limit
 	TopicConfig      map[string]string // overrides for the changelog topic; may be nil
 	Sliding          bool              // window stores: the windows are sliding windows

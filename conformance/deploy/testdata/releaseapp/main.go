@@ -64,7 +64,7 @@ func topology() (*streams.Topology, error) {
 		streams.GroupTableBy(perCountry, func(_ string, n int64) (string, int64) { return "all", n }, text, serde.Int64()), cmp.Compare[int64]))
 
 	byCustomer := streams.GroupByKey(streams.Map(orders, func(order, customer string) (string, string) { return customer, order }))
-	second := streams.Tumbling(time.Second)
+	second := streams.Tumbling(time.Second).Grace(0)
 	publish("updates", byCustomer.Count(streams.Combine()))
 	publish("orders", streams.CountDistinct(byCustomer, func(_, order string) string { return order }))
 	publish("closed", byCustomer.WindowedBy(second).EmitStrategy(streams.OnWindowClose).Count())

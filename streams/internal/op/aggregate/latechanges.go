@@ -17,6 +17,7 @@ type ClosingWindows struct {
 // DropLateChanges returns process, the aggregation of the store, without the late changes. Unless late is nil, it gets their new values.
 func DropLateChanges(e *op.Env, c ClosingWindows, process op.Next, late op.Next) op.Next {
 	clock, closing := op.OpenClock(e, op.ClockMark(c.Store), c.Operator), c.Windows.closing()
+	closed := closedBeforeDefault(e, c.Store, clock, c.Windows)
 	e.OnTick(c.Operator, func() (watermark.Due, error) {
 		clock.Tick(op.AddTime(closing.lastEnd(clock.Seen()), closing.lag))
 		return watermark.NotDue, nil
@@ -28,9 +29,10 @@ func DropLateChanges(e *op.Env, c ClosingWindows, process op.Next, late op.Next)
 		cached = e.Timeline().HoldCache(c.Operator, c.Store)
 	}
 	return func(r op.Record) error {
-		closesAt := op.AddTime(c.End(e.Values, r.Key), closing.lag)
+		end := c.End(e.Values, r.Key)
+		closesAt := op.AddTime(end, closing.lag)
 		var err error
-		if closesAt > clock.Observe(r.Timestamp) && (!c.Exact || closesAt > clock.Gate.Counted(r.Timestamp)) {
+		if closesAt > clock.Observe(r.Timestamp) && end > closed && (!c.Exact || closesAt > clock.Gate.Counted(r.Timestamp)) {
 			if err = process(r); err == nil {
 				cached.Lower(closesAt - 1)
 			}

@@ -12,6 +12,7 @@ type Windows struct {
 	grid.Grid
 
 	Start, Grace int64
+	GivenGrace   int64 // less than Grace if that is a default
 }
 
 // closing returns when the windows close.
@@ -37,7 +38,7 @@ func Window(e *op.Env, operator string, rows *WindowRows, w Windows, step Step) 
 	panes := &grid.Panes{Grid: w.Grid}
 	rows.start(w.closing())
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, func() int64 {
-		closed := op.SubTime(rows.clock.Now(), w.Grace)
+		closed := max(op.SubTime(rows.clock.Now(), w.Grace), rows.closed)
 		if rows.emitter != nil { // a closed window counts until it is emitted
 			closed, _ = rows.emitter.progress()
 		}
@@ -121,11 +122,15 @@ type WindowRows struct {
 }
 
 // OpenWindows opens an operator's window store, once per task. If inclusive is set, windows contain their end.
-func OpenWindows(e *op.Env, s op.State, keys *op.WindowedKeys, g grid.Grid, inclusive bool, next op.Next) (*WindowRows, error) {
+func OpenWindows(e *op.Env, s op.State, keys *op.WindowedKeys, w Windows, inclusive bool, next op.Next) (*WindowRows, error) {
+	g := w.Grid
 	windowed := func(a *op.Arena, key op.Value, start, _ int64) op.Value {
 		return keys.Join(a, key, start, g.End(start))
 	}
 	rows, store, err := openWindowed(e, s, statestore.AsWindow, closeRuleOf(&g, inclusive), windowed, next)
+	if err == nil {
+		rows.closed = closedBeforeDefault(e, s.Store, rows.clock, w)
+	}
 	return &WindowRows{rows, store, s.Old && rows.headers == nil && rows.emitter == nil}, err
 }
 

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"iter"
+	"math"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
@@ -58,6 +59,7 @@ type windowedRows struct {
 	e        *op.Env
 	operator string
 	clock    *op.Clock
+	closed   int64           // the lowest close time; see [closedBeforeDefault]
 	emitter  *closeEmitter   // nil if every update is forwarded
 	open     *watermark.Hold // keeps the windows of other tables while ours can change
 	cached   *watermark.Hold // for the changes in the cache
@@ -81,7 +83,7 @@ func openWindowed[S scannedStore](e *op.Env, s op.State, as op.StoreKind[S], rul
 		return t, store, err
 	}
 	t = windowedRows{
-		e: e, operator: s.Operator, clock: op.OpenClock(e, op.ClockMark(s.Store), s.Operator), key: key, next: next,
+		e: e, operator: s.Operator, clock: op.OpenClock(e, op.ClockMark(s.Store), s.Operator), key: key, next: next, closed: math.MinInt64,
 		open: e.Timeline().HoldOpenWindows(s.Operator, s.Store), cached: e.Timeline().HoldCache(s.Operator, s.Store),
 	}
 	op.OfferRows(e, s, true, next, key)
@@ -128,10 +130,10 @@ func (t *windowedRows) start(c closing) {
 func (t *windowedRows) observe(at int64) (int64, error) {
 	now := t.clock.Observe(at)
 	if t.emitter == nil {
-		return op.SubTime(now, t.lag), nil
+		return max(op.SubTime(now, t.lag), t.closed), nil
 	}
 	closeTime, _, err := t.closeAt(now)
-	return closeTime, err
+	return max(closeTime, t.closed), err
 }
 
 // closeAt emits the windows that have closed at a time. It returns the close time, or a later one that an earlier run had reached.
