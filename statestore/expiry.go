@@ -96,6 +96,13 @@ func (s *store) AdvanceExpiry() {
 	}
 }
 
+// FollowTime advances stream time to that of the same store in another task.
+func (s *store) FollowTime(sibling Store) {
+	if other, ok := sibling.(*store); ok {
+		s.now.time = max(s.now.time, other.now.time)
+	}
+}
+
 // ExpiryTime returns the time by which rows had expired at the last apply, or -1. lags reports whether the last change
 // that was logged is newer, so that a restore without a limit would expire too much.
 func (s *store) ExpiryTime() (at int64, lags bool) {

@@ -19,8 +19,8 @@ import (
 )
 
 // TestOperators replays the transcripts in testdata/operators, one file per operator. The commands are: "topology NAME"
-// starts a topology; "pipe" takes lines "TOPIC rec..." and prints the output of each record; "clock" advances the wall
-// clock; "dropped" prints the drop counts. A record is KEY=VALUE@TIME, and ~ is null.
+// starts a topology, on four partitions or with "one-partition"; "pipe" takes lines "TOPIC rec..." and prints the output of each
+// record; "clock" advances the wall clock; "dropped" prints the drop counts. A record is KEY=VALUE@TIME, and ~ is null.
 func TestOperators(t *testing.T) {
 	topologies := operators()
 	maps.Copy(topologies, windowOperators())
@@ -37,7 +37,11 @@ func TestOperators(t *testing.T) {
 				if topologies[name] == nil {
 					t.Fatalf("%s: no topology is named %s", td.Pos, name)
 				}
-				d = start(t, topologies[name], streamstest.SkipErrors(func(err *processor.Error) {
+				partitions := int32(4)
+				if td.HasArg("one-partition") {
+					partitions = 1
+				}
+				d = start(t, topologies[name], streamstest.Partitions(partitions), streamstest.SkipErrors(func(err *processor.Error) {
 					unlocated := *err // line numbers would change the transcripts
 					unlocated.Call = ""
 					skipped = append(skipped, unlocated.Error())

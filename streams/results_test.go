@@ -112,7 +112,7 @@ func TestFailedResultKeepsItsRecord(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var events []string
 			d := start(t, func(b *builder) { test.build(b, func() bool { return true }) },
-				streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
+				streamstest.Partitions(1), streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
 					m := e.Message
 					events = append(events, fmt.Sprintf("%s=%s from %s-%d at %d, %t", m.Key, m.Value, e.Topic, e.Partition, e.Offset, e.Result))
 					return streams.DeadLetter
@@ -149,7 +149,7 @@ func TestFailedResultIsNamedByTheError(t *testing.T) {
 		in := streamstest.Input(d, "in", str, str)
 		_, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2) // the driver returns the same error from later calls
 		err := in.Pipe("later", "x", 100)
-		if text := fmt.Sprint(err); !strings.Contains(text, `for key "bad`) || !strings.Contains(text, "in-0 at offset") {
+		if text := fmt.Sprint(err); !strings.Contains(text, `for key "bad`) || !strings.Contains(text, "in-2 at offset") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -259,7 +259,7 @@ func TestInitializedProcessorsAreClosed(t *testing.T) {
 		}
 	}
 	closed := 0
-	d, err := streamstest.New(build(&closed, faulty{inClose: true}))
+	d, err := streamstest.New(build(&closed, faulty{inClose: true}), streamstest.Partitions(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +301,7 @@ func TestContextShowsTheTask(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := streamstest.New(topo, streamstest.ApplicationID("my-app"), streamstest.StartAt(time.UnixMilli(7)))
+	d, err := streamstest.New(topo, streamstest.ApplicationID("my-app"), streamstest.StartAt(time.UnixMilli(7)), streamstest.Partitions(1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func runOnWeir(s *scenario) (output []string) {
 	if err != nil {
 		return []string{"build ! " + strings.ReplaceAll(err.Error(), "\n", " ")}
 	}
-	d, err := streamstest.New(topology)
+	d, err := streamstest.New(topology, streamstest.Partitions(1))
 	if err != nil {
 		return []string{"run ! " + err.Error()}
 	}

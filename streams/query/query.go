@@ -14,6 +14,8 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/adapt"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -44,7 +46,7 @@ type store[K, V, S any] struct {
 var errFound = errors.New("found")
 
 // each calls read with each task's store until read reports done.
-func (q *store[K, V, S]) each(read func(s S) (done bool, err error)) error {
+func (q *store[K, V, S]) each(read func(s S, app string) (done bool, err error)) error {
 	seen := false
 	err := q.app.Query(q.name, func(_ processor.TaskID, s processor.Stores) error {
 		seen = true
@@ -52,7 +54,7 @@ func (q *store[K, V, S]) each(read func(s S) (done bool, err error)) error {
 		if err != nil {
 			return err
 		}
-		done, err := read(typed)
+		done, err := read(typed, s.ApplicationID())
 		if err == nil && done {
 			err = errFound
 		}
@@ -72,24 +74,30 @@ func (q *store[K, V, S]) each(read func(s S) (done bool, err error)) error {
 
 // one returns the row that get finds in some task.
 func (q *store[K, V, S]) one(get func(s S) (Row[K, V], bool, error)) (row Row[K, V], ok bool, err error) {
-	err = q.each(func(s S) (bool, error) {
+	err = q.each(func(s S, _ string) (bool, error) {
 		row, ok, err = get(s)
 		return ok, err
 	})
 	return row, ok && err == nil, err
 }
 
-// all returns the rows of all tasks, task by task.
-func (q *store[K, V, S]) all(walk func(s S) walk[K, V]) (rows []Row[K, V], err error) {
-	err = q.each(func(s S) (bool, error) {
+// all returns the rows of all tasks. Those of several tasks are ordered by key.
+func (q *store[K, V, S]) all(order statestore.Order, walk func(s S) walk[K, V]) (rows []Row[K, V], err error) {
+	several, topic := false, ""
+	err = q.each(func(s S, app string) (bool, error) {
+		before := len(rows)
+		topic = graph.ChangelogTopic(app, q.name)
 		for r, err := range walk(s) {
 			if err != nil {
 				return false, err
 			}
-			rows = append(rows, r)
+			rows, several = append(rows, r), before > 0
 		}
 		return false, nil
 	})
+	if err == nil && several {
+		err = adapt.SortRows(rows, q.key, topic, order)
+	}
 	if err != nil {
 		return nil, err
 	}

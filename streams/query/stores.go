@@ -25,19 +25,19 @@ func (q *KeyValue[K, V]) Get(key K) (row Row[K, V], ok bool, err error) {
 	})
 }
 
-// Range returns the rows with keys in [from, to]. The rows of each task are ordered by serialized key.
+// Range returns the rows with keys in [from, to], ordered by serialized key.
 func (q *KeyValue[K, V]) Range(from, to K, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Range(from, to, order)) })
+	return q.all(order, func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Range(from, to, order)) })
 }
 
 // Prefix returns the rows whose serialized key starts with prefix.
 func (q *KeyValue[K, V]) Prefix(prefix []byte, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Prefix(prefix, order)) })
+	return q.all(order, func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Prefix(prefix, order)) })
 }
 
 // All returns all rows.
 func (q *KeyValue[K, V]) All(order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
+	return q.all(order, func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
 }
 
 // Window reads a window store.
@@ -62,12 +62,12 @@ func (q *Window[K, V]) Get(key K, start int64) (row Row[K, V], ok bool, err erro
 
 // Fetch returns the rows of key in windows whose start is in [from, to], ordered by start.
 func (q *Window[K, V]) Fetch(key K, from, to int64, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.Fetch(key, from, to, order)) })
+	return q.all(order, func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.Fetch(key, from, to, order)) })
 }
 
 // FetchAll is like Fetch for all keys. The rows of one key are ordered by start; keys may be interleaved.
 func (q *Window[K, V]) FetchAll(from, to int64, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.FetchAll(from, to, order)) })
+	return q.all(order, func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.FetchAll(from, to, order)) })
 }
 
 // Session reads a session store.
@@ -91,14 +91,14 @@ func (q *Session[K, V]) Get(key K, start, end int64) (row Row[K, V], ok bool, er
 // Fetch returns the sessions of a key that end at or after earliestEnd and start
 // at or before latestStart, by end and then by start.
 func (q *Session[K, V]) Fetch(key K, earliestEnd, latestStart int64, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Session[K, V]) walk[K, V] {
+	return q.all(order, func(s statestore.Session[K, V]) walk[K, V] {
 		return walk[K, V](s.FetchSessions(key, earliestEnd, latestStart, order))
 	})
 }
 
 // All returns all sessions. The sessions of one key are ordered by end; keys may be interleaved.
 func (q *Session[K, V]) All(order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Session[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
+	return q.all(order, func(s statestore.Session[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
 }
 
 // Versioned reads a versioned store (KIP-889).
@@ -123,10 +123,10 @@ func (q *Versioned[K, V]) AsOf(key K, at int64) (row Row[K, V], ok bool, err err
 
 // Versions returns the versions of key that were valid at any time in [from, to], ordered by timestamp.
 func (q *Versioned[K, V]) Versions(key K, from, to int64, order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Versioned[K, V]) walk[K, V] { return walk[K, V](s.Versions(key, from, to, order)) })
+	return q.all(order, func(s statestore.Versioned[K, V]) walk[K, V] { return walk[K, V](s.Versions(key, from, to, order)) })
 }
 
 // All returns the latest versions of all keys.
 func (q *Versioned[K, V]) All(order statestore.Order) ([]Row[K, V], error) {
-	return q.all(func(s statestore.Versioned[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
+	return q.all(order, func(s statestore.Versioned[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
 }

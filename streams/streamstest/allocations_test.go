@@ -130,7 +130,7 @@ func TestValuesCostNoAllocation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := streamstest.New(topology)
+		d, err := streamstest.New(topology, streamstest.Partitions(1)) // each task warms up by itself
 		if err != nil {
 			t.Fatal(err)
 		}

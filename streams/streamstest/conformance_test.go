@@ -13,13 +13,13 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// TestConformance runs the cases in the driver.
+// TestConformance runs the cases in the driver. They describe one task of Kafka Streams.
 func TestConformance(t *testing.T) {
 	for _, c := range loadCases(t) {
 		t.Run(c.id, func(t *testing.T) {
 			r := c.rig(t)
 			drive := func(topology *streams.Topology) (target, error) {
-				d, err := streamstest.New(topology)
+				d, err := streamstest.New(topology, streamstest.Partitions(1))
 				return driverTarget{d}, err
 			}
 			if r.cached {

@@ -28,7 +28,7 @@ type DeadLetter struct {
 }
 
 // DeadLetters returns the dead letters since the last call, in order. Drain does
-// not return them again.
+// not return them again. The driver numbers the records of a topic as one log, so their partition is 0.
 func (d *Driver) DeadLetters() []DeadLetter {
 	var letters []DeadLetter
 	rest := d.sent[:0:0]
@@ -50,6 +50,7 @@ func parseDeadLetter(m processor.Message) DeadLetter {
 		headers[i] = dlqheaders.Header(h)
 	}
 	l, _, _ := dlqheaders.Read(headers)
+	l.Origin.Partition = 0
 	m.Topic, m.Partition, m.Offset, m.Timestamp = l.Origin.Topic, l.Origin.Partition, l.Origin.Offset, l.Origin.Timestamp
 	m.Headers = nil
 	for _, h := range dlqheaders.Original(headers) {

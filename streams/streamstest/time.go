@@ -1,13 +1,11 @@
 package streamstest
 
 import (
-	"slices"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/watermark"
-	"github.com/weirstream/weir/streams/processor"
 )
 
 // eventTime is the driver's part in the watermarks. It knows all queues, so it needs no tracker.
@@ -17,6 +15,7 @@ type eventTime struct {
 	idle      time.Duration
 	lastInput time.Time
 	finishing bool
+	watermark int64            // see [Driver.AdvanceWatermark]
 	limits    map[string]int64 // the last one given to each repartition topic
 	changed   bool             // one of them has changed
 }
@@ -27,6 +26,13 @@ func LimitToWallClock() Option { return func(d *Driver) { d.time.wallClock = tru
 
 // IdleTime is [streams.Config.IdleTime]: when the wall clock has advanced by this much since the last record, watermarks follow it.
 func IdleTime(idle time.Duration) Option { return func(d *Driver) { d.time.idle = idle } }
+
+// AdvanceWatermark advances the event time of all inputs to a timestamp in milliseconds, without a record. Windows close, timers
+// fire and rows expire as if each input had got a record of that time. It never moves time back. Stream time does not advance.
+func (d *Driver) AdvanceWatermark(timestamp int64) error {
+	d.time.watermark = max(d.time.watermark, min(timestamp, watermark.Max-1)) // Max is the end of the input
+	return d.settle()
+}
 
 // Finish ends the input, as [streams.Config.StopAtEnd] does: all windows close, and all that is suppressed or unmatched is emitted.
 // Records that are piped afterwards are those of a later run.
@@ -48,11 +54,11 @@ func (d *Driver) settle() error {
 	for d.processPending() == nil {
 		d.time.changed = false
 		for _, p := range d.subtopologies {
-			if p.task.Timeline() != nil {
-				d.run(p, func() error { return nil })
+			if p.last.task.Timeline() != nil {
+				d.step(p, nil)
 			}
 		}
-		if !d.time.changed && !slices.ContainsFunc(d.pending, func(m processor.Message) bool { return !d.held(m.Topic) && len(d.updates) == 0 }) {
+		if !d.time.changed && d.nextPending() < 0 {
 			break
 		}
 	}
@@ -61,7 +67,7 @@ func (d *Driver) settle() error {
 
 // reach implements task.Options.Reach.
 func (d *Driver) reach(in *watermark.Input, tp task.TopicPartition, _ int64) {
-	limit, floor := d.limit(tp.Topic), watermark.None
+	limit, floor := d.limit(tp.Topic), d.time.watermark
 	if old, ok := d.time.limits[tp.Topic]; !ok || old != limit {
 		if d.time.limits == nil {
 			d.time.limits = map[string]int64{}
@@ -72,7 +78,7 @@ func (d *Driver) reach(in *watermark.Input, tp task.TopicPartition, _ int64) {
 	case d.time.finishing && limit == watermark.Max:
 		floor = watermark.Max
 	case d.time.idle > 0 && !d.time.lastInput.IsZero() && d.now.Sub(d.time.lastInput) >= d.time.idle:
-		floor = d.now.UnixMilli()
+		floor = max(floor, d.now.UnixMilli())
 	}
 	in.Assume(limit, floor)
 }
@@ -83,14 +89,16 @@ func (d *Driver) limit(topic string) int64 {
 		return watermark.Max
 	}
 	limit := watermark.Max
-	for _, m := range slices.Concat(d.pending, d.readers[topic].waiting) {
+	for m := range d.unprocessed {
 		if m.Topic == topic {
 			limit = min(limit, m.Timestamp)
 		}
 	}
 	for _, p := range d.subtopologies {
-		if p.task != nil && p.task.Timeline() != nil {
-			limit = min(limit, p.task.Timeline().Held(topic))
+		for _, r := range p.tasks {
+			if r.task != nil && r.task.Timeline() != nil {
+				limit = min(limit, r.task.Timeline().Held(topic))
+			}
 		}
 	}
 	for _, feed := range d.time.plan.Feeds(topic) {

@@ -1,7 +1,9 @@
 package adapt
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/capability"
@@ -54,6 +56,32 @@ func openStore[K, V, S any](
 		}
 	}
 	return typed, nil
+}
+
+// SortRows sorts the rows of several tasks by their encoded keys, and keeps the order of each key's rows. topic is the store's changelog.
+func SortRows[K, V any](rows []statestore.Row[K, V], key serde.Serde[K], topic string, order statestore.Order) (err error) {
+	keys, indexes := make([][]byte, len(rows)), make([]int, len(rows))
+	for i := range rows {
+		if keys[i], err = key.Append(nil, topic, rows[i].Key); err != nil {
+			return fmt.Errorf("encode a key of %s: %w", topic, err)
+		}
+		indexes[i] = i
+	}
+	sortIndexes(indexes, keys, order)
+	unsorted := slices.Clone(rows)
+	for i, from := range indexes {
+		rows[i] = unsorted[from]
+	}
+	return nil
+}
+
+func sortIndexes(indexes []int, keys [][]byte, order statestore.Order) {
+	slices.SortStableFunc(indexes, func(a, b int) int {
+		if order == statestore.Descending {
+			a, b = b, a
+		}
+		return bytes.Compare(keys[a], keys[b])
+	})
 }
 
 // codec is [op.Codec] with a type.

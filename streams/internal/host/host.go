@@ -49,6 +49,8 @@ type Task interface {
 	// Schedule calls f periodically on the task's goroutine until cancel is called or the task closes. now is in
 	// milliseconds.
 	Schedule(every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func())
+	// SkipsPunctuations reports whether the user's punctuations pass without a call.
+	SkipsPunctuations() bool
 	// RequestCommit requests a commit after the current record.
 	RequestCommit()
 	// Drop counts one record that an operator dropped.
@@ -198,6 +200,8 @@ type Operators interface {
 	Settle() error
 	// Tick lets all operators catch up with their watermarks.
 	Tick() (watermark.Due, error)
+	// Follow takes over the clocks of the operators of another task of the sub-topology.
+	Follow(sibling Operators)
 	// AwaitsWatermark reports whether an operator holds results that only its watermark keeps from being emitted.
 	AwaitsWatermark() bool
 	// NextWindows calls f for each operator that has a window that will close, with its time and that of the close.
@@ -220,6 +224,7 @@ type none struct{ Operators }
 func (none) Flush() (bool, error)                                 { return false, nil }
 func (none) Settle() error                                        { return nil }
 func (none) Tick() (watermark.Due, error)                         { return watermark.NotDue, nil }
+func (none) Follow(Operators)                                     {}
 func (none) AwaitsWatermark() bool                                { return false }
 func (none) NextWindows(func(string, int64, int64, bool))         {}
 func (none) SortTime(m *processor.Message) (int64, error)         { return m.Timestamp, nil }

@@ -51,7 +51,7 @@ func OpenClock(e *Env, mark string, nodes ...string) *Clock {
 	if mark != "" {
 		c.seen = LoadTime(e, SeenMark(mark))
 	}
-	c.seen.At = max(c.seen.At, c.now.At)
+	c.seen.At, e.clocks = max(c.seen.At, c.now.At), append(e.clocks, c)
 	return c
 }
 

@@ -39,6 +39,7 @@ type Env struct {
 	shared   map[any]any  // see [Once]
 
 	// Operators are instantiated from the sinks upward, so these lists have those downstream first.
+	clocks   []*Clock
 	windows  []watchedWindow
 	tickers  []ticker
 	settlers []settler
@@ -136,6 +137,9 @@ func PanicError(p any) error {
 // Punctuation returns f as a punctuation, whose errors and panics are attributed to the operator.
 func (e *Env) Punctuation(operator string, f func(now int64) error) func(now int64) error {
 	return func(now int64) (err error) {
+		if e.SkipsPunctuations() {
+			return nil
+		}
 		e.punctuating = true
 		defer func() { e.punctuating = false }()
 		defer e.Guard(&err)

@@ -49,6 +49,13 @@ func (e *Env) runTicker(t ticker) (_ watermark.Due, err error) {
 	return due, Fail(t.operator, processor.Process, err)
 }
 
+// Follow lets each operator see the timestamps that it has seen in another task of the sub-topology.
+func (e *Env) Follow(sibling *Env) {
+	for i, c := range e.clocks {
+		c.seen.At = max(c.seen.At, sibling.clocks[i].seen.At)
+	}
+}
+
 // Hold returns a hold with which an operator keeps the watermarks downstream behind the records that it has yet to forward.
 func (e *Env) Hold(operator string) *watermark.Hold { return e.timeline.Hold(operator) }
 

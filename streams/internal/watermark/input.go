@@ -135,6 +135,9 @@ func (in *Input) Assume(limit, idle int64) {
 	}
 }
 
+// Follow is for the test driver too. It gives the input the time of another partition of its topic.
+func (in *Input) Follow(sibling *Input) { in.time, in.highest = sibling.time, sibling.highest }
+
 // SetFed states whether another application writes the partition. Any of its tasks may, as with a repartition topic.
 func (in *Input) SetFed(fed bool) {
 	if in.fed != fed {

@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
@@ -35,6 +36,13 @@ func (t *task) NextWindows(f func(operator string, now, closes int64, holds bool
 
 // Tick calls [op.Env.Tick].
 func (t *task) Tick() (watermark.Due, error) { return t.env.Tick() }
+
+// Follow calls [op.Env.Follow].
+func (t *task) Follow(sibling host.Operators) {
+	if s, ok := sibling.(*task); ok {
+		t.env.Follow(s.env)
+	}
+}
 
 // Settle calls [op.Env.Settle].
 func (t *task) Settle() error { return t.env.Settle() }

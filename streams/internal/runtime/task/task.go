@@ -65,6 +65,9 @@ type Options struct {
 	// Expired, if set, gets for each changelog the timestamp before which a restore needs no records, at each commit.
 	Expired map[TopicPartition]int64
 
+	// Unused, if set, reports whether the task skips the user's punctuations.
+	Unused func() bool
+
 	// Block waits during an outage, and reports whether the task may go on. If it is nil, the task rewinds instead.
 	Block func(time.Duration) bool
 	// Wake is called from any goroutine when a call to another system has ended. If it is nil, the task waits for such calls itself.

@@ -29,6 +29,7 @@ type Rows interface {
 	SetWindowEnd(end func(start int64) int64)
 	LimitExpiry(limit func(newest int64) int64)
 	AdvanceExpiry()
+	FollowTime(sibling statestore.Store)
 	ExpiryTime() (at int64, lags bool)
 
 	SetTime(now int64)
