@@ -19,6 +19,7 @@ type GlobalTable[K, V any] globalTable
 // globalTable is a [GlobalTable] without its types.
 type globalTable struct {
 	b     *build.Builder
+	topic string
 	store string // empty after an error
 	rows  *view  // a pointer, so that the type stays comparable
 }
@@ -62,7 +63,7 @@ func (b *Builder) globalTableFrom(topic string, key, value *untyped.Serde, opts 
 		s.Check(fmt.Errorf("%w: %w", build.ErrDuplicate, err))
 		return &globalTable{}
 	}
-	return &globalTable{b: b.inner, store: store, rows: &view{open: func(a *assembly) (op.Lookup, error) {
+	return &globalTable{b: b.inner, store: store, topic: topic, rows: &view{open: func(a *assembly) (op.Lookup, error) {
 		return op.OpenGlobalRows(a.Env, store, topic, key, value)
 	}}}
 }
@@ -81,7 +82,7 @@ func GlobalTableFromChanges[K, V any, C RowChange[V]](
 
 // applied returns the table of the rows that a table of events has.
 func (g *globalTable) applied(apply func(a *op.Arena, event op.Value) (op.Value, bool, error)) *globalTable {
-	return &globalTable{b: g.b, store: g.store, rows: &view{open: func(a *assembly) (op.Lookup, error) {
+	return &globalTable{b: g.b, store: g.store, topic: g.topic, rows: &view{open: func(a *assembly) (op.Lookup, error) {
 		latest, err := g.rows.open(a)
 		return func(key op.Value, asOf int64) (row op.Value, at int64, ok bool, err error) {
 			event, at, ok, err := latest(key, asOf)
@@ -98,6 +99,9 @@ func (g *globalTable) failed() bool { return g == nil || g.store == "" }
 // JoinGlobal joins each record with the current row of a global table. rowKey returns the key to look up, or false if
 // there is none. A record without a matching row is dropped. The stream is not repartitioned, and partition counts need
 // not match. Options: [Named].
+//
+// A record finds every row that was written before it: a miss counts only once the table has been read to its end, and has waited for the
+// transactions that were open. A hit waits for nothing, so it can get an older version of the row.
 //
 //	s                        --(1,x)-----------(2,x)-->
 //	g                        ---------(x,9)----------->
@@ -133,5 +137,9 @@ func (s *stream) joinGlobal(g *globalTable, rowKey op.Extractor, f joiner, opts 
 		s.b.Graph.AcceptNullKeys(st.Name)
 	}
 	join := joins.Table{Operator: st.Name, Key: rowKey, Join: f.call, Outer: f.kind.Left}
-	return addLookupJoin(s, join, *g.rows, f.result, s.rekeyed, func(_ *op.Env, next op.Next) (op.Next, error) { return next, nil })
+	rows := view{open: func(a *assembly) (op.Lookup, error) {
+		lookup, err := g.rows.open(a)
+		return op.ConfirmingMisses(a.Env, g.topic, lookup), err
+	}}
+	return addLookupJoin(s, join, rows, f.result, s.rekeyed, func(_ *op.Env, next op.Next) (op.Next, error) { return next, nil })
 }

@@ -53,6 +53,7 @@ type TaskStatus struct {
 	// Unrestored is the number of changelog offsets still to be read.
 	Unrestored int64
 	// Waiting is the serde's error while the task waits for a service such as a schema registry. See [serde.ErrUnavailable].
+	// It also names a global table for which a record without a row has had to wait.
 	Waiting string
 }
 

@@ -277,7 +277,10 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 			return err
 		})
 	}
-	globalsLoaded := a.readGlobals(gctx, g, admin, globals, setup)
+	var working sync.WaitGroup
+	reading, stopReading := context.WithCancel(context.WithoutCancel(gctx)) // the last commit may have to confirm a miss
+	defer stopReading()
+	globalsLoaded := a.readGlobals(reading, g, admin, globals, setup)
 	g.Go(func() error { return a.discover(gctx, admin, workers) })
 	backgroundCtx, stop := context.WithCancel(gctx)
 	defer stop()
@@ -291,7 +294,9 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	background.Go(func() { a.guard.TrackOffsets(backgroundCtx, a.currentSetup) })
 	background.Go(func() { a.losses.run(backgroundCtx) })
 	for _, w := range workers {
+		working.Add(1)
 		g.Go(func() error {
+			defer working.Done()
 			select {
 			case <-globalsLoaded:
 				return w.Run(gctx)
@@ -301,6 +306,8 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 		})
 	}
 	stopping := context.AfterFunc(gctx, func() { a.setState(Stopping) })
+	working.Wait()
+	stopReading()
 	err := g.Wait()
 	stopping()
 	stop()

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// TopicReader is a [runtime.TopicReader]. It is used from one goroutine.
+// TopicReader is a [runtime.TopicReader]. Except for the methods that list offsets, it is used from one goroutine.
 type TopicReader struct {
 	*offsets
 

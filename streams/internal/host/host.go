@@ -26,6 +26,9 @@ type Task interface {
 	Store(name string) (statestore.Store, error)
 	// Global returns a reader of a global table, for use by this task only.
 	Global(store string) (GlobalRows, error)
+	// ConfirmMiss is called when the global table of a topic lacks a row. It waits until the table has the rows that were written before the
+	// current record, and reports whether to look again. After an error, the task repeats the record.
+	ConfirmMiss(topic string) (again bool, _ error)
 	// Send passes a record to the producer without waiting for the broker. The error of an earlier record may be returned
 	// here or by the next commit.
 	Send(o Outgoing) error

@@ -116,3 +116,16 @@ func OpenGlobalRows(e *Env, store, topic string, key, value *untyped.Serde) (Loo
 		}
 	}, nil
 }
+
+// ConfirmingMisses returns the rows of the global table of a topic, which lack only those that were not written before the current record.
+func ConfirmingMisses(e *Env, topic string, rows Lookup) Lookup {
+	return func(key Value, asOf int64) (row Value, at int64, ok bool, err error) {
+		for again := true; again; {
+			if row, at, ok, err = rows(key, asOf); ok || err != nil {
+				break
+			}
+			again, err = e.ConfirmMiss(topic)
+		}
+		return row, at, ok, err
+	}
+}

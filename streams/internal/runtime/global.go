@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
@@ -40,6 +41,7 @@ var errGlobalsChanged = errors.New("the topic of a global table has changed")
 // globalReader keeps global tables current.
 type globalReader struct {
 	tables       *global.Tables
+	ends         *globalEnds
 	kafka        TopicReader
 	log          *slog.Logger
 	names        []string
@@ -60,11 +62,17 @@ type globalPartition struct {
 // ReadGlobals keeps the global tables up to date until ctx is done. It calls ready once it has read everything that was
 // readable when it started. It handles topics that gain partitions or are recreated. logs may be nil.
 func ReadGlobals(ctx context.Context, t *global.Tables, kafka TopicReader, setup *Setup, logs *LogWatch, log *slog.Logger, ready func()) error {
-	r := &globalReader{tables: t, kafka: kafka, logs: logs, log: log, topics: map[string]Topic{}}
+	r := &globalReader{tables: t, ends: newGlobalEnds(log), kafka: kafka, logs: logs, log: log, topics: map[string]Topic{}}
 	for _, tp := range setup.Globals {
 		r.topics[tp.Topic] = Topic{ID: setup.TopicIDs[tp.Topic], Partitions: max(r.topics[tp.Topic].Partitions, tp.Partition+1)}
 	}
 	r.names = slices.Sorted(maps.Keys(r.topics))
+	t.SetEnds(r.ends)
+	var listing sync.WaitGroup
+	defer listing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	listing.Go(func() { r.ends.run(ctx, kafka) })
 	for failures := 0; ; failures++ {
 		started := time.Now()
 		err := r.read(ctx, ready)
@@ -141,6 +149,7 @@ func (r *globalReader) apply(f *Fetched) error {
 		return err
 	}
 	p.next = f.Next
+	r.ends.advance(f.TopicPartition, p.next)
 	p.tracker.Advance(now, p.next)
 	return r.saveAge(f.TopicPartition, p)
 }
@@ -273,6 +282,7 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TopicPartition]int
 			"has another key serde, is no longer read, or may have lost tombstones that were not read (delete.retention.ms)",
 			slog.String("topic", topic))
 	}
+	r.ends.begin(next)
 	maps.DeleteFunc(behind, func(tp TopicPartition, end int64) bool { return next[tp] >= end })
 	if len(behind) > 0 {
 		r.log.Info("loading global tables", slog.Int("partitions", len(behind)))

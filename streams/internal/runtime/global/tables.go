@@ -34,6 +34,7 @@ type Tables struct {
 	empty  map[graph.TopicPartition]bool  // the partitions that had no position at the last Reconcile
 	stale  []string                       // see [Tables.Invalidate]
 	batch  statestore.Batch
+	ends   Ends
 	reload Reloader // db, or nil if it is not one
 
 	// OnDrop, if set, is called for each record that is skipped because of its key.

@@ -42,6 +42,7 @@ type retryState struct {
 	previous    *dlqheaders.DeadLetter   // metadata carried by a redelivered message; nil on first delivery
 	cause       *Cause                   // of the last failure that was retried
 	outage      string                   // for the outage's entry: the error, until the task makes progress
+	topics      []string                 // for the wait for global tables: theirs
 	covered     map[TopicPartition]int64 // for a named key: the offsets that must be committed before the entry is removed
 }
 

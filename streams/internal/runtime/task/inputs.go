@@ -96,6 +96,7 @@ func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 		q.truncated = q.truncated || next < q.next && (q.held() > 0 || len(q.popped) > 0 || len(q.staged) > 0 || q.cursor.Next > 0 || q.overflow != nil)
 		q.next = next
 	}
+	t.noteExisting(q)
 }
 
 // Resume is the part of [Task.OpenInput] that a driver without a broker needs. It sets a partition's starting offset and the metadata

@@ -22,8 +22,10 @@ const outageName = "\x00outage"
 
 // Outage returns the error that the task is waiting to retry, or "" if there is no outage.
 func (h FailureHistory) Outage() string {
-	if rs := h[namedKey(outageName)]; rs != nil {
-		return rs.outage
+	for _, name := range []string{outageName, globalWaitName} {
+		if rs := h[namedKey(name)]; rs != nil && rs.outage != "" {
+			return rs.outage
+		}
 	}
 	return ""
 }
@@ -42,8 +44,7 @@ func (h Host) Await(err error) (again bool) {
 	if t.failures.outage != nil || t.failures.fatal != nil {
 		return false
 	}
-	repeatable := t.work.current != nil && t.sideEffects() == t.work.effectsBefore
-	if !repeatable && t.o.Block != nil {
+	if !t.isRepeatable() && t.o.Block != nil {
 		if _, wait := t.noteOutage(err); t.o.Block(wait) {
 			t.o.History.endOutage()
 			return true
@@ -51,6 +52,11 @@ func (h Host) Await(err error) (again bool) {
 	}
 	t.failures.outage = err
 	return false
+}
+
+// isRepeatable reports whether the work in progress is a record that has had no side effects.
+func (t *Task) isRepeatable() bool {
+	return t.work.current != nil && t.sideEffects() == t.work.effectsBefore
 }
 
 // noteOutage logs a failed attempt and returns the backoff before the next one.
@@ -74,9 +80,11 @@ func (t *Task) pauseForOutage(err error, hasEffects bool) (retry bool, _ error) 
 		err = t.failures.outage
 	}
 	t.failures.outage = nil
-	rs, wait := t.noteOutage(err)
-	rs.due = t.o.Now().Add(wait)
-	t.failures.retryAt = rs.due
+	if !errors.As(err, new(behindError)) { // see [Task.awaitsGlobal] for that wait
+		rs, wait := t.noteOutage(err)
+		rs.due = t.o.Now().Add(wait)
+		t.failures.retryAt = rs.due
+	}
 	if !hasEffects {
 		return true, nil
 	}

@@ -47,7 +47,7 @@ func (t *Task) ProcessNext() (bool, error) {
 
 func (t *Task) processNext() (bool, error) {
 	q, err := t.next()
-	if q == nil || err != nil {
+	if q == nil || err != nil || t.awaitsGlobal(q) {
 		return false, err
 	}
 	if err := t.refill(q); err != nil {

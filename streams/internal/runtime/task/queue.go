@@ -22,6 +22,7 @@ type queue struct {
 	ordering
 	eventTime
 	lookahead
+	existing []existence // see misses.go
 }
 
 func newQueue(tp TopicPartition) *queue {

@@ -103,6 +103,7 @@ type Task struct {
 	schedules schedules
 	ticker    ticker
 	orders    orders
+	misses    misses
 
 	jobs      job.List
 	expiry    *job.Expiry // one of the jobs; nil if no store has a TTL

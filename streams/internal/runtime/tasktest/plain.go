@@ -42,5 +42,8 @@ func (plainHost) EmittedElsewhere(string) func(key []byte) int64           { ret
 // PrecedesRows implements host.Task.
 func (plainHost) PrecedesRows(string) bool { return false }
 
+// ConfirmMiss implements host.Task.
+func (plainHost) ConfirmMiss(string) (bool, error) { return false, nil }
+
 // OldestRow implements host.Task.
 func (plainHost) OldestRow(string, []byte) (*processor.Message, error) { return nil, nil } //nolint:nilnil // there is none
