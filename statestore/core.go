@@ -29,8 +29,9 @@ type store struct {
 	closed   bool
 	ttl      *timeIndex // nil if the store has no TTL
 
-	byKey rowIndex // for scans of one key
-	last  lastKey
+	byKey  rowIndex // for scans of one key
+	last   lastKey
+	byTime *sortedSet // for ScanByTime; nil before the first
 
 	observer observer // nil if the changelog does not implement observer
 	watcher  watcher  // nil outside of a trial
@@ -364,6 +365,7 @@ func (s *store) Discard() {
 	s.pending.reset()
 	s.byKey.clear()
 	s.puts.Reset()
+	s.byTime = nil
 	if s.ttl != nil {
 		s.ttl.discard()
 	}

@@ -112,6 +112,3 @@ func (s *store) ExpiryTime() (at int64, lags bool) {
 	}
 	return at, !s.spec.Held && s.spec.RetentionMs != Forever && s.retainedAt(s.now.time) > s.applied.floor
 }
-
-// SegmentMs returns the length of a segment. A scan returns all rows of one segment before those of the next.
-func (s *store) SegmentMs() int64 { return s.layout.interval }

@@ -15,6 +15,8 @@ import (
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -26,6 +28,9 @@ type restartableTask struct {
 	logs      map[string][]processor.Message // changelogs, as committed
 	committed task.Offset                    // as committed
 	in        []processor.Message
+	timed     bool // the task has a watermark, and ticks
+
+	emitInterval time.Duration
 
 	task *task.Task
 	sent []processor.Message // not committed
@@ -77,9 +82,11 @@ func (rt *restartableTask) start(t tester) {
 		t.Fatal(err)
 	}
 	rt.sent = nil
-	if rt.task, err = task.New(rt.topo, processor.TaskID{}, task.Options{
-		ApplicationID: "app", Disk: rt.disk, Memory: memory, Collector: rt, EmitInterval: 0,
-	}); err != nil {
+	o := task.Options{ApplicationID: "app", Disk: rt.disk, Memory: memory, Collector: rt, EmitInterval: rt.emitInterval}
+	if g := (*wiring.Topology)(rt.topo).Graph(); rt.timed {
+		o.Timeline = watermark.NewTimeline(watermark.NewPlan("app", g), &g.Subtopologies[0], nil)
+	}
+	if rt.task, err = task.New(rt.topo, processor.TaskID{}, o); err != nil {
 		t.Fatal(err)
 	}
 	rt.task.Resume(rt.committed, rt.committed.Metadata != "")

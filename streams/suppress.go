@@ -62,8 +62,8 @@ func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
 // buffer must be unbounded or use [Buffer.ShutDownWhenFull]. It shortens the default of [Windows.Grace].
 func UntilWindowCloses(b Buffer) Suppressed { return Suppressed{final: true, buffer: b} }
 
-// Suppress buffers table updates and emits only the latest one for each key. t is materialized, and the buffer has a
-// changelog. Options: [Named], [Store], [NoChangelog], [TopicConfig].
+// Suppress buffers table updates and emits only the latest one for each key. t is materialized. The buffer is a store on
+// disk with a changelog, and can be larger than memory. Options: [Named], [Store], [InMemory], [NoChangelog], [TopicConfig].
 //
 //	table                     --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12-->
 //	Suppress (until closed)   ----------------------------a[0,10):2@8---->
@@ -76,7 +76,7 @@ func (t *table) suppress(s Suppressed, opts []Option) *table {
 		return &table{}
 	}
 	b, o := t.b, collect(opts)
-	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.Store|build.NoChangelog|build.TopicConfig)
+	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.Store|build.InMemory|build.NoChangelog|build.TopicConfig)
 	store := o.Name + "-store"
 	if o.Has(build.Named) {
 		b.Index-- // a named suppression does not consume an index
@@ -97,7 +97,7 @@ func (t *table) suppress(s Suppressed, opts []Option) *table {
 	if st.SetRole(graph.Suppression); s.final {
 		st.SetRole(graph.FinalSuppression)
 	}
-	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), TopicConfig: o.TopicConfig})
+	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), Persistent: !o.Has(build.InMemory), TopicConfig: o.TopicConfig})
 	st.Connect(store)
 	if st.Failed {
 		return &table{}

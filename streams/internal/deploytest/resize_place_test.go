@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -192,6 +195,25 @@ func TestFinalResultsNeedKnownKeysOrAMultiple(t *testing.T) {
 	if lines := fmt.Sprint(got.lines()); lines != "map[k0:1 k1:1 k2:1 k3:1]" {
 		t.Errorf("the final results are %s", lines)
 	}
+}
+
+func TestResizeIsRefusedInTheMiddleOfAWindow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, map[string]int32{"in": 1}, func(b *streams.Builder) {
+		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).Count(streams.Store("counts"))
+	})
+	r.produce(record("in", "k", "x"))
+	r.drain()
+	committed, err := r.adm.FetchOffsets(r.ctx, "app")
+	r.check(err)
+	o, _ := committed.Lookup("in", 0)
+	m := commit.Decode(o.Metadata)
+	m.Marks[op.PartlyEmittedPrefix("counts")+"0"] = 1
+	o.Metadata = m.Encode()
+	r.check(r.adm.CommitAllOffsets(r.ctx, "app", kadm.OffsetsList{o.Offset}.Offsets()))
+	r.refused(to(2), "store counts", "a part of a closed window", "App.Drained")
+	r.drain() // drops the mark, which belongs to no window
+	r.resize(to(2))
 }
 
 func TestKeysThatDoNotFitTheirStore(t *testing.T) {

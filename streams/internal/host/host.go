@@ -47,6 +47,9 @@ type Task interface {
 	// Remembered returns the value stored by Remember; after a task starts, that is the last committed value. If the task's
 	// partitions were committed with different values, it returns the largest.
 	Remembered(name string) (n int64, ok bool)
+	// Forget removes the values of Remember whose names start with a prefix. If there were any, the next commit covers all partitions,
+	// so a name that is remembered again does not get the larger of two values.
+	Forget(prefix string)
 	// Meta returns the position of the message being processed. ok is false if there is none, for example in a punctuation.
 	Meta() (topic string, partition int32, offset int64, ok bool)
 	// Schedule calls f periodically on the task's goroutine until cancel is called or the task closes. now is in

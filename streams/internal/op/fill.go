@@ -27,13 +27,13 @@ func OfferRows(e *Env, s State, windowed bool, next Next, key KeyOf) {
 	if e.router == nil {
 		return
 	}
-	result, unemitted := NewResult(e, s), e.UnemittedRows(s.Store)
+	result, emitted := NewResult(e, s), e.Emitted(s.Store)
 	result.windowed = windowed
 	keys, values := e.Codec(s.Key, result.Topic), e.Codec(s.Value, result.Topic)
 	storeTime := e.storeTime(s.Store)
 	e.router.Tables[s.Store] = func(r *fill.Row, deleted bool) (err error) {
 		defer e.Values.Release(e.Values.Len())
-		if unemitted(storeTime(r), Now) {
+		if emitted.lacks(storeTime(r), r.Start, r.Key) {
 			return nil
 		}
 		now, old := Row{OK: true, At: r.Timestamp}, Row{}

@@ -63,22 +63,6 @@ func OpenRows(e *Env, s State) (Lookup, error) {
 	}, nil
 }
 
-// UnemittedRows returns a function that reports whether the row with a store time is hidden from a lookup. A table that emits
-// its windows when they close has only the emitted ones for other tables, or a join would emit each result twice.
-func (e *Env) UnemittedRows(store string) func(storeTime, asOf int64) bool {
-	if raw, err := e.Store(store); err != nil || !raw.Spec().Held {
-		return func(int64, int64) bool { return false }
-	}
-	first := e.FirstUnemitted(store)
-	return func(storeTime, asOf int64) bool { return (asOf == Now || asOf == LastForwarded) && storeTime >= *first }
-}
-
-// FirstUnemitted returns where the emitter of a store's closed windows keeps the store time from which rows have not been emitted.
-func (e *Env) FirstUnemitted(store string) *int64 {
-	type key string
-	return variable[int64](e, key(store))
-}
-
 // FirstVersion returns the row of the first change of a key, and whether records before that change join it.
 type FirstVersion func(a *Arena, change Value) (row Value, ok bool)
 

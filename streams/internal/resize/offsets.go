@@ -38,6 +38,9 @@ func (m *mover) checkDeployed(ctx context.Context, p *plan, o *observation) erro
 		}
 		for name, n := range commit.Decode(c.Metadata).Marks {
 			pending = pending || strings.HasPrefix(name, fill.Prefix) && n%2 != 0
+			if store := p.partlyEmitted(name); store != "" {
+				return refuse("store %s has emitted only a part of a closed window: run the application until App.Drained reports true", store)
+			}
 		}
 	}
 	err := retry(ctx, func() (err error) {
@@ -50,6 +53,19 @@ func (m *mover) checkDeployed(ctx context.Context, p *plan, o *observation) erro
 		return refuse("a new operator is still being filled, or a store migrated: run the application until App.Drained reports true")
 	}
 	return err
+}
+
+// partlyEmitted returns the store that has a mark for being in the middle of a window, or "". That mark holds only for the keys of its task.
+func (p *plan) partlyEmitted(mark string) string {
+	for i := range p.graph.Subtopologies {
+		sub := &p.graph.Subtopologies[i]
+		for j := range sub.Stores {
+			if s := &sub.Stores[j]; s.Held && strings.HasPrefix(mark, op.PartlyEmittedPrefix(s.Name)) && p.changes(sub) {
+				return s.Name
+			}
+		}
+	}
+	return ""
 }
 
 // newOffsets returns the offsets of all sub-topologies that change. The stores must have been read.

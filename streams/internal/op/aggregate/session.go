@@ -149,11 +149,11 @@ func OpenSessionRows(e *op.Env, s op.State, keys *op.WindowedKeys) (op.Lookup, e
 	if err != nil {
 		return nil, err
 	}
-	unemitted := e.UnemittedRows(s.Store)
+	unemitted := e.UnemittedRows(s)
 	return func(windowed op.Value, asOf int64) (none op.Value, _ int64, _ bool, _ error) {
 		key, start, end := keys.Split(e.Values, windowed)
-		if unemitted(end, asOf) {
-			return none, 0, false, nil
+		if hidden, err := unemitted(key, end, start, asOf); hidden || err != nil {
+			return none, 0, false, err
 		}
 		if asOf != op.LastForwarded {
 			if v, ok, err := w.Get(key, start, end); ok || err != nil {

@@ -40,7 +40,7 @@ func Window(e *op.Env, operator string, rows *WindowRows, w Windows, step Step) 
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, func() int64 {
 		closed := max(op.SubTime(rows.clock.Now(), w.Grace), rows.closed)
 		if rows.emitter != nil { // a closed window counts until it is emitted
-			closed, _ = rows.emitter.progress()
+			_, closed = rows.emitter.progress()
 		}
 		return op.AddTime(w.First(max(closed, 0)).End, w.Grace)
 	})
@@ -158,11 +158,11 @@ func OpenWindowRows(e *op.Env, s op.State, keys *op.WindowedKeys) (op.Lookup, er
 	if err != nil {
 		return nil, err
 	}
-	unemitted := e.UnemittedRows(s.Store)
+	unemitted := e.UnemittedRows(s)
 	return func(windowed op.Value, asOf int64) (none op.Value, _ int64, _ bool, _ error) {
 		key, start, _ := keys.Split(e.Values, windowed)
-		if unemitted(start, asOf) {
-			return none, 0, false, nil
+		if hidden, err := unemitted(key, start, start, asOf); hidden || err != nil {
+			return none, 0, false, err
 		}
 		if asOf != op.LastForwarded {
 			if v, at, ok, err := w.Get(key, start); ok || err != nil {

@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"iter"
 	"math"
 
 	"github.com/weirstream/weir/statestore"
@@ -26,11 +25,15 @@ func later(by int64) func(int64) int64 { return func(at int64) int64 { return op
 type closeRule struct {
 	openFrom func(closeTime int64) int64 // rows before this store time have closed
 	lastOpen func(storeTime int64) int64 // the last close time at which no row from this store time on has closed
+	spacing  int64                       // two store times are at least this far apart
 }
 
 // closesAfter returns the rule for rows that stay open until a fixed time after their store time.
 func closesAfter(d int64) closeRule {
-	return closeRule{func(closeTime int64) int64 { return closeTime - d }, func(storeTime int64) int64 { return storeTime + d }}
+	return closeRule{
+		openFrom: func(closeTime int64) int64 { return closeTime - d },
+		lastOpen: func(storeTime int64) int64 { return storeTime + d },
+	}
 }
 
 func closeRuleOf(g *grid.Grid, inclusive bool) closeRule {
@@ -38,7 +41,9 @@ func closeRuleOf(g *grid.Grid, inclusive bool) closeRule {
 	case inclusive:
 		return closesAfter(g.Size)
 	case g.Regular():
-		return closesAfter(g.Size - 1)
+		rule := closesAfter(g.Size - 1)
+		rule.spacing = g.Advance
+		return rule
 	}
 	return closeRule{
 		openFrom: func(closeTime int64) int64 { return g.First(max(closeTime, 0)).Start },
@@ -68,16 +73,9 @@ type windowedRows struct {
 	next     op.Next
 }
 
-// scannedStore is a window or session store.
-type scannedStore interface {
-	op.CachedStore
-	FetchAll(from, to int64, order statestore.Order) iter.Seq2[op.StoredRow, error]
-	Expire(before int64) error
-}
-
 // openWindowed opens a window or session store, once per task. Changes are forwarded immediately or when the cache is flushed. If the
 // store's spec has Held set, each row is instead forwarded once, when its window has closed.
-func openWindowed[S scannedStore](e *op.Env, s op.State, as op.StoreKind[S], rule closeRule, key op.KeyOf, next op.Next) (t windowedRows, store S, err error) {
+func openWindowed[S op.CachedStore](e *op.Env, s op.State, as op.StoreKind[S], rule closeRule, key op.KeyOf, next op.Next) (t windowedRows, store S, err error) {
 	store, raw, err := op.OpenStore(e, s, as)
 	if err != nil {
 		return t, store, err
@@ -88,8 +86,7 @@ func openWindowed[S scannedStore](e *op.Env, s op.State, as op.StoreKind[S], rul
 	}
 	op.OfferRows(e, s, true, next, key)
 	if raw.Spec().Held {
-		t.emitter = newCloseEmitter(e, s, raw, rule, next, key)
-		t.emitter.store, _, err = op.OpenStoreWith(e, s, as, t.emitter.key, t.emitter.value)
+		t.emitter, err = newCloseEmitter(e, s, raw, rule, next, key)
 	}
 	if err == nil && raw.Spec().Cached {
 		t.headers = op.NewHeaderCache(e, s, raw.Spec().Kind == statestore.KindSession)
@@ -144,10 +141,10 @@ func (t *windowedRows) closeAt(now int64) (closeTime int64, due watermark.Due, e
 		return closeTime, watermark.NotDue, nil
 	}
 	due, err = t.emitter.run(&t.closing, t.clock)
-	collected, emitted := t.emitter.progress()
+	closed, emitted := t.emitter.progress()
 	if due == watermark.NotDue {
 		emitted = max(emitted, closeTime)
 	}
 	t.open.Set(emitted)
-	return max(closeTime, collected), due, err
+	return max(closeTime, closed), due, err
 }

@@ -4,11 +4,10 @@ package buffered
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/tidwall/btree"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
@@ -18,43 +17,17 @@ import (
 // ErrBufferFull means that a suppression buffer is full and is not allowed to emit early.
 var ErrBufferFull = errors.New("buffer is full")
 
-// buffer is a suppression buffer: a store of rows and an in-memory index of their emit order, which is rebuilt from
-// the store when the task starts.
+// buffer is a suppression buffer: a store of rows and an index of their emit order, which is rebuilt from the store when the task
+// starts.
 type buffer struct {
-	rows  statestore.KeyValue[string, bufferedRow] // by encoded key
-	order tree
-	times tree // the rows by record timestamp; nil unless a watermark downstream depends on them
-	sized bool // bytes are counted
-	bytes int64
-	buf   []byte
-}
-
-// tree is a sorted set of index entries. It is an interface because a field of a generic type would make every
-// application that imports this package compile all methods of that type.
-type tree interface {
-	Set(p indexEntry) (indexEntry, bool)
-	Delete(indexEntry) (indexEntry, bool)
-	Min() (indexEntry, bool)
-	Max() (indexEntry, bool)
-	Len() int
-}
-
-func newTree() tree { return btree.NewBTreeGOptions(indexEntry.less, btree.Options{NoLocks: true}) }
-
-// indexEntry orders the rows of a buffer by time, then by key.
-type indexEntry struct {
-	at     int64
-	key    string
-	time   int64
-	size   int64
-	origin uint64
-}
-
-func (p indexEntry) less(q indexEntry) bool {
-	if p.at != q.at {
-		return p.at < q.at
-	}
-	return p.key < q.key
+	rows   statestore.KeyValue[string, bufferedRow] // by encoded key
+	order  *index
+	times  *index // the rows by record timestamp; nil unless a watermark downstream depends on them
+	latest int64  // the highest time in order, unless that is empty
+	len    int64  // of the store
+	sized  bool   // bytes are counted
+	bytes  int64
+	buf    []byte
 }
 
 // bufferedRow is one row in a buffer. A nil value means that the row is absent.
@@ -74,98 +47,107 @@ func openBufferStore(e *op.Env, store string) (statestore.KeyValue[string, buffe
 	return statestore.AsKeyValue(raw, op.EncodedKey{}, bufferedRowCodec{})
 }
 
-func openBuffer(e *op.Env, store string, sized, timed bool) (*buffer, error) {
-	rows, err := openBufferStore(e, store)
+func openBuffer(raw statestore.Store, sized, timed bool) (_ *buffer, err error) {
+	b := &buffer{sized: sized}
+	if b.rows, err = statestore.AsKeyValue(raw, op.EncodedKey{}, bufferedRowCodec{}); err == nil {
+		b.order, err = newIndex(raw, 0)
+	}
+	if err == nil && timed {
+		b.times, err = newIndex(raw, 1)
+	}
 	if err != nil {
 		return nil, err
 	}
-	b := &buffer{rows: rows, order: newTree(), sized: sized}
-	if timed {
-		b.times = newTree()
-	}
-	for r, err := range rows.All(statestore.Ascending) {
-		if err != nil {
-			return nil, fmt.Errorf("read store %s: %w", store, err)
+	for r, err := range b.rows.All(statestore.Ascending) {
+		if err == nil {
+			err = b.index(r.Key, &r.Value)
 		}
-		b.index(r.Key, &r.Value)
+		if err != nil {
+			return nil, fmt.Errorf("read store %s: %w", raw.Name(), err)
+		}
 	}
 	return b, nil
 }
 
-// put adds or replaces a row.
-func (b *buffer) put(key string, w bufferedRow) error {
-	if err := b.rows.PutAt(key, w, w.time); err != nil {
+// put adds a row, or replaces old, which has the same suppression time. old is nil if there is none.
+func (b *buffer) put(key string, w, old *bufferedRow) error {
+	if err := b.rows.PutAt(key, *w, w.time); err != nil {
 		return err
 	}
-	b.index(key, &w)
-	return nil
+	if old != nil {
+		b.count(key, old, -1)
+	}
+	if old != nil && b.times != nil {
+		if err := b.times.delete(old.time, key); err != nil {
+			return err
+		}
+	}
+	return b.index(key, w)
 }
 
-// index adds a row to the index, or updates its size.
-func (b *buffer) index(key string, w *bufferedRow) {
-	p := indexEntry{at: w.at, key: key, time: w.time, origin: w.origin}
-	if b.sized {
+// index counts a row, and adds it to the indexes.
+func (b *buffer) index(key string, w *bufferedRow) error {
+	if _, some := b.order.first(); !some || w.at > b.latest {
+		b.latest = w.at
+	}
+	if b.count(key, w, 1); b.times != nil && w.at != op.NoEnd {
+		if err := b.times.put(w.time, key, 0); err != nil {
+			return err
+		}
+	}
+	return b.order.put(w.at, key, w.origin)
+}
+
+// count adds a row to the size of the buffer, or subtracts it if sign is -1.
+func (b *buffer) count(key string, w *bufferedRow, sign int64) {
+	if b.len += sign; b.sized {
 		b.buf, _ = bufferedRowCodec{}.Append(b.buf[:0], *w)
-		p.size = int64(len(key) + len(b.buf))
-	}
-	if old, ok := b.order.Set(p); ok {
-		b.forget(old)
-	}
-	b.bytes += p.size
-	if b.times != nil && w.at != op.NoEnd {
-		b.times.Set(indexEntry{at: w.time, key: key})
+		b.bytes += sign * int64(len(key)+len(b.buf))
 	}
 }
 
-// forget takes account of an entry that has left the index.
-func (b *buffer) forget(p indexEntry) {
-	b.bytes -= p.size
-	if b.times != nil {
-		b.times.Delete(indexEntry{at: p.time, key: p.key})
-	}
+// last returns the highest suppression time of a row.
+func (b *buffer) last() (at int64, ok bool) {
+	_, ok = b.order.first()
+	return b.latest, ok
 }
 
 // earliest returns the lowest record timestamp of the rows that will be emitted, or NoEnd if that is of no interest.
 func (b *buffer) earliest() int64 {
 	if b.times != nil {
-		if first, ok := b.times.Min(); ok {
+		if first, ok := b.times.first(); ok {
 			return first.at
 		}
 	}
 	return op.NoEnd
 }
 
-// next removes the oldest row from the index and returns it, if its time is at most due or if the buffer exceeds the
+// next removes the oldest row from the indexes and returns it, if its time is at most due or if the buffer exceeds the
 // row or byte limit. Exceeding a limit is an error unless early is set. The row stays in the store until remove.
 func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w bufferedRow, ok bool, err error) {
-	first, some := b.order.Min()
-	if !some || first.at > due {
-		if int64(b.order.Len()) <= rows && b.bytes <= bytes {
-			return "", w, false, nil
-		}
-		if !early {
-			return "", w, false, fmt.Errorf("%w: %d rows, %d bytes: %w", ErrBufferFull, b.order.Len(), b.bytes, processor.ErrStop)
-		}
+	first, some := b.order.first()
+	switch {
+	case !some, first.at > due && b.len <= rows && b.bytes <= bytes:
+		return "", w, false, nil
+	case first.at > due && !early:
+		return "", w, false, fmt.Errorf("%w: %d rows, %d bytes: %w", ErrBufferFull, b.len, b.bytes, processor.ErrStop)
 	}
-	w, ok, err = b.rows.Get(first.key)
-	if err == nil && !ok {
+	key = string(first.key)
+	if w, ok, err = b.rows.Get(key); err == nil && !ok {
 		err = fmt.Errorf("a suppressed row is missing from the buffer store: %w", statestore.ErrCorrupt)
 	}
-	w.origin = b.unindex(first.key, first.at).origin
-	return first.key, w, err == nil, err
-}
-
-// unindex removes a row from the index, and returns its entry.
-func (b *buffer) unindex(key string, at int64) indexEntry {
-	entry, ok := b.order.Delete(indexEntry{at: at, key: key})
-	if ok {
-		b.forget(entry)
+	if err == nil && b.times != nil {
+		err = b.times.delete(w.time, key)
 	}
-	return entry
+	w.origin, err = first.origin, cmp.Or(err, b.order.delete(first.at, key))
+	return key, w, err == nil, err
 }
 
-// remove deletes a row that is no longer in the index.
-func (b *buffer) remove(key string, w *bufferedRow) error { return b.rows.DeleteAt(key, w.time) }
+// remove deletes a row that is no longer in the indexes.
+func (b *buffer) remove(key string, w *bufferedRow) error {
+	b.count(key, w, -1)
+	return b.rows.DeleteAt(key, w.time)
+}
 
 // bufferedRowCodec encodes a row in the layout described in rowformat.go. The fixed fields are the suppression time
 // and the record timestamp, both big-endian int64. The byte strings are the current and the prior value. The changelog
@@ -199,7 +181,7 @@ func (bufferedRowCodec) Decode(b []byte) (w bufferedRow, err error) {
 // due returns a function that returns the time at which the buffer's oldest row has waited long enough.
 func (b *buffer) due(wait int64) func() int64 {
 	return func() int64 {
-		if first, ok := b.order.Min(); ok {
+		if first, ok := b.order.first(); ok {
 			return op.AddTime(first.at, wait)
 		}
 		return op.NoEnd

@@ -36,15 +36,15 @@ func Suppress(e *op.Env, s op.State, by Suppression, next op.Next) (op.Next, err
 	if err := op.CheckStoredKeys(e, raw, s.Key, op.KeyPart{}); err != nil {
 		return nil, op.Fail(s.Operator, processor.Process, err)
 	}
-	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64, by.Wait != op.NoEnd && e.Timeline().Follows(s.Operator, true))
+	b, err := openBuffer(raw, by.Bytes < math.MaxInt64, by.Wait != op.NoEnd && e.Timeline().Follows(s.Operator, true))
 	if err != nil {
 		return nil, op.Fail(s.Operator, processor.Process, err)
 	}
 	clock := op.OpenClock(e, op.ClockMark(s.Store), s.Operator)
 	e.WatchWindow(s.Operator, clock, true, b.due(by.Wait))
 	replayed := int64(math.MinInt64)
-	if last, ok := b.order.Max(); ok && e.Resumed() { // the store does not say which rows were replayed
-		replayed = last.at
+	if last, ok := b.last(); ok && e.Resumed() { // the store does not say which rows were replayed
+		replayed = last
 	}
 	p := &suppressor{
 		e: e, operator: s.Operator, key: e.LenientCodec(s.Key, s), value: e.LenientCodec(s.Value, s),
@@ -53,8 +53,8 @@ func Suppress(e *op.Env, s op.State, by Suppression, next op.Next) (op.Next, err
 	p.hold.Set(p.earliest())
 	e.OnTick(s.Operator, func() (watermark.Due, error) {
 		end := op.NoEnd
-		if last, ok := b.order.Max(); ok {
-			end = op.AddTime(last.at, by.Wait)
+		if last, ok := b.last(); ok {
+			end = op.AddTime(last, by.Wait)
 		}
 		if by.LastEnd != nil { // a change that is dropped as late closes windows too
 			clock.Observe(clock.Gate.Top())
@@ -115,7 +115,7 @@ func (s *suppressor) process(r op.Record) error {
 	}
 	s.hold.Lower(s.earliest())
 	rows, bytes := s.config.Records, s.config.Bytes
-	if first, ok := s.buffer.order.Min(); ok && !s.config.EmitEarly && first.at > due && first.at <= op.SubTime(s.clock.Seen(), s.config.Wait) {
+	if first, ok := s.buffer.order.first(); ok && !s.config.EmitEarly && first.at > due && first.at <= op.SubTime(s.clock.Seen(), s.config.Wait) {
 		rows, bytes = math.MaxInt64, math.MaxInt64 // the limits are for live traffic, and a backlog must not stop the application
 	}
 	_, err := s.release(due, rows, bytes)
@@ -132,7 +132,7 @@ func (s *suppressor) earliest() int64 {
 	if s.config.LastEnd == nil || at == op.NoEnd {
 		return at
 	}
-	first, _ := s.buffer.order.Min()
+	first, _ := s.buffer.order.first()
 	return min(at, first.at-1)
 }
 
@@ -159,8 +159,11 @@ func (s *suppressor) accept(r *op.Record) error {
 	}
 	key := string(b)
 	w, buffered, err := s.buffer.rows.Get(key)
+	var old *bufferedRow
 	switch {
-	case err != nil, buffered:
+	case err != nil:
+	case buffered:
+		old = new(w)
 	case !s.deletesUnknownRow(r):
 		if w.at = r.Timestamp; s.config.End != nil {
 			w.at = s.config.End(s.e.Values, r.Key)
@@ -172,7 +175,7 @@ func (s *suppressor) accept(r *op.Record) error {
 		return s.next(*r)
 	}
 	if err = cmp.Or(err, s.fill(&w, r)); err == nil {
-		err = s.buffer.put(key, w)
+		err = s.buffer.put(key, &w, old)
 	}
 	return op.Fail(s.operator, processor.Process, err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
+	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
 // PrepareCommit flushes the task, and returns the offsets to commit. If stop is not nil, it is called before each record is sent, and
@@ -27,7 +28,7 @@ func (t *Task) PrepareCommit(stop func() error) ([]Offset, error) {
 // Flush sends the changes of all stores to their changelogs, and forwards those that are cached. Operators rely on its order, which
 // docs/internals/streams.md states.
 func (t *Task) Flush() error {
-	t.commit.Requested = false
+	t.commit.Requested, t.ticker.chunks = false, 0
 	if err := t.settle(); err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (t *Task) flushOnce() (dirty bool, err error) {
 		return false, t.rewindOnOutage(fmt.Errorf("task %s: emit partial aggregates: %w", t.id, err))
 	}
 	if dirty { // they have held back watermarks, and joins may wait for what they have changed
-		if _, err := t.tick(); err != nil {
+		if err := t.catchUp(); err != nil {
 			return false, err
 		}
 		err = t.settle()
@@ -88,7 +89,22 @@ func (t *Task) flushStore(s *storeState) error {
 	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.Desc.Name) {
 		return nil
 	}
+	return t.catchUp()
+}
+
+// maxFlushChunks is how many ticks of one flush may leave results that are due at once.
+const maxFlushChunks = 8
+
+// catchUp ticks during a flush. The results of a tick can fill a cache, whose flush causes the next tick. Without a limit, a window that
+// closes would thus be emitted in one commit, however large it is.
+func (t *Task) catchUp() error {
+	if t.ticker.chunks >= maxFlushChunks {
+		return nil
+	}
 	_, err := t.tick()
+	if t.ticker.due == watermark.DueNow {
+		t.ticker.chunks++
+	}
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
@@ -72,6 +73,16 @@ func (h Host) EmitInterval() time.Duration { return h.t.o.EmitInterval }
 func (h Host) Remember(name string, n int64) {
 	h.t.work.effects++
 	h.t.commit.Marks[name] = n
+}
+
+// Forget implements host.Task.
+func (h Host) Forget(prefix string) {
+	for name := range h.t.commit.Marks {
+		if strings.HasPrefix(name, prefix) {
+			delete(h.t.commit.Marks, name)
+			h.t.commit.AllPartitions, h.t.commit.Dirty = true, true
+		}
+	}
 }
 
 // NoteEffect implements host.Task.

@@ -180,6 +180,11 @@ func (w watchedDB) Get(dst, key []byte) (value []byte, ok bool, err error) {
 	return value, ok, w.t.fail(err)
 }
 
+// Apply implements statestore.DB.
+func (w watchedDB) Apply(b *statestore.Batch, positions map[string]int64) error {
+	return w.t.fail(w.DB.Apply(b, positions))
+}
+
 // Range implements statestore.Reader.
 func (w watchedDB) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
 	return func(yield func(statestore.Pair, error) bool) {

@@ -16,6 +16,7 @@ const recordsPerTick = 256
 // ticker says when a task ticks.
 type ticker struct {
 	records int // since the last tick
+	chunks  int // see [Task.catchUp]
 	woken   bool
 	ticked  bool
 	due     watermark.Due // the result of the last tick
