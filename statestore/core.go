@@ -33,6 +33,8 @@ type store struct {
 	last   lastKey
 	byTime *sortedSet // for ScanByTime; nil before the first
 
+	deferred deferredWrites
+
 	observer observer // nil if the changelog does not implement observer
 	watcher  watcher  // nil outside of a trial
 
@@ -66,7 +68,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
-	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log}
+	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, deferred: deferredWrites{from: Forever}}
 	s.observer, _ = log.(observer)
 	if s.applied, err = s.readProgress(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
@@ -153,7 +155,9 @@ func (s *store) Name() string { return s.spec.Name }
 func (s *store) Spec() Spec { return s.spec }
 
 // Dirty implements Store.
-func (s *store) Dirty() bool { return s.pending.first != nil || s.ttl != nil && s.ttl.entries.Dirty() }
+func (s *store) Dirty() bool {
+	return s.pending.first != nil || s.deferred.write != nil || s.ttl != nil && s.ttl.entries.Dirty()
+}
 
 // Writes implements Store.
 func (s *store) Writes() uint64 { return s.pending.writes }
@@ -171,6 +175,9 @@ func (s *store) PendingBytes() int {
 func (s *store) Flush() error {
 	if s.closed {
 		return s.fail(ErrClosed)
+	}
+	if err := s.writeDeferred(); err != nil {
+		return err
 	}
 	if err := s.logVersions(); err != nil {
 		return s.fail(fmt.Errorf("changelog: %w", err))
@@ -286,10 +293,10 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 }
 
 // indexLoaded moves restored rows into the overlay so that reads and writes see them. It is called lazily, so a restore
-// without reads or writes avoids the cost.
+// without reads or writes avoids the cost. The same goes for deferred writes.
 func (s *store) indexLoaded() error {
 	if s.loaded.ops == nil {
-		return nil
+		return s.writeDeferred()
 	}
 	for op := range s.loaded.Ops() {
 		v := version{time: NoTimestamp}
@@ -302,7 +309,7 @@ func (s *store) indexLoaded() error {
 		s.pending.restore(op.Key, v.row, v.live, v.time)
 	}
 	s.loaded = Batch{}
-	return nil
+	return s.writeDeferred()
 }
 
 // Pending implements Store.
@@ -365,7 +372,7 @@ func (s *store) Discard() {
 	s.pending.reset()
 	s.byKey.clear()
 	s.puts.Reset()
-	s.byTime = nil
+	s.byTime, s.deferred = nil, deferredWrites{from: Forever}
 	if s.ttl != nil {
 		s.ttl.discard()
 	}

@@ -11,7 +11,7 @@ func (s *store) oldest(now progress) int64 {
 	if s.spec.Held || s.limit != nil {
 		return now.floor
 	}
-	return s.retainedAt(now.time)
+	return min(s.retainedAt(now.time), s.deferred.from)
 }
 
 // retainedAt returns the earliest time that the retention covers at a given time.
@@ -65,7 +65,7 @@ func (s *store) Expire(before int64) error {
 		return s.fail(fmt.Errorf("manual expiry requires Spec.Held: %w", ErrKind))
 	}
 	if s.limit == nil {
-		s.now.floor = max(s.now.floor, before)
+		s.now.floor = max(s.now.floor, min(before, s.deferred.from))
 	} else if before > s.released {
 		s.released = before
 		s.AdvanceExpiry()
@@ -92,7 +92,7 @@ func (s *store) AdvanceExpiry() {
 		wanted = s.released
 	}
 	if wanted > s.now.floor {
-		s.now.floor = max(s.now.floor, min(wanted, s.retainedAt(s.limit(s.now.time))))
+		s.now.floor = max(s.now.floor, min(wanted, s.deferred.from, s.retainedAt(s.limit(s.now.time))))
 	}
 }
 

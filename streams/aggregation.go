@@ -20,6 +20,7 @@ type aggregateSpec struct {
 	merge   op.Func3 // for Combine; nil if only the user knows how
 
 	ignoresValues bool // fold does not read the values of records
+	counts        bool // fold is that of Count
 	reduces       bool // the first value is the aggregate
 }
 
@@ -37,8 +38,9 @@ type storeKind struct {
 
 // aggregates is the store of an aggregation in one task. Its functions return an operator that updates the store.
 type aggregates struct {
-	fold func(operator string, f aggregate.Fold) op.Next
-	step func(operator string, s aggregate.Step) op.Next // nil for sessions and sliding windows
+	fold  func(operator string, f aggregate.Fold) op.Next
+	step  func(operator string, s aggregate.Step) op.Next // nil for sessions and sliding windows
+	count func() (op.Next, error)                         // a faster fold for Count; nil if there is none
 	// within is step for records whose keys have their windows. It is nil without windows.
 	within func(operator string, s aggregate.Step) op.Next
 }
@@ -96,6 +98,9 @@ func (g *grouped) aggregate(f aggregateSpec, k storeKind, opts []Option) *table 
 	}
 	fold := f.fold.Deleting(build.Gone(x.Step, x.store, value.Type))
 	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, func(_ *op.Env, _ op.State, rows aggregates) (op.Next, error) {
+		if f.counts && rows.count != nil {
+			return rows.count()
+		}
 		return rows.fold(x.Name, fold), nil
 	})
 }

@@ -30,7 +30,7 @@ func (t *TimeWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
 //go:noinline
 func counter() aggregateSpec {
 	return aggregateSpec{
-		prefix: "KSTREAM-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), fold: aggregate.Count, ignoresValues: true,
+		prefix: "KSTREAM-AGGREGATE", value: untyped.SerdeOf(serde.Int64()), fold: aggregate.Count, ignoresValues: true, counts: true,
 		merge: op.Func2(aggregate.Sum).IgnoringKey(),
 	}
 }

@@ -136,7 +136,7 @@ func (t *timeWindowed) kindWith(unset build.DefaultGrace) storeKind {
 			if w.shape == sliding {
 				own = aggregates{fold: func(operator string, f aggregate.Fold) op.Next {
 					return aggregate.Slide(e, operator, rows, millis(w.size), windows.Grace, f)
-				}}
+				}, count: func() (op.Next, error) { return aggregate.SlideCount(e, s, rows, millis(w.size), windows.Grace) }}
 			}
 			own.within = func(operator string, step aggregate.Step) op.Next {
 				return aggregate.WithinWindows(e, operator, rows, windows, w.shape == sliding, t.keys, step)

@@ -1,6 +1,6 @@
 // Command operators measures async calls, the cost of a record in large groups, many timers, and combining. It needs a running broker.
 //
-//	go run ./bench/internal/operators -brokers 127.0.0.1:9092 async top distinct distinct-table count-table timers many-timers hot-key
+//	go run ./bench/internal/operators -brokers 127.0.0.1:9092 async top distinct distinct-table count-table timers many-timers hot-key suppress sliding
 package main
 
 import (
@@ -84,6 +84,8 @@ func (o options) workloads() map[string][]workload {
 		"count-table":    bothSizes(countTable),
 		"timers":         bothSizes(timers),
 		"many-timers":    {manyTimers(10 * o.rows)},
+		"suppress":       {suppress(o.rows)},
+		"sliding":        {sliding(o.rows)},
 		"hot-key":        {hotKey(5*o.rows, false), hotKey(5*o.rows, true)},
 	}
 }

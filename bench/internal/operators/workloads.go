@@ -291,3 +291,40 @@ func hotKey(batch int, combine bool) workload {
 		return err
 	}}
 }
+
+// at returns a record with a timestamp that is some milliseconds after a start.
+func at(start time.Time, millis int, key string) *kgo.Record {
+	r := record(key, 1)
+	r.Timestamp = start.Add(time.Duration(millis) * time.Millisecond)
+	return r
+}
+
+// holdAndRelease sends records whose results wait, and then one that is a day later. The topology must add up the results.
+func holdAndRelease(records int, key func(i int) string, want int64) func(context.Context, *trial) error {
+	return func(ctx context.Context, t *trial) error {
+		start := time.Now().Add(-48 * time.Hour)
+		return t.do(ctx, step{
+			name: "hold", records: records, want: func() int64 { return 0 },
+			record: func(i int) *kgo.Record { return at(start, i, key(i)) },
+		}, step{
+			name: "release", records: 1, events: records, want: func() int64 { return want },
+			record: func(int) *kgo.Record { return at(start.Add(24*time.Hour), 0, "end") },
+		})
+	}
+}
+
+// suppress holds one count for each key.
+func suppress(keys int) workload {
+	return workload{fmt.Sprint("suppression of ", keys), 1, func(t *trial, b *streams.Builder) {
+		streams.GroupByKey(t.stream(b)).Count().Suppress(streams.UntilTimeLimit(12*time.Hour, streams.Unbounded())).
+			ToStream().ForEach(func(_ string, n int64) { t.result.Add(n) })
+	}, holdAndRelease(keys, keyOf, int64(keys))}
+}
+
+// sliding counts the records of one key, which are all in one window. Each record is in as many windows as there are records.
+func sliding(records int) workload {
+	return workload{fmt.Sprint("sliding count of ", records), 1, func(t *trial, b *streams.Builder) {
+		streams.GroupByKey(t.stream(b)).WindowedBy(streams.Sliding(time.Hour)).EmitStrategy(streams.OnWindowClose).Count().
+			ToStream().ForEach(func(_ streams.Windowed[string], n int64) { t.result.Add(n) })
+	}, holdAndRelease(records, func(int) string { return "all" }, int64(records)*int64(records))}
+}

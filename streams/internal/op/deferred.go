@@ -151,8 +151,8 @@ func (d *Deferred) emit() error {
 	return d.result.Emit(d.e, func() error { return d.next(d.result.Record) })
 }
 
-// cloneHeaders returns a copy of headers that outlives their record.
-func cloneHeaders(headers []processor.Header) []processor.Header {
+// CloneHeaders returns a copy of headers that outlives their record.
+func CloneHeaders(headers []processor.Header) []processor.Header {
 	own := slices.Clone(headers)
 	for i := range own {
 		own[i].Value = bytes.Clone(own[i].Value)

@@ -36,7 +36,7 @@ func (c *HeaderCache) Put(key Value, start, end int64, headers []processor.Heade
 		delete(c.byRow, string(c.buf))
 		return nil
 	}
-	c.byRow[string(c.buf)] = cloneHeaders(headers)
+	c.byRow[string(c.buf)] = CloneHeaders(headers)
 	return nil
 }
 

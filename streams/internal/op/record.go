@@ -39,7 +39,7 @@ func (r *Record) WithValue(value Value) Record {
 // Assign sets r to a copy of src that outlives it. It uses the variables that an earlier call has given r.
 func (r *Record) Assign(src Record) {
 	src.Key, src.Value, src.Old = untyped.Assign(r.Key, src.Key), untyped.Assign(r.Value, src.Value), untyped.Assign(r.Old, src.Old)
-	src.Headers = cloneHeaders(src.Headers)
+	src.Headers = CloneHeaders(src.Headers)
 	*r = src
 }
 

@@ -13,22 +13,28 @@ import (
 // There is one window for each distinct set of records. A new window therefore starts from the aggregate of an
 // existing window whose records it contains, and no record is read twice. Records with a null key or value are dropped.
 func Slide(e *op.Env, operator string, rows *WindowRows, diff, grace int64, fold Fold) op.Next {
-	w := &slider{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
+	s := &slider{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
+	return s.start(grace, s.add)
+}
+
+// start returns the operator, which calls add for each record that has an open window.
+func (s *slider) start(grace int64, add func(*op.Record) error) op.Next {
+	e, operator, rows, diff := s.e, s.operator, s.rows, s.diff
 	rows.start(slidingClosing(diff, grace))
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.After(grace))
+	var current op.Record // the address of r would move it to the heap
 	return func(r op.Record) error {
 		if e.DropsNull(operator, &r) {
 			return nil
 		}
 		var err error
-		switch w.closed, err = rows.observe(r.Timestamp); {
+		switch s.closed, err = rows.observe(r.Timestamp); {
 		case err != nil:
-		case r.Timestamp+1+diff <= w.closed:
+		case r.Timestamp+1+diff <= s.closed:
 			e.Drop(operator, op.Late)
-		case r.Timestamp < diff:
-			err = w.addEarly(&r)
 		default:
-			err = w.add(&r)
+			current = r
+			err = add(&current)
 		}
 		if err == nil {
 			rows.clock.Save()
@@ -52,13 +58,14 @@ type slider struct {
 	closed   int64 // windows that end before this time are closed
 	fold     Fold
 	found    []op.StoredRow
+	wrote    []int64 // the starts of the windows that the record has written
 }
 
 // fetchNearby loads the windows relevant to a record into s.found, ordered by start: those that contain the record,
 // the one just after it, and those just before it.
 func (s *slider) fetchNearby(r *op.Record) error {
 	s.e.Enter(s.operator)
-	s.found = s.found[:0]
+	s.found, s.wrote = s.found[:0], s.wrote[:0]
 	from := max(0, r.Timestamp-2*s.diff)
 	for f, err := range s.rows.store.Fetch(r.Key, from, r.Timestamp+1, statestore.Ascending) {
 		if err != nil {
@@ -88,6 +95,9 @@ type neighbors struct {
 
 // add updates the windows that contain a record, and creates the windows that it defines.
 func (s *slider) add(r *op.Record) error {
+	if r.Timestamp < s.diff {
+		return s.addEarly(r)
+	}
 	if err := s.fetchNearby(r); err != nil {
 		return err
 	}
@@ -95,6 +105,11 @@ func (s *slider) add(r *op.Record) error {
 	if err != nil {
 		return err
 	}
+	return s.createWindows(r, n)
+}
+
+// createWindows creates the windows that a record defines, unless they are in s.found.
+func (s *slider) createWindows(r *op.Record, n neighbors) error {
 	if n.duplicate {
 		return s.createRightWindow(r, op.Row{})
 	}
@@ -194,7 +209,7 @@ func (s *slider) createRightWindow(r *op.Record, later op.Row) error {
 	if !later.OK || later.At <= r.Timestamp {
 		return nil
 	}
-	return s.rows.put(r.Key, r.Timestamp+1, later, r.Headers)
+	return s.noteWrite(r.Timestamp+1, s.rows.put(r.Key, r.Timestamp+1, later, r.Headers))
 }
 
 // update folds a record into a window's row, unless the window is closed.
@@ -205,7 +220,15 @@ func (s *slider) update(r *op.Record, start int64, from op.Row) error {
 	}
 	defer s.e.Values.Release(s.e.Values.Len())
 	s.e.Enter(s.operator)
-	return s.fold.putWindow(s.rows, r, start, from)
+	return s.noteWrite(start, s.fold.putWindow(s.rows, r, start, from))
+}
+
+// noteWrite takes the result of writing a window, and returns it.
+func (s *slider) noteWrite(start int64, err error) error {
+	if err == nil {
+		s.wrote = append(s.wrote, start)
+	}
+	return err
 }
 
 func rowOf(f *op.StoredRow) op.Row {
