@@ -42,7 +42,7 @@ func (b *Builder) usable() *Builder {
 // Build validates and returns the topology. The error joins one [*TopologyError] for each problem, in call order.
 //
 // It is an error if a store or a repartition topic would use the default serde, JSON, for a struct that has only unexported fields.
-// Other data that the default would lose is reported by [Topology.Warnings].
+// [Topology.Warnings] names other fields that the default cannot keep. A record that has data in one goes to the error handler.
 func (b *Builder) Build() (*Topology, error) {
 	if b == nil {
 		return nil, errors.New("the builder is nil: create one with NewBuilder")

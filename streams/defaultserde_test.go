@@ -148,3 +148,50 @@ func TestLossyKeyFailsItsRecord(t *testing.T) {
 		_ = d.Close()
 	}
 }
+
+func TestLossyValueFailsItsRecord(t *testing.T) {
+	t.Parallel()
+	type onPurpose struct {
+		Key     string
+		Scratch string `json:"-"`
+	}
+	half := func(s textStream) *streams.Stream[string, halfPrivate] {
+		return streams.MapValues(rekeySame(s), func(k, v string) halfPrivate { return halfPrivate{k, v} })
+	}
+	pairs := func(s textStream) *streams.Stream[string, [2]string] {
+		return streams.MapValues(s, func(k, v string) [2]string { return [2]string{k, v} })
+	}
+	const hidden, invalid = "field region is not exported", "not valid UTF-8"
+	for name, c := range map[string]struct {
+		define func(textStream)
+		want   string
+	}{
+		"repartition":            {func(s textStream) { half(s).Repartition() }, hidden},
+		"table":                  {func(s textStream) { half(s).ToTable(streams.Store("s")) }, hidden},
+		"bytes in a repartition": {func(s textStream) { pairs(s).Repartition() }, invalid},
+		"bytes in an aggregate":  {func(s textStream) { streams.GroupByKey(pairs(s)).Reduce(func(_, v [2]string) [2]string { return v }) }, invalid},
+		"values that only count": {func(s textStream) { streams.GroupByKey(half(s)).Count() }, ""},
+		"a serde that was named": {func(s textStream) { half(s).Repartition(streams.ValueSerde(serde.JSON[halfPrivate]())) }, ""},
+		"a field that is left out": {func(s textStream) {
+			streams.MapValues(s, func(_, v string) onPurpose { return onPurpose{"\ufffd", v} }).Repartition()
+		}, ""},
+	} {
+		topology, err := buildText(c.define)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := streamstest.New(topology)
+		if err != nil {
+			t.Fatal(err)
+		}
+		in := streamstest.Input(d, "in", serde.String(), serde.String())
+		if err := in.Pipe("a", "", 0); err != nil {
+			t.Errorf("%s: a value that loses nothing: %v", name, err)
+		}
+		err = in.Pipe("a", "\xff", 0)
+		if _, handled := errors.AsType[*processor.Error](err); c.want == "" && err != nil || c.want != "" && (!handled || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+		_ = d.Close()
+	}
+}

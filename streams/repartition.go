@@ -57,13 +57,18 @@ func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) 
 	if st.AddRepartition(r, base, s.out.Name, s.value.Type.Reflect); st.Failed {
 		return failedStream()
 	}
+	out := &flow{Name: r.Source}
 	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next, error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		by := partitioner
 		if hashed != nil {
 			by = &op.Partitioner{Hashed: hashed(a.Env)}
 		}
-		write := op.Sink(a.Env, r.Sink, topic, s.key, s.value, by)
+		value := s.value
+		if out.IgnoresValues() { // values that are only counted lose nothing
+			value = value.Unchecked()
+		}
+		write := op.Sink(a.Env, r.Sink, topic, s.key, value, by)
 		if s.forTable {
 			write = s.nulls(a.Env).Resolve(write) // the serde may be unable to write a nil pointer
 		} else {
@@ -74,7 +79,6 @@ func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) 
 		}
 		return op.DropNullKeys(a.Env, r.Filter, write), nil
 	})
-	out := &flow{Name: r.Source}
 	wiring.Feed(b.Sources[r.Topic], out, s.key, s.value)
 	build.UseRepartitionSerdes(st, s.key, s.value, out)
 	stream := &stream{b: b, out: out, key: s.key, value: s.value, mapped: s.mapped, rekeyed: hashed != nil}

@@ -29,7 +29,7 @@ type Wrapping interface {
 	PartitionSerde() any
 }
 
-// Checked is a default serde, which rejects keys that it cannot encode in full.
+// Checked is a default serde, which rejects keys and values that it cannot encode in full.
 type Checked interface {
 	// Unchecked returns the serde whose bytes it writes.
 	Unchecked() any

@@ -15,6 +15,8 @@ func HasReplacement(encoded []byte) bool {
 
 // Checker inspects values. The zero value is ready, and is safe for concurrent use.
 type Checker struct {
+	Values bool // they are not keys, so the tag json:"-" drops a field on purpose
+
 	layouts [2]sync.Map // from a reflect.Type to its *layout; the second is for addressable values
 }
 
@@ -77,7 +79,7 @@ func (c *Checker) checkMembers(v reflect.Value, members []member, dynamic bool) 
 	for i := range members {
 		m := &members[i]
 		field, ok := m.in(v)
-		if !ok || field.IsZero() {
+		if !ok || field.IsZero() || c.Values && m.loss == ignored {
 			continue
 		}
 		if m.loss != "" {

@@ -41,8 +41,8 @@ func (t *Type) Builtin() *Serde {
 	return nil
 }
 
-// Default returns s if it is known, and otherwise the default serde for its type. That for keys fails for a key that it cannot encode
-// in full.
+// Default returns s if it is known, and otherwise the default serde for its type. That fails for a key or a value that it cannot
+// encode in full.
 func (s *Serde) Default(forKeys bool) *Serde {
 	if s.Known() {
 		return s
@@ -51,10 +51,11 @@ func (s *Serde) Default(forKeys bool) *Serde {
 		return builtin
 	}
 	l := &Losses{Report: jsonloss.OfType(s.Type.Reflect, forKeys), key: forKeys, typ: s.Type}
-	if !forKeys && len(l.Fields) == 0 {
-		return s.json(nil)
-	}
+	l.checker.Values = !forKeys
 	checked := s.json(l)
+	if !forKeys && len(l.Fields) == 0 { // only invalid UTF-8 can be lost, so the fast paths stay: they give up on that
+		checked = s.json(nil).withFallback(checked.Coder)
+	}
 	checked.Losses = l
 	return checked
 }
@@ -65,7 +66,7 @@ type checkedJSON[T any] struct {
 	losses *Losses
 }
 
-// Append implements serde.Serde. It fails for a key that the encoding does not tell apart from other keys.
+// Append implements serde.Serde. It fails if the encoding lacks a part of v.
 func (d *checkedJSON[T]) Append(dst []byte, topic string, v T) ([]byte, error) {
 	out, err := d.json.Append(dst, topic, v)
 	if err != nil || !d.losses.mustCheck(out[len(dst):]) {
@@ -90,11 +91,11 @@ type Losses struct {
 	key       bool
 	typ       *Type
 	checker   jsonloss.Checker
-	variables sync.Pool // of Value, because a key that is inspected by reflection would escape to the heap
+	variables sync.Pool // of Value, because a value that is inspected by reflection would escape to the heap
 }
 
 func (l *Losses) mustCheck(encoded []byte) bool {
-	return l.key && (len(l.Fields) > 0 || jsonloss.HasReplacement(encoded))
+	return len(l.Fields) > 0 || jsonloss.HasReplacement(encoded)
 }
 
 func (l *Losses) variable() Value {
@@ -105,19 +106,24 @@ func (l *Losses) variable() Value {
 }
 
 // check takes back a result of variable.
-func (l *Losses) check(key Value) error {
-	err := l.checker.Check(l.typ.Elem(key))
-	key.Clear()
-	if l.variables.Put(key.v); err != nil {
+func (l *Losses) check(v Value) error {
+	err := l.checker.Check(l.typ.Elem(v))
+	v.Clear()
+	switch l.variables.Put(v.v); {
+	case err == nil:
+		return nil
+	case l.key:
 		return fmt.Errorf("the default serde, JSON, would make this key of type %v equal to others: %w; "+
 			"change the type, or set a serde with KeySerde", l.Type, err)
+	default:
+		return fmt.Errorf("the default serde, JSON, would lose data of this value of type %v: %w; change the type, "+
+			"or set a serde with ValueSerde, where serde.JSON accepts the loss", l.Type, err)
 	}
-	return nil
 }
 
 // Err returns the error that describes the losses.
 func (l *Losses) Err() error {
-	role, option, result := "values", "ValueSerde", ""
+	role, option, result := "values", "ValueSerde", "a record fails if its value would lose data; "
 	if l.key {
 		role, option, result = "keys", "KeySerde", "a record fails if its key would lose a value; "
 	}

@@ -22,6 +22,16 @@ func (s *Serde) usePlan() {
 	}
 }
 
+// withFallback makes a new JSON serde use c for the values that have no fast path.
+func (s *Serde) withFallback(c Coder) *Serde {
+	if planned, ok := s.Coder.(*plannedJSON); ok {
+		planned.serde = c
+	} else {
+		s.Coder = c
+	}
+	return s
+}
+
 // Append implements Coder.
 func (c *plannedJSON) Append(dst []byte, topic string, v Value) ([]byte, error) {
 	if v.v != nil {

@@ -17,7 +17,7 @@ type Serde struct {
 	ReadsHeaders  bool    // see [serde.HeaderDecoder]
 	ManyEncodings bool    // see [serde.HasManyEncodings]
 	Copier        Copier  // nil if values can be copied only by encoding them
-	Losses        *Losses // nil unless it is a default serde that may lose data
+	Losses        *Losses // nil unless it is the default JSON serde
 	// Show, unless nil, takes the place of Decode for [Serde.DecodeAny].
 	Show func(topic string, b []byte) (any, error)
 
@@ -127,10 +127,13 @@ func (s *Serde) variant(v any) *Serde {
 	return s
 }
 
-// Unchecked returns a default serde without its check of keys, and any other serde as it is.
+// Unchecked returns a default serde without its check, and any other serde as it is.
 func (s *Serde) Unchecked() *Serde {
 	if checked, ok := s.Typed.(capability.Checked); ok {
 		return s.adapt(checked.Unchecked())
+	}
+	if s.Losses != nil {
+		return s.adapt(s.Typed)
 	}
 	return s
 }
