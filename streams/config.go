@@ -104,8 +104,9 @@ type Config struct {
 	// for from the start, even with ResetToEnd. A topic that is deleted later still fails the app.
 	WaitForSources bool
 	// CreateOutputs makes Run create the missing topics that the topology writes, once its other sources exist. Each gets as many
-	// partitions as the largest topic that feeds it or, if the app also reads it, as the topics that it is joined with. A topic
-	// that exists is never changed. The app's user needs the ACL Create on the missing ones.
+	// partitions as the largest topic that feeds it or, if the app also reads it, as the topics that it is joined with. The app's
+	// user needs the ACL Create on the missing ones. A topic that exists is changed in one case only: if it has no retention.ms of its
+	// own, and the default would delete a result at once, it gets retention.ms=-1.
 	CreateOutputs bool
 	// OutputTopics has settings for creating output topics, by name. The topics that it lists are created even without
 	// CreateOutputs. A name that the topology does not write is an [ErrConfig].
@@ -128,7 +129,8 @@ type Config struct {
 
 	// AcceptChanges lets the app start even though its topology is incompatible with existing data. Each element is the ID
 	// of one change. The UpgradeError shows the ID and the effect of accepting it, which may be to delete a changelog. An
-	// ID accepts no other change, so it can stay in the program. The ID of a [Warning] dismisses that warning.
+	// ID accepts no other change, so it can stay in the program. The ID of a [Warning] dismisses that warning, and
+	// that of a refusal such as table_incomplete lets the app go on.
 	AcceptChanges []string
 
 	// QueryListen is the host:port on which the instance serves its stores to the other instances, to weir streams query and

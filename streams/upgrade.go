@@ -10,7 +10,8 @@ import (
 // ErrIncompatibleTopology means that a topology would compute wrong results from the data of an earlier version of the
 // application. For example, the generated name of a non-empty store or of a repartition topic with unread records has changed,
 // a store's kind or window size has, a new operator cannot get the rows of its table, or a removed one holds records that
-// no other can take. It is wrapped in an [*UpgradeError].
+// no other can take. It also covers topics from which the results would be wrong or lost, such as that of a table which has lost rows
+// to retention. It is wrapped in an [*UpgradeError].
 var ErrIncompatibleTopology = topology.ErrIncompatible
 
 // UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology.

@@ -124,15 +124,22 @@ func TestWarningsAreShownWithAndWithoutReports(t *testing.T) {
 	for _, reports := range []bool{true, false} {
 		s := newStreamsFixture(t)
 		s.weir(0, "", "list", "--create-topic")
-		s.produce(event(0, 1))
-		b := streams.NewBuilder()
-		streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())).Count().ToStream().To("out", serde.String(), serde.JSON[int64]())
-		_, done := s.runReporting(b, func(c *streams.Config) { c.StopAtEnd, c.CreateOutputs, c.DisableReports = true, true, !reports })
-		must(t, <-done)
-		s.weir(0, "warning results_expire: the brokers may delete results in topic out", "describe", "app")
-		s.weir(0, `"code":"results_expire"`, "describe", "app", "-o", "json")
-		s.weir(0, "warning: The app warns that the brokers may delete", "why", "app")
-		s.weir(0, `"kind":"results_expire"`, "why", "app", "-o", "json")
+		run := func() {
+			b := streams.NewBuilder()
+			streams.From(b, "in", serde.String(), serde.String()).To("out", serde.String(), serde.String())
+			_, done := s.runReporting(b, func(c *streams.Config) { c.StopAtEnd, c.DisableReports = true, !reports })
+			must(t, <-done)
+		}
+		s.produce(&kgo.Record{Topic: "in"})
+		run()
+		s.produce(&kgo.Record{Topic: "in"})
+		_, err := kafka.Check(s.adm.DeleteRecords(t.Context(), kadm.Offsets{"in": {0: {Topic: "in", At: 2}}}))
+		must(t, err)
+		run()
+		s.weir(0, "warning input_expired: records of topic in were deleted", "describe", "app")
+		s.weir(0, `"code":"input_expired"`, "describe", "app", "-o", "json")
+		s.weir(0, "warning: The app warns that records of topic in", "why", "app")
+		s.weir(0, `"kind":"input_expired"`, "why", "app", "-o", "json")
 		if reports {
 			s.weir(0, "stopped (warnings: 1)", "list")
 		}

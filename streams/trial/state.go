@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/weirstream/weir/internal/cut"
 	"github.com/weirstream/weir/internal/logcopy"
@@ -189,6 +190,11 @@ func (writers) Apps(context.Context) ([]string, error) { return nil, nil }
 // SavedOffsets implements upstream.Cluster.
 func (writers) SavedOffsets(context.Context, string) (upstream.Offsets, error) {
 	return upstream.Offsets{}, nil
+}
+
+// Lifetime implements upstream.Cluster.
+func (writers) Lifetime(context.Context, string) (began, stopped time.Time, _ error) {
+	return began, stopped, nil
 }
 
 // TopicEnds implements upstream.Cluster.

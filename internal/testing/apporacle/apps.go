@@ -243,6 +243,10 @@ func (r *run) isPredicted(i *instance, err error) bool {
 		r.must(env.RealFS().Remove(filepath.Join(i.dir, i.id, "process-id")))
 		return true
 	}
+	if r.aged && !r.keepsAll && isRefusal(err, "results_expire") { // windows that close after a week away are older than the retention
+		r.keepResults()
+		return true
+	}
 	if i.mayRefuse && errors.Is(err, streams.ErrIncompatibleTopology) && strings.Contains(err.Error(), "weir group reset") {
 		r.resetOffsets(i.app)
 		return true

@@ -110,11 +110,13 @@ func (r *run) expireResults() {
 	r.setUpOldInput("windows")
 	r.setRetention("windows")
 	r.load(40)
+	r.awaitRefusal("results_expire", "windows", "retention.ms")
+	r.keepResults()
 	r.startApps(r.main)
-	r.awaitWarning("results_expire", "windows", "retention.ms")
+	r.check()
 }
 
-// cutTable starts a new app on a table whose first rows have expired. The events from before that join the oldest rows that are left.
+// cutTable starts a new app on a table whose first rows have expired. Once that is accepted, the events from before that join the oldest rows that are left.
 func (r *run) cutTable() {
 	r.setUpOldInput("join-direct")
 	writeAll := func() {
@@ -128,9 +130,10 @@ func (r *run) cutTable() {
 	r.history.changes[accounts], r.live = nil, true
 	writeAll()
 	r.traffic()
+	id := r.awaitRefusal("table_incomplete", accounts, "cleanup.policy")
+	r.main.mode = func(c *streams.Config) { c.AcceptChanges = []string{id} }
 	r.startApps(r.main)
 	r.check()
-	r.awaitLastingWarning("table_incomplete", accounts, "cleanup.policy")
 }
 
 // moveKeysBack joins a backlog with another app's table, in which some changes are older than earlier ones of their row.

@@ -1,10 +1,16 @@
 package apporacle
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -41,14 +47,53 @@ func (r *run) awaitLastingWarning(code, name, text string) {
 	r.awaitWarning(code, name, text)
 }
 
-// checkNoWarnings fails the run if an app warns although it has lost nothing. Windows that close after a week away are the exception,
-// since their results are older than the default retention.
+// checkNoWarnings fails the run if an app warns although it has lost nothing.
 func (r *run) checkNoWarnings() {
 	for _, i := range r.instances() {
 		for _, w := range i.process.app.Warnings() {
-			if w.Code != "results_expire" || r.keepsAll || !r.aged {
-				r.fail("false-warning: %s has %+v", i.name, w)
-			}
+			r.fail("false-warning: %s has %+v", i.name, w)
 		}
 	}
+}
+
+// awaitRefusal starts the main app, which must stop with a code before it has any result. It returns the ID that accepts the harm.
+func (r *run) awaitRefusal(code, name, text string) (id string) {
+	i := r.main.instances[0]
+	r.start(i)
+	select {
+	case <-i.process.ended:
+	case <-time.After(patience):
+		r.fail("no-refusal: %s does not stop with %s", i.name, code)
+	}
+	err := i.process.err
+	i.process = nil
+	refusal, ok := errors.AsType[*streams.UpgradeError](err)
+	if !ok || !isRefusal(err, code) || !strings.Contains(err.Error(), r.topic(name)) || !strings.Contains(err.Error(), text) {
+		r.fail("no-refusal: %s has ended with %v, want %s", i.name, err, code)
+	}
+	for topic := range r.results.topics {
+		ends, err := kafka.Check(r.admin.ListEndOffsets(r.t.Context(), topic))
+		r.must(err)
+		ends.Each(func(end kadm.ListedOffset) {
+			if end.Offset > 0 {
+				r.fail("late-refusal: %s has results", topic)
+			}
+		})
+	}
+	return refusal.Changes[0].ID
+}
+
+func isRefusal(err error, code string) bool {
+	return errors.Is(err, streams.ErrIncompatibleTopology) && strings.Contains(err.Error(), code+":")
+}
+
+// keepResults lifts the retention of all results, as the refusal results_expire asks.
+func (r *run) keepResults() {
+	unlimited := []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}
+	altered, err := r.admin.AlterTopicConfigs(r.t.Context(), unlimited, slices.Sorted(maps.Keys(r.results.topics))...)
+	r.must(err)
+	for _, topic := range altered {
+		r.must(topic.Err)
+	}
+	r.world.Count("refused: results that expire", 1)
 }

@@ -101,7 +101,8 @@ type App struct {
 	queries queries
 
 	warnings *warnings
-	losses   *lossWatcher // set before the workers are created
+	losses   *lossWatcher  // set before the workers are created
+	results  *resultKeeper // likewise
 }
 
 // New implements streams.NewApp.
@@ -175,7 +176,9 @@ func (a *App) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	a.logs = runtime.NewLogWatch(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.log, a.losses.onSlowLoad)
+	a.logs = runtime.NewLogWatch(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.log, func(topic string) error {
+		return a.losses.onSlowLoad(ctx, topic)
+	})
 	holdings, err := a.loadLocalState(h, setup)
 	if err != nil {
 		return err
@@ -198,7 +201,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	}
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
-		workers[i] = a.worker(i, h, holdings, setup, globals) //nolint:contextcheck // spans start from the headers of records
+		workers[i] = a.worker(ctx, i, h, holdings, setup, globals) //nolint:contextcheck // spans start from the headers of records
 	}
 	a.mu.Lock()
 	a.setup, a.admin, a.workers = setup, admin, workers
@@ -223,7 +226,8 @@ func (a *App) admit(ctx context.Context, admin *client.Admin, process string) (*
 	if err := a.guard.CheckOffsets(ctx, setup); err != nil {
 		return nil, err
 	}
-	a.losses = newLossWatcher(a.warnings, admin, a.guard)
+	a.losses = newLossWatcher(a.config.ApplicationID, a.warnings, admin, a.guard)
+	a.losses.isTrial, a.results = a.replay != nil, newResultKeeper(a.losses, admin, a.outputs)
 	if err := a.warnings.load(ctx, a.guard); err != nil {
 		a.log.Debug("cannot read the warnings yet", slog.Any("error", err))
 	}
@@ -334,7 +338,7 @@ func (a *App) cluster(client string) kafka.Cluster {
 	return kafka.Cluster{Brokers: c.Brokers, ClientID: c.ApplicationID + "-" + client, Logger: a.log, Options: c.ClientOptions}
 }
 
-func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *runtime.Setup, globals *global.Tables) *runtime.Worker {
+func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.OffsetSums, setup *runtime.Setup, globals *global.Tables) *runtime.Worker {
 	c := &a.config
 	commitInterval, backlogInterval := c.intervals()
 	instance := h.process + "-" + strconv.Itoa(i)
@@ -346,7 +350,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Time: a.time, OffsetSums: holdings,
 		BeforeOpen: a.guard.BeforeOpen, Plan: a.guard.Plan, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		RanAtLeastOnce: a.guard.RanAtLeastOnce, OnCut: a.losses.onCut, OnGap: a.losses.onGap, OnDisorder: a.losses.onDisorder,
-		OnMerged: a.onMerged, Logs: a.logs,
+		OnMerged: func(topic string) error { return a.losses.onMerged(ctx, topic) }, Logs: a.logs,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
@@ -354,7 +358,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, OnTopicsChanged: func() { env.Notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout: c.SessionTimeout, Repartitions: setup.Repartitions, RaiseLimit: a.raiseLimit,
-				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout, OnResults: a.losses.onResults,
+				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout, CheckResult: a.results.check,
 			}, r)
 		}),
 		CommitInterval: commitInterval, BacklogInterval: backlogInterval,

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,18 +23,16 @@ type lossAdmin interface {
 }
 
 const (
-	// minResultAge is the age below which a result is live. Live apps thus never read the configs of their outputs.
-	minResultAge = time.Minute
-	// defaultRetention is Kafka's, which is assumed if the user may not read a topic's configs.
-	defaultRetention = 7 * 24 * time.Hour
-
 	configTTL      = time.Minute
 	reloadInterval = 30 * time.Second // between reads of other instances' warnings
 	lossTimeout    = 10 * time.Second
 )
 
-// lossWatcher turns what the workers observe about retention into warnings. It asks the brokers only once there is a suspicion.
+// lossWatcher judges what the workers observe about their topics. A loss that has happened is a warning. One that would make the next
+// result wrong stops the app; see [lossWatcher.refuse]. It asks the brokers only once there is a suspicion.
 type lossWatcher struct {
+	app      string
+	isTrial  bool // its results reach nobody, so it only warns
 	warnings *warnings
 	admin    lossAdmin
 	store    recordStore
@@ -43,7 +40,6 @@ type lossWatcher struct {
 	wake     chan struct{}
 
 	mu      sync.Mutex
-	ages    map[string]time.Duration       // of the oldest results that are not checked yet, by topic
 	gaps    map[TopicPartition]runtime.Gap // not checked yet
 	configs map[string]cachedConfig
 }
@@ -53,22 +49,60 @@ type cachedConfig struct {
 	readAt time.Time
 }
 
-func newLossWatcher(w *warnings, admin lossAdmin, store recordStore) *lossWatcher {
+func newLossWatcher(app string, w *warnings, admin lossAdmin, store recordStore) *lossWatcher {
 	return &lossWatcher{
-		warnings: w, admin: admin, store: store, log: w.log, wake: make(chan struct{}, 1),
-		ages: map[string]time.Duration{}, gaps: map[TopicPartition]runtime.Gap{}, configs: map[string]cachedConfig{},
+		app: app, warnings: w, admin: admin, store: store, log: w.log, wake: make(chan struct{}, 1),
+		gaps: map[TopicPartition]runtime.Gap{}, configs: map[string]cachedConfig{},
 	}
 }
 
-// onResults is [client.Options.OnResults].
-func (l *lossWatcher) onResults(topic string, age time.Duration) {
-	if age < minResultAge || l.warnings.has(appreport.ResultsExpire, topic) {
-		return
+// harm is a reason why the next results would be wrong or lost.
+type harm struct {
+	code, topic string
+	event       string // see [eventID]
+
+	cause, fix string
+	effect     string // of going on
+}
+
+// harmError stops an app. It has the form of a refused deploy, so that programs find the ID, but a reset is no remedy for it.
+type harmError struct {
+	code    string
+	refusal *topology.Error
+}
+
+func (e *harmError) Error() string {
+	c := e.refusal.Changes[0]
+	return fmt.Sprintf("%s: %s\n    to fix it: %s\n    to accept it: add %q to Config.AcceptChanges; %s", e.code, c.Description, c.Fix, c.ID, c.Effect)
+}
+
+func (e *harmError) Unwrap() error { return e.refusal }
+
+// refuse returns the error that stops the app before a harm, or nil if the user has accepted it. It also returns nil if the app has a
+// saved warning about it: an earlier release has run with that harm, and stopping now would repair nothing.
+func (l *lossWatcher) refuse(ctx context.Context, h harm) error {
+	id := eventID(h.code, h.topic, h.event)
+	if l.warnings.accepts(id) || l.warnings.has(h.code, h.topic) {
+		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ages[topic] = max(l.ages[topic], age)
-	env.Notify(l.wake)
+	if l.isTrial {
+		l.warnings.add(lasting(h.code, h.topic, h.event, h.cause+": "+h.fix))
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lossTimeout)
+	defer cancel()
+	if err := l.warnings.load(ctx, l.store); err != nil || l.warnings.has(h.code, h.topic) { // the read at the start may have failed
+		return retriable(err)
+	}
+	return &harmError{h.code, &topology.Error{ApplicationID: l.app, Changes: []topology.Change{{ID: id, Description: h.cause, Fix: h.fix, Effect: h.effect}}}}
+}
+
+// retriable makes the caller repeat its work after a check that could not be made. err may be nil.
+func retriable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
 }
 
 // onGap is [runtime.WorkerOptions.OnGap].
@@ -89,53 +123,46 @@ func (l *lossWatcher) onDisorder(topic string) {
 	env.Notify(l.wake)
 }
 
-// onMerged is [runtime.WorkerOptions.OnMerged]. It refuses the join unless the user has accepted that.
-func (a *App) onMerged(topic string) error {
-	id := eventID("input_merged", topic, "")
-	if slices.Contains(a.config.AcceptChanges, id) {
-		return nil
-	}
-	return &topology.Error{ApplicationID: a.config.ApplicationID, Changes: []topology.Change{{
-		ID: id,
-		Description: fmt.Sprintf("the app that writes the table in topic %s caches it or computes it behind a repartition, so the topic lacks "+
-			"versions, most of all after a backlog, and a JoinTable may not find the row of a record's time", topic),
-		Fix:    "let that app write it with ToStream(streams.EveryVersion()), or compute the table in this app",
-		Effect: "a record may be joined with an older version of its row, or with none",
-	}}}
+// onMerged is [runtime.WorkerOptions.OnMerged].
+func (l *lossWatcher) onMerged(ctx context.Context, topic string) error {
+	return l.refuse(ctx, harm{
+		code: appreport.InputMerged, topic: topic,
+		cause: fmt.Sprintf("the app that writes the table in topic %s caches it, computes it behind a repartition, or holds its rows until a window "+
+			"closes, so a JoinTable finds other versions in a backlog than with live traffic", topic),
+		fix:    "let that app write every update at once, with ToStream(streams.EveryVersion()), or compute the table in this app",
+		effect: "a record may be joined with an older version of its row, or with none",
+	})
 }
 
 // onSlowLoad is the callback of [runtime.NewLogWatch].
-func (l *lossWatcher) onSlowLoad(topic string) {
-	if l.warnings.has(appreport.SlowRestore, topic) {
-		return
-	}
-	l.warnings.add(lasting(appreport.SlowRestore, topic, "", fmt.Sprintf("restoring state from topic %s took longer than its delete.retention.ms, "+
-		"so the state may have rows that were deleted meanwhile: raise that setting, and restart the instance with an empty state directory", topic)))
-	env.Notify(l.wake)
+func (l *lossWatcher) onSlowLoad(ctx context.Context, topic string) error {
+	return l.refuse(ctx, harm{
+		code: appreport.SlowRestore, topic: topic,
+		cause:  fmt.Sprintf("restoring state from topic %s takes longer than its delete.retention.ms, so compaction may have removed a deletion that was not read yet", topic),
+		fix:    "raise delete.retention.ms of the topic above the duration of a restore, and start the app again",
+		effect: "the state may keep rows that were deleted",
+	})
 }
 
-// onCut is [runtime.WorkerOptions.OnCut]. It saves the warning before it returns, since the task's next commit removes the evidence.
+// onCut is [runtime.WorkerOptions.OnCut]. It saves a warning before it returns, since the task's next commit removes the evidence.
 func (l *lossWatcher) onCut(ctx context.Context, c runtime.Cut) error {
 	ctx, cancel := context.WithTimeout(ctx, lossTimeout)
 	defer cancel()
-	err := l.checkCut(ctx, c)
-	if err == nil {
-		err = l.warnings.save(ctx, l.store)
+	if err := l.checkCut(ctx, c); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
-	}
-	return nil
+	return retriable(l.warnings.save(ctx, l.store))
 }
 
 func (l *lossWatcher) checkCut(ctx context.Context, c runtime.Cut) error {
 	config, err := l.config(ctx, c.Topic)
 	if err != nil || config != nil && !deletes(config) { // compaction has moved the start, and has kept the last record of each key
-		return err
+		return retriable(err)
 	}
 	if c.Table {
-		l.warnings.add(lasting(appreport.TableIncomplete, c.Topic, "", fmt.Sprintf("a table lacks the rows whose records were deleted from "+
-			"topic %s before it read them: set cleanup.policy=compact on the topic, and write those rows to it again", c.Topic)))
+		if err := l.refuse(ctx, incompleteTable(c.Topic, config != nil)); err != nil {
+			return err
+		}
 	}
 	if c.From >= 0 {
 		l.warnings.add(lasting(appreport.InputExpired, c.Topic, fmt.Sprint(c.Partition, c.From), fmt.Sprintf("records of topic %s were "+
@@ -145,26 +172,21 @@ func (l *lossWatcher) checkCut(ctx context.Context, c runtime.Cut) error {
 	return nil
 }
 
-func deletes(config map[string]string) bool {
-	return strings.Contains(config["cleanup.policy"], "delete")
+func incompleteTable(topic string, knowsConfig bool) harm {
+	h := harm{
+		code: appreport.TableIncomplete, topic: topic,
+		cause:  fmt.Sprintf("a table would lack the rows whose records were deleted from topic %s before it read them", topic),
+		fix:    "write those rows to the topic again, and set cleanup.policy=compact on it",
+		effect: "the table has only the rows that the topic still has",
+	}
+	if !knowsConfig {
+		h.fix += "; allow the app's user DescribeConfigs on it, so that the app sees that policy"
+	}
+	return h
 }
 
-func (l *lossWatcher) checkAge(ctx context.Context, topic string, age time.Duration) error {
-	config, err := l.config(ctx, topic)
-	if err != nil {
-		return err
-	}
-	limit := fmt.Sprintf("its retention.ms is %s", config["retention.ms"])
-	switch {
-	case config == nil && age >= defaultRetention:
-		limit = "its retention.ms is assumed to be the default of 7 days, since the app's user lacks DescribeConfigs on it"
-	case !deletes(config), config["message.timestamp.type"] == "LogAppendTime", age.Milliseconds() < millis(config["retention.ms"]):
-		return nil
-	}
-	l.warnings.add(lasting(appreport.ResultsExpire, topic, config["retention.ms"], fmt.Sprintf("the brokers may delete results in topic %s at once, "+
-		"because they carry event times that are %s old, and %s: raise retention.ms, or set message.timestamp.type=LogAppendTime or "+
-		"cleanup.policy=compact, on the topic or in Config.OutputTopics, and reset the app if results are gone", topic, age.Round(time.Minute), limit)))
-	return nil
+func deletes(config map[string]string) bool {
+	return strings.Contains(config["cleanup.policy"], "delete")
 }
 
 // config returns the configs of a topic, or nil if the user may not read them.
@@ -190,20 +212,14 @@ func (l *lossWatcher) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, lossTimeout)
 	defer cancel()
 	l.mu.Lock()
-	ages, gaps := maps.Clone(l.ages), maps.Clone(l.gaps)
+	gaps := maps.Clone(l.gaps)
 	l.mu.Unlock()
-	for topic, age := range ages {
-		if err := l.checkAge(ctx, topic, age); err != nil {
-			return err
-		}
-	}
 	for _, g := range gaps {
 		if err := l.checkGap(ctx, g); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
-	maps.DeleteFunc(l.ages, func(topic string, age time.Duration) bool { return ages[topic] == age })
 	maps.DeleteFunc(l.gaps, func(tp TopicPartition, g runtime.Gap) bool { return gaps[tp] == g })
 	l.mu.Unlock()
 	return l.warnings.save(ctx, l.store)

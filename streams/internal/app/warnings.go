@@ -61,13 +61,15 @@ func (s *warnings) add(w appreport.Warning) {
 
 func (s *warnings) keep(w appreport.Warning) bool {
 	key := warningKey(w.Code, w.Topic)
-	if _, known := s.byKey[key]; known || slices.Contains(s.accept, w.ID) {
+	if _, known := s.byKey[key]; known || s.accepts(w.ID) {
 		return false
 	}
 	s.byKey[key] = w
 	s.log.Warn(w.Message, slog.String("code", w.Code), slog.String("topic", w.Topic)) //nolint:sloglint // the status shows the same text
 	return true
 }
+
+func (s *warnings) accepts(id string) bool { return slices.Contains(s.accept, id) }
 
 func (s *warnings) has(code, topic string) bool {
 	s.mu.Lock()
@@ -88,7 +90,7 @@ func (s *warnings) load(ctx context.Context, store recordStore) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range records.Warnings() {
-		if key := warningKey(w.Code, w.Topic); !s.keep(w) && slices.Contains(s.accept, w.ID) && s.unsaved[key] == nil {
+		if key := warningKey(w.Code, w.Topic); !s.keep(w) && s.accepts(w.ID) && s.unsaved[key] == nil {
 			s.unsaved[key] = nil
 		}
 	}

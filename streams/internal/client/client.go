@@ -47,8 +47,9 @@ type Options struct {
 	// RaiseLimit is called when a topic has rejected a record for its size. It reports whether the topic is the app's own, whose
 	// limit it has then raised if that was due. It may be nil.
 	RaiseLimit func(ctx context.Context, topic string, size int) bool
-	// OnResults is called after a commit, with the age of the oldest record that it wrote to an output topic. It may be nil.
-	OnResults func(topic string, age time.Duration)
+	// CheckResult is called before an old record is sent to an output topic, and an error keeps it from being sent. It returns the
+	// age up to which the next records need no check. It may be nil.
+	CheckResult func(ctx context.Context, r *Result) (maxAge time.Duration, _ error)
 }
 
 // Worker is a [runtime.Log].
@@ -70,7 +71,7 @@ type Worker struct {
 	strictLeft  int     // number of commits for which the outbox stays strict
 	anySizeLeft int     // number of commits for which the producer has [kafka.AnySize]
 	refused     refusals
-	ages        resultAges
+	ages        *resultAges
 	implicit    bool          // AddOffsetsToTxn is not needed
 	restore     *restorer     // nil while nothing is being restored
 	dialed      chan struct{} // closed once cl and offsets are set; the group may start before that
@@ -89,7 +90,7 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 	w := &Worker{
 		o: o, kill: kill, log: o.Logger, member: membership{worker: r, owned: map[runtime.TopicPartition]bool{}},
 		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TopicPartition][16]byte{}},
-		peeks: make(peekSlots, maxPeeks), ages: newResultAges(o.Layout.Outputs()),
+		peeks: make(peekSlots, maxPeeks), ages: newResultAges(&o),
 	}
 	for _, topic := range o.Changelogs {
 		w.tracked[topic] = true
@@ -152,7 +153,7 @@ func (w *Worker) Commit(ctx context.Context, offsets []runtime.Offset) error {
 	err := w.commit(ctx, offsets)
 	if err == nil {
 		w.refused.committed()
-		w.ages.report(w.o.OnResults)
+		w.ages.expire(time.Now())
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -92,6 +93,15 @@ func (o *observer) SavedOffsets(ctx context.Context, app string) (upstream.Offse
 		}
 	}
 	return all, nil
+}
+
+// Lifetime implements upstream.Cluster.
+func (o *observer) Lifetime(ctx context.Context, app string) (began, stopped time.Time, _ error) {
+	l, err := (&saved.App{ID: app, Cluster: o.cluster, Client: o.cl}).Lifetime(ctx)
+	if err != nil && !isHidden(err) {
+		return began, stopped, classifyLookup(fmt.Errorf("read the topology topic of %s: %w", app, err))
+	}
+	return l.Began, l.Stopped, nil
 }
 
 // Starting implements upstream.Cluster.

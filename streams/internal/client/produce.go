@@ -27,8 +27,9 @@ type sender struct {
 	promise      func(*kgo.Record, error) // for last
 	untracked    func(*kgo.Record, error) // done; evaluating the method value for each record would allocate
 	rotation     uint32
-	began        bool      // Begin was called
-	refused      *refusals // outlives the sender
+	began        bool        // Begin was called
+	refused      *refusals   // outlives the sender
+	ages         *resultAges // likewise; may be nil
 	outbox       outbox
 	anyTopic     int                                                    // the client sends a record of this size to any topic
 	anySize      bool                                                   // the client has [kafka.AnySize]
@@ -38,7 +39,7 @@ type sender struct {
 
 func (w *Worker) newSender(cl *kgo.Client) *sender {
 	s := newSender(cl, w.tracked, &w.refused)
-	s.anySize, s.raiseLimit = w.anySizeLeft > 0, w.o.RaiseLimit
+	s.anySize, s.raiseLimit, s.ages = w.anySizeLeft > 0, w.o.RaiseLimit, w.ages
 	return s
 }
 
@@ -104,7 +105,6 @@ func (w *Worker) send(o *runtime.Outgoing, wait bool) error {
 	}
 	if err == nil {
 		w.refused.sent++
-		w.ages.note(o.Topic, o.Timestamp)
 		if err = s.send(o, wait); s.needsAnySize {
 			s.needsAnySize, w.anySizeLeft = false, anySizeCommits
 		}
@@ -128,6 +128,11 @@ func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 		r.Offset = int64(s.partitionHash(o))
 		if o.Choose != nil {
 			r.Context = context.WithValue(r.Context, choiceKey{}, &choice{f: o.Choose})
+		}
+	}
+	if s.ages.needsCheck(o.Topic, o.Timestamp) {
+		if err := s.checkAge(s.cl.Context(), r); err != nil {
+			return err
 		}
 	}
 	done := s.promiseFor(runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition})

@@ -15,20 +15,28 @@ import (
 
 // Configs returns the configuration of a topic.
 func (a *Admin) Configs(ctx context.Context, topic string) (map[string]string, error) {
+	configs, _, err := a.ConfigsAndOverrides(ctx, topic)
+	return configs, err
+}
+
+// ConfigsAndOverrides is like [Admin.Configs], and also returns the keys that are set on the topic itself.
+func (a *Admin) ConfigsAndOverrides(ctx context.Context, topic string) (configs map[string]string, overrides []string, _ error) {
 	all, err := a.adm.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
-		return nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, err))
+		return nil, nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, err))
 	}
-	configs := map[string]string{}
+	configs = map[string]string{}
 	for _, resource := range all {
 		if resource.Err != nil {
-			return nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, resource.Err))
+			return nil, nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, resource.Err))
 		}
 		for _, c := range resource.Configs {
-			configs[c.Key] = c.MaybeValue()
+			if configs[c.Key] = c.MaybeValue(); c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				overrides = append(overrides, c.Key)
+			}
 		}
 	}
-	return configs, nil
+	return configs, overrides, nil
 }
 
 // SetConfig changes one key of the configuration of a topic.

@@ -281,7 +281,8 @@ func TestOffsetsThatAUserHasSetAreKeptOnBroker(t *testing.T) {
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: in, At: 2, LeaderEpoch: -1})
 	mustValue(kafka.Check(c.adm.CommitOffsets(t.Context(), c.id, offsets)))
-	must(t, c.run(users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })))
+	sums := users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })
+	must(t, c.run(sums, c.refusal(c.run(sums), "table_incomplete")...))
 	c.expect(out, "us=us")
 }
 

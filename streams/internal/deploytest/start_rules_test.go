@@ -156,10 +156,13 @@ func TestAppWithFewACLs(t *testing.T) {
 
 	allow(kadm.NewACLs().TransactionalIDs("app-").ResourcePatternType(kadm.ACLPatternPrefixed), kadm.OpWrite)
 	c.putAt(time.Now().AddDate(0, 0, -8), "in", "b=2")
-	warnings := c.run(copying)
-	if wantWarnings(t, warnings, "results_expire/out"); !strings.Contains(warnings[0].Message, "DescribeConfigs") || !c.wantOutput("a=1 b=2") {
-		t.Errorf("got %v, or no transaction", warnings)
+	if wantWarnings(t, c.run(copying), ""); !c.wantOutput("a=1 b=2") {
+		t.Error("no transaction")
 	}
+	_, err = kafka.Check(c.adm.DeleteRecords(t.Context(), kadm.Offsets{"out": {0: {Topic: "out", At: c.stableEnd()}}}))
+	must(t, err)
+	c.putAt(time.Now().AddDate(0, 0, -8), "in", "c=3")
+	c.refused(copying, "lacks DescribeConfigs")
 }
 
 // A run without transactions has sent the row b, and crashed before it logged it. The deletion of b looks redundant to the next run.

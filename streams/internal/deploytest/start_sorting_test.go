@@ -174,7 +174,11 @@ func TestRecordBeforeTheRetainedHistoryJoinsTheOldestVersion(t *testing.T) {
 		c.putHistory("events", "a=2 a=30 a=60")
 		_, err := c.adm.DeleteRecords(t.Context(), kadm.Offsets{"in": {0: {Topic: "in", At: int64(lost)}}})
 		must(t, err)
-		c.run(joining, func(config *streams.Config) { config.Buffered, config.RestoreBytes = 100, 1<<20 })
+		changes := []func(*streams.Config){func(config *streams.Config) { config.Buffered, config.RestoreBytes = 100, 1<<20 }}
+		if lost > 0 {
+			changes = append(changes, c.refused(joining, "table_incomplete"))
+		}
+		c.run(joining, changes...)
 		c.wantOutput(want)
 	}
 }

@@ -142,7 +142,9 @@ func (r *globalReader) step(ctx context.Context, behind map[TopicPartition]int64
 // apply writes fetched records to their table, unless it may have missed a tombstone before them.
 func (r *globalReader) apply(f *Fetched) error {
 	p, now := r.partitions[f.TopicPartition], time.Now().UnixMilli()
-	if !r.logs.mayRead(&p.tracker, now, p.next, f) {
+	if ok, err := r.logs.mayRead(&p.tracker, now, p.next, f); err != nil {
+		return err
+	} else if !ok {
 		return cmp.Or(r.tables.Invalidate(f.Topic), errGlobalsChanged)
 	}
 	if err := r.tables.Apply(f.TopicPartition, f.Messages, f.Next); err != nil {

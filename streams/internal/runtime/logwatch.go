@@ -34,7 +34,7 @@ type LogWatch struct {
 	denied map[string]bool // not asked for again, since brokers log each denial
 	latest atomic.Pointer[logSamples]
 
-	onSlowLoad func(topic string)
+	onSlowLoad func(topic string) error
 }
 
 // logSamples is one immutable round of a [LogWatch].
@@ -45,8 +45,8 @@ type logSamples struct {
 }
 
 // NewLogWatch returns a watch that has taken its first samples, or nil if the topology has no such topics. It calls onSlowLoad if
-// a copy may have missed a tombstone while it was loaded, since a new one would take as long.
-func NewLogWatch(ctx context.Context, admin LogAdmin, app string, g *graph.Topology, log *slog.Logger, onSlowLoad func(topic string)) *LogWatch {
+// a copy may have missed a tombstone while it was loaded, since a new one would take as long. An error from that ends the load.
+func NewLogWatch(ctx context.Context, admin LogAdmin, app string, g *graph.Topology, log *slog.Logger, onSlowLoad func(topic string) error) *LogWatch {
 	w := &LogWatch{admin: admin, log: log, onSlowLoad: onSlowLoad, denied: map[string]bool{}}
 	for i := range g.Subtopologies {
 		for _, store := range g.Subtopologies[i].Stores {
@@ -66,15 +66,16 @@ func NewLogWatch(ctx context.Context, admin LogAdmin, app string, g *graph.Topol
 }
 
 // mayRead is [staleness.Tracker.MayRead] for records that were fetched from an offset. It may be called on nil.
-func (w *LogWatch) mayRead(t *staleness.Tracker, now, from int64, f *Fetched) bool {
+func (w *LogWatch) mayRead(t *staleness.Tracker, now, from int64, f *Fetched) (bool, error) {
 	skips := f.Skips(from)
 	if !t.MayRead(now, skips) {
-		return false
+		return false, nil
 	}
 	if skips && w != nil && t.Outlasted(now) {
-		w.onSlowLoad(f.Topic)
+		err := w.onSlowLoad(f.Topic)
+		return err == nil, err
 	}
-	return true
+	return true, nil
 }
 
 // Run takes samples until ctx is done. It may be called on nil.

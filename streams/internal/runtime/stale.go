@@ -36,11 +36,15 @@ func (w *Worker) updateAges() error {
 // task instead and returns false. The task then opens again without the rows of that store.
 func (w *Worker) restoreFetched(s *slot, r *restore, f *Fetched) (bool, error) {
 	now := time.Now().UnixMilli()
-	if !r.unlogged && !w.o.Logs.mayRead(r.tracker, now, r.next, f) {
-		s.stale = append(s.stale, r.store)
-		w.closeDirty(s)
-		w.o.OnChange()
-		return false, nil
+	if !r.unlogged {
+		if ok, err := w.o.Logs.mayRead(r.tracker, now, r.next, f); err != nil {
+			return false, err
+		} else if !ok {
+			s.stale = append(s.stale, r.store)
+			w.closeDirty(s)
+			w.o.OnChange()
+			return false, nil
+		}
 	}
 	if err := s.task.Restore(f.Topic, f.Messages, f.Next); err != nil {
 		return false, err

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -51,7 +52,7 @@ func (a *fakeLogAdmin) TombstoneRetentions(_ context.Context, topics []string) (
 
 func (b *fixture) watchLogs() *fakeLogAdmin {
 	admin := &fakeLogAdmin{offsets: b.cluster, tp: TopicPartition{Topic: changelogTopic}}
-	b.o.Logs = NewLogWatch(b.t.Context(), admin, "app", b.prog.Topology, b.o.Logger, func(string) {})
+	b.o.Logs = NewLogWatch(b.t.Context(), admin, "app", b.prog.Topology, b.o.Logger, func(string) error { return nil })
 	go b.o.Logs.Run(b.t.Context())
 	return admin
 }
@@ -219,23 +220,19 @@ func TestReaderThatWasCutOffRestoresAgain(t *testing.T) {
 	}
 }
 
-func TestLoadThatOutlastsTheRetentionIsReported(t *testing.T) {
+func TestLoadThatOutlastsTheRetentionIsRefused(t *testing.T) {
 	t.Parallel()
-	var slow []string
-	logs := &LogWatch{onSlowLoad: func(topic string) { slow = append(slow, topic) }}
+	logs := &LogWatch{onSlowLoad: func(topic string) error { return errors.New(topic) }}
 	var tracker staleness.Tracker
 	tracker.Begin(-1, false, staleness.Sample{At: 1000, End: 100, Retention: 1000})
-	for i, read := range []struct {
+	for _, read := range []struct {
 		at, offset int64
 		topic      string
-	}{{1900, 5, "in time"}, {2100, 0, "no gap"}, {2200, 5, "too late"}} {
+	}{{3000, 5, "first"}, {3900, 5, "in time"}, {4100, 0, "no gap"}, {4200, 5, "too late"}} {
 		f := &Fetched{TopicPartition: TopicPartition{Topic: read.topic}, Messages: []Message{{Offset: read.offset}}, Next: read.offset + 1}
-		if !logs.mayRead(&tracker, read.at, 0, f) {
-			t.Fatalf("the load ends at read %d", i)
+		if ok, err := logs.mayRead(&tracker, read.at, 0, f); ok == (read.topic == "too late") || ok != (err == nil) {
+			t.Errorf("%s: got %t, %v", read.topic, ok, err)
 		}
-	}
-	if len(slow) != 1 || slow[0] != "too late" {
-		t.Errorf("got %v", slow)
 	}
 }
 
@@ -243,7 +240,7 @@ func TestUnreadableRetentionIsAssumedAndNotAskedForAgain(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(b *fixture) {
 		admin := &fakeLogAdmin{offsets: b.cluster, tp: TopicPartition{Topic: changelogTopic}, denied: true}
-		logs := NewLogWatch(b.t.Context(), admin, "app", b.prog.Topology, b.o.Logger, func(string) {})
+		logs := NewLogWatch(b.t.Context(), admin, "app", b.prog.Topology, b.o.Logger, func(string) error { return nil })
 		logs.sample(b.t.Context())
 		if got := logs.samples().of(admin.tp).Retention; got != staleness.AssumedRetention || admin.asked != 1 {
 			t.Errorf("retention %d after %d requests", got, admin.asked)
@@ -273,7 +270,7 @@ func TestGlobalTableThatMayHaveMissedATombstoneIsReadAgain(t *testing.T) {
 				must(t, err)
 				f := &fakeTopicReader{log: map[TopicPartition][]Message{tp: {{Key: []byte("a"), Value: []byte("v")}}}}
 				admin := &fakeLogAdmin{offsets: f, tp: tp}
-				logs := NewLogWatch(t.Context(), admin, "app", g, log, func(string) {})
+				logs := NewLogWatch(t.Context(), admin, "app", g, log, func(string) error { return nil })
 				var tables *global.Tables
 				run := func(steps ...func()) {
 					ctx, cancel := context.WithCancel(t.Context())

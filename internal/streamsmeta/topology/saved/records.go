@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -103,15 +104,8 @@ type Offset struct {
 
 // Records reads the topology topic. The result is empty if that does not exist.
 func (a *App) Records(ctx context.Context) (Records, error) {
-	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
-		return nil, err
-	}
-	ends, err := kafka.Check(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
-	if err != nil {
-		return nil, err
-	}
 	records := Records{}
-	err = kafka.ReadPartition(ctx, a.Cluster, a.Topic(), 0, 0, ends[a.Topic()][0].Offset, func(r *kgo.Record) {
+	err := a.scan(ctx, func(r *kgo.Record) {
 		if records[string(r.Key)] = r.Value; r.Value == nil {
 			delete(records, string(r.Key))
 		}
@@ -120,6 +114,43 @@ func (a *App) Records(ctx context.Context) (Records, error) {
 		return nil, err
 	}
 	return records, nil
+}
+
+// Lifetime has times by the clocks of an application's instances. Those that are unknown are zero.
+type Lifetime struct {
+	Began   time.Time // its first run, or the first after a reset
+	Stopped time.Time // zero unless its last instance has stopped cleanly
+}
+
+// Lifetime reads the topology topic.
+func (a *App) Lifetime(ctx context.Context) (l Lifetime, _ error) {
+	err := a.scan(ctx, func(r *kgo.Record) {
+		if l.Began.IsZero() {
+			l.Began = r.Timestamp
+		}
+		switch key := string(r.Key); {
+		case key == PositionKey && r.Value != nil:
+			l.Stopped = r.Timestamp
+		case key == PositionKey, strings.HasPrefix(key, RunningPrefix) && r.Value != nil:
+			l.Stopped = time.Time{}
+		}
+	})
+	if err != nil {
+		return Lifetime{}, err
+	}
+	return l, nil
+}
+
+// scan calls f for each record of the topology topic, if that exists.
+func (a *App) scan(ctx context.Context, f func(*kgo.Record)) error {
+	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
+		return err
+	}
+	ends, err := kafka.Check(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
+	if err != nil {
+		return err
+	}
+	return kafka.ReadPartition(ctx, a.Cluster, a.Topic(), 0, 0, ends[a.Topic()][0].Offset, f)
 }
 
 // Put writes values as JSON to the topology topic, which it creates if it is missing. A nil value deletes its key.

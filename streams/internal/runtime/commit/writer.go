@@ -53,8 +53,11 @@ func Hash(topic string) uint32 {
 }
 
 // Bit returns the bit of an output, or 0 if the application does not write the topic. The outputs after the first 61 share one.
-func (a *App) Bit(topic string) int64 {
-	if i := slices.Index(a.Outputs, Hash(topic)); i >= 0 {
+func (a *App) Bit(topic string) int64 { return a.BitOfHash(Hash(topic)) }
+
+// BitOfHash is [App.Bit] for the [Hash] of a topic.
+func (a *App) BitOfHash(topic uint32) int64 {
+	if i := slices.Index(a.Outputs, topic); i >= 0 {
 		return 1 << min(i, lastBit)
 	}
 	return 0
@@ -120,15 +123,12 @@ func (a *App) describeOutput(x *graph.Index, sink *graph.Node) {
 	})
 }
 
-// mergesVersions reports whether the changes of a table pass a cache, or a repartition topic that is read in the order of arrival. Final
-// results have only one version.
+// mergesVersions reports whether the changes of a table pass a cache, or a repartition topic that is read in the order of arrival, or are
+// held back. A final result has only one version, but is written long after its timestamp, so a live join would miss what a backlog finds.
 func mergesVersions(x *graph.Index, changes *graph.Node) (merges bool) {
 	x.Walk(changes.Name, x.Upstream, func(n *graph.Node) bool {
 		store := x.Stores[n.Rows]
-		if n.Role == graph.FinalSuppression || store != nil && store.Held {
-			return false
-		}
-		merges = merges || n.Suppresses() || store != nil && store.Cached || x.IsRepartitionSink(n) && n.Order.Group == 0
+		merges = merges || n.Suppresses() || store != nil && (store.Cached || store.Held) || x.IsRepartitionSink(n) && n.Order.Group == 0
 		return true
 	})
 	return merges

@@ -64,10 +64,11 @@ type Sample struct {
 type Tracker struct {
 	Age Age
 
-	goal     Sample // the oldest sample whose end the copy has not reached; At is 0 if there is none
-	markers  int64  // how many offsets at the end of the log cannot be committed records
-	loading  bool   // the copy began empty, has been read without a pause, and has not caught up
-	lastRead int64
+	goal      Sample // the oldest sample whose end the copy has not reached; At is 0 if there is none
+	markers   int64  // how many offsets at the end of the log cannot be committed records
+	loading   bool   // the copy began empty, has been read without a pause, and has not caught up
+	lastRead  int64
+	firstRead int64 // 0 before it
 }
 
 // Begin starts to track a copy at a position, which is not positive if the copy is empty. In a transactional log, a marker follows
@@ -78,6 +79,7 @@ func (t *Tracker) Begin(position int64, transactional bool, s Sample) {
 	}
 	if position <= 0 { // the cleaning that first sees a tombstone removes the rows that it deletes
 		t.Age, t.loading, t.lastRead = Age{Complete: s.At}, true, s.At
+		t.firstRead = 0
 	}
 	t.Observe(s.At, max(position, 0), s)
 }
@@ -102,14 +104,15 @@ func (t *Tracker) Advance(now, position int64) {
 }
 
 // Outlasted reports whether a load has taken longer than the retention, if that is known. It may miss a tombstone wherever it skips offsets.
+// The wait for its first records does not count, since an empty copy has no row that a tombstone could delete.
 func (t *Tracker) Outlasted(now int64) bool {
-	return t.loading && t.Age.Retention > 0 && t.Age.Complete > 0 && now-t.Age.Complete > t.Age.Retention
+	return t.loading && t.Age.Retention > 0 && t.Age.Complete > 0 && now-max(t.Age.Complete, t.firstRead) > t.Age.Retention
 }
 
 // MayRead reports whether the copy can continue with records that were just fetched. If not, it must start again from empty.
 //
 // An uninterrupted load continues even if it outlasts the retention: the next one would take as long.
 func (t *Tracker) MayRead(now int64, skipsOffsets bool) bool {
-	t.loading, t.lastRead = t.loading && now-t.lastRead <= maxPause, now
+	t.loading, t.lastRead, t.firstRead = t.loading && now-t.lastRead <= maxPause, now, cmp.Or(t.firstRead, now)
 	return !skipsOffsets || t.loading || !t.Age.Expired(now)
 }

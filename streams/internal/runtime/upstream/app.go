@@ -22,6 +22,9 @@ type app struct {
 	foundAt   time.Time // when its newest instance was first seen
 	expired   bool      // the offsets are its saved copy; see expired.go
 	savedAt   time.Time // when that was read
+
+	retired   int64     // the bits of the outputs that a successor has taken over; see retired.go
+	checkedAt time.Time // when it last looked for one
 }
 
 // newApp returns nil if the offsets do not describe an application. old may be nil.

@@ -117,7 +117,7 @@ func (w *Writers) complete(ctx context.Context, c *cut, now time.Time) (bool, er
 		position, held := a.sent(tp)
 		behind := position < min(end, ends[tp]) // the end is lower if the log was truncated or deleted
 		if behind && !stopped {
-			return false, nil
+			return w.checkRetired(ctx, a, s.topic, now)
 		}
 		next.Held, next.Stopped = min(next.Held, held), next.Stopped || behind
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // The offsets of an application expire while it is stopped, but it will continue from the copy that it has saved. That copy stands in
-// for them here too. It counts only for topics that no other application writes, since one that was replaced would hold time for ever.
+// for them here too.
 
 const (
 	expiredInterval = time.Minute      // between searches for such applications
@@ -56,14 +56,4 @@ func (w *Writers) useSaved(ctx context.Context, group string, now time.Time) err
 		w.apps[group].expired, w.apps[group].savedAt = true, now
 	}
 	return nil
-}
-
-// isReplaced reports whether the offsets of an application have expired, and another one writes the topic.
-func (w *Writers) isReplaced(a *app, topic string) bool {
-	for _, other := range w.apps {
-		if a.expired && !other.expired && other.Bit(topic) != 0 {
-			return true
-		}
-	}
-	return false
 }

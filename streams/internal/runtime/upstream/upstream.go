@@ -33,6 +33,8 @@ type Cluster interface {
 	Apps(ctx context.Context) ([]string, error)
 	// SavedOffsets returns the copy of its offsets that an application has made when it stopped. After a crash they are all 0.
 	SavedOffsets(ctx context.Context, app string) (Offsets, error)
+	// Lifetime returns when an application first ran, and when it stopped, unless it runs or has crashed. An unknown time is zero.
+	Lifetime(ctx context.Context, app string) (began, stopped time.Time, _ error)
 	// TopicEnds returns the high watermarks of all partitions of topics.
 	TopicEnds(ctx context.Context, topics []string) (map[task.TopicPartition]int64, error)
 }

@@ -20,6 +20,7 @@ type cluster struct {
 	ends    map[string]int64
 	offsets map[string]Offsets
 	saved   map[string]Offsets
+	lives   map[string][2]int64 // when an application began and stopped, in seconds; 0 is unknown
 	asked   []string
 	err     error
 	now     time.Time
@@ -47,6 +48,11 @@ func (c *cluster) Apps(context.Context) ([]string, error) {
 
 func (c *cluster) SavedOffsets(_ context.Context, app string) (Offsets, error) {
 	return c.saved[app], c.err
+}
+
+func (c *cluster) Lifetime(_ context.Context, app string) (began, stopped time.Time, _ error) {
+	at := func(seconds int64) time.Time { return time.Time{}.Add(time.Duration(seconds) * time.Second) }
+	return at(c.lives[app][0]), at(c.lives[app][1]), c.err
 }
 
 func (c *cluster) TopicEnds(_ context.Context, topics []string) (map[task.TopicPartition]int64, error) {
@@ -229,6 +235,45 @@ func TestWriterWhoseOffsetsHaveExpiredCountsUntilItIsRetired(t *testing.T) {
 		if err := errors.Join(running.Discover(t.Context(), c.now), started.Discover(t.Context(), c.now)); err != nil || before().Behind+after().Behind != "" {
 			t.Errorf("%s: time still waits; %v", name, err)
 		}
+	}
+}
+
+func TestOnlyAWriterWithASuccessorIsRetired(t *testing.T) {
+	for name, test := range map[string]struct {
+		stopped, began int64 // the old and the new application
+		source, behind string
+	}{
+		"renamed":                   {20, 30, "in", ""},
+		"they ran side by side":     {20, 15, "in", "old"},
+		"crashed":                   {0, 30, "in", "old"},
+		"the new one is hidden":     {20, 0, "in", "old"},
+		"the new one has its input": {20, 30, "other", "old"},
+	} {
+		c, old := newCluster(), commit.Writer{App: pipeline("in", "out")}
+		c.ends["in"], c.lives = 9, map[string][2]int64{"old": {10, test.stopped}, "new": {test.began}}
+		c.commit("old", "in", 5, old)
+		c.commit("new", test.source, 9, commit.Writer{App: pipeline(test.source, "out")})
+		_, step := c.reader(t, nil)
+		step()
+		c.now = c.now.Add(retiredInterval)
+		if step(); step().Behind != test.behind {
+			t.Errorf("%s: want %q behind", name, test.behind)
+		}
+	}
+}
+
+func TestRetiredWriterCountsAgainOnceItCommits(t *testing.T) {
+	c, writer := newCluster(), commit.Writer{App: pipeline("in", "out")}
+	c.ends["in"], c.lives = 9, map[string][2]int64{"old": {10, 20}, "new": {30}}
+	c.commit("old", "in", 5, writer)
+	c.commit("new", "in", 9, writer)
+	w, step := c.reader(t, nil)
+	if c.now = c.now.Add(retiredInterval); step().Behind != "" {
+		t.Error("it holds time")
+	}
+	c.commit("old", "in", 6, writer)
+	if err := w.Discover(t.Context(), c.now); err != nil || step().Behind != "old" {
+		t.Errorf("it is not awaited after a rollback; %v", err)
 	}
 }
 
