@@ -54,6 +54,8 @@ type TaskStatus struct {
 	Unrestored int64
 	// Waiting is the serde's error while the task waits for a service such as a schema registry. See [serde.ErrUnavailable].
 	// It also names a global table for which a record without a row has had to wait.
+	// Once its watermark has been held for a minute, or a record has waited that long for its turn, it names the app, task or
+	// partition that is behind.
 	Waiting string
 }
 

@@ -169,7 +169,8 @@ type Task struct {
 	Inputs       []Input  `json:"inputs,omitempty"`
 	Windows      []Window `json:"windows,omitempty"`
 	Stores       []Store  `json:"stores,omitempty"`
-	Paused       *Failure `json:"paused,omitempty"` // the failure that it waits to retry
+	Paused       *Failure `json:"paused,omitempty"`  // the failure that it waits to retry
+	Waiting      string   `json:"waiting,omitempty"` // what it has waited for since a minute or more
 
 	Watermark *Watermark `json:"watermark,omitempty"` // nil if none of its operators depends on time
 }

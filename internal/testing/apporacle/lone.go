@@ -21,6 +21,8 @@ func loneSteps() []step {
 		{name: "table-is-cut", run: (*run).cutTable},
 		{name: "keys-go-back", run: (*run).moveKeysBack},
 		{name: "input-expires-unread", run: (*run).expireUnreadInput},
+		{name: "writer-is-renamed", run: (*run).renameWriter},
+		{name: "writer-of-join-stops", run: (*run).stopWriterOfJoin},
 	}
 }
 

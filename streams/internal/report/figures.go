@@ -121,7 +121,7 @@ func addRates(r, before *appreport.Report, elapsed time.Duration) {
 const longWait = time.Second
 
 func taskReport(t *runtime.TaskFigures, now time.Time) appreport.Task {
-	r := appreport.Task{ID: t.ID.String(), Standby: t.Standby, State: t.State, StreamTimeMs: t.StreamTime}
+	r := appreport.Task{ID: t.ID.String(), Standby: t.Standby, State: t.State, StreamTimeMs: t.StreamTime, Waiting: t.Waiting}
 	long := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= longWait }
 	for _, in := range t.Inputs {
 		input := appreport.Input{Topic: in.Topic, Partition: in.Partition, Position: in.Position, TimeMs: in.Time}

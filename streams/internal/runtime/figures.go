@@ -24,6 +24,7 @@ type TaskFigures struct {
 	Windows    []task.WindowFigures
 	Stores     []StoreFigures
 	Paused     *task.Cause
+	Waiting    string // its long wait, if any
 }
 
 // StoreFigures describes one store of a task.
@@ -42,7 +43,7 @@ func (w *Worker) Figures() Figures {
 		f.Flows[flow] = *n
 	}
 	for _, s := range w.order {
-		t := TaskFigures{ID: s.id, Standby: s.standby, State: s.status(), StreamTime: -1, Paused: s.history.Pause(now)}
+		t := TaskFigures{ID: s.id, Standby: s.standby, State: s.status(), StreamTime: -1, Paused: s.history.Pause(now), Waiting: s.waits.text}
 		if s.task != nil {
 			own := s.task.Figures() // a standby has no inputs and no watermark
 			t.StreamTime, t.Inputs, t.Windows, t.Watermark, t.Stores = own.StreamTime, own.Inputs, own.Windows, s.task.Status().Watermark, w.storeFigures(s)

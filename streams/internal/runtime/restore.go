@@ -250,7 +250,7 @@ type TaskStatus struct {
 	Dropped    int64  // records since the task opened
 	Restored   int64  // changelog records read since the task was assigned
 	Unrestored int64  // changelog offsets left to read
-	Waiting    string // the error of a serde whose service is unavailable; empty if there is none
+	Waiting    string // the error of a serde whose service is unavailable, or else a long wait; empty if there is none
 	Watermark  *task.Watermark
 }
 
@@ -274,7 +274,7 @@ func (w *Worker) Status() (tasks []TaskStatus, ready bool) {
 			own := s.task.Status()
 			t.Processed, t.Dropped, t.Watermark = own.Processed, own.Dropped, own.Watermark
 		}
-		t.Unrestored, t.Waiting = s.unrestored(), s.history.Outage()
+		t.Unrestored, t.Waiting = s.unrestored(), cmp.Or(s.history.Outage(), s.waits.text)
 		ready = ready && (s.standby || s.state == running)
 		tasks = append(tasks, t)
 	}

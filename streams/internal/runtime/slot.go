@@ -56,6 +56,7 @@ type slot struct {
 	paused   map[TopicPartition]bool
 	stalls   map[TopicPartition]*stall
 	need     need // as of the task's last tick
+	waits    longWaits
 }
 
 func (w *Worker) subtopology(id TaskID) *graph.Subtopology {
@@ -128,7 +129,7 @@ func (w *Worker) closeSlot(s *slot) error {
 		}
 	}
 	s.task, s.disk, s.memory, s.restores, s.stalls = nil, nil, nil, nil, nil
-	s.state = opening
+	s.state, s.waits = opening, longWaits{}
 	return errors.Join(errs...)
 }
 

@@ -26,6 +26,7 @@ type timeState struct {
 	round     int64 // the last one that the tasks were woken for
 	wokenAt   time.Time
 	interimAt time.Time
+	watchedAt time.Time
 	need      need
 	changed   []*watermark.Timeline    // scratch
 	expired   map[TopicPartition]int64 // see [Worker.Expired]

@@ -242,6 +242,7 @@ func (w *Worker) step(ctx context.Context) error {
 	}
 	w.throttle()
 	w.reportTime()
+	w.watchWaits(ctx)
 	return w.commitInterim(ctx)
 }
 

@@ -193,6 +193,9 @@ func (f *Facts) waiting(t *appreport.Task) (found []Finding) {
 			x.Text = fmt.Sprintf("Task %s holds the records of %s until no earlier record can arrive for its join or deduplication.",
 				t.ID, name)
 			x.Advice = "The tasks and apps that write its inputs must catch up and commit first."
+			if t.Waiting != "" {
+				x.Severity, x.Advice = Problem, "For more than a minute, "+t.Waiting+"."
+			}
 		default:
 			continue
 		}

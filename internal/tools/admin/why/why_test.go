@@ -170,6 +170,9 @@ func TestExplain(t *testing.T) {
 		"waiting": {func(f *Facts) {
 			f.App.Tasks[0].Inputs[0].Waiting, f.App.Tasks[1].Inputs[0].Waiting = appreport.AwaitsFetch, appreport.AwaitsTable
 		}, "waiting waiting", "in/0 holds back the stream time of task 0_0"},
+		"waiting for long": {func(f *Facts) {
+			f.App.Tasks[0].Inputs[0].Waiting, f.App.Tasks[0].Waiting = appreport.AwaitsTable, "the app relay is behind"
+		}, "waiting", "For more than a minute, the app relay is behind."},
 		"quiet partition": {func(f *Facts) {
 			window(f, 0, nowMs, nowMs+minute)
 			window(f, 1, 40*minute, 41*minute)

@@ -121,3 +121,13 @@ func (t *Task) Figures() Figures {
 	})
 	return f
 }
+
+// AwaitedInput returns a partition whose earlier records the task's next record waits for, and since when. That is zero if it does not wait.
+func (t *Task) AwaitedInput() (tp TopicPartition, since time.Time) {
+	for _, q := range t.queues {
+		if q.group != nil && q.group.waits && q.awaited && (since.IsZero() || q.group.since.Before(since)) {
+			tp, since = q.tp, q.group.since
+		}
+	}
+	return tp, since
+}
