@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -43,7 +44,8 @@ func TestTopologiesMatchKafkaStreams(t *testing.T) {
 				"Weir":          func(t *testing.T, id string) func() { return runWeirStreams(t, c, b.addr, id) },
 			} {
 				id := c.name + "-" + strings.ToLower(strings.Fields(engine)[0])
-				b.createTopic(id+"-out", 4)
+				forever := map[string]*string{"retention.ms": new("-1")} // the results are years old
+				orFatal(kadm.NewClient(b.client()).CreateTopic(t.Context(), 4, 1, forever, id+"-out"))(t)
 				stop := run(t, id)
 				if diff := b.awaitResults(id+"-out", c.every, want); diff != "" {
 					t.Errorf("%s: %s", engine, diff)

@@ -38,7 +38,7 @@ func TestApplicationsCommitTheirWholeInput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			id := strings.ReplaceAll(name, ",", "-")
-			if err := topics.Recreate(t.Context(), broker, id+"-out", partitions, 1, nil); err != nil {
+			if err := topics.Recreate(t.Context(), broker, id+"-out", partitions, 1, map[string]*string{"retention.ms": new("-1")}); err != nil {
 				t.Fatal(err)
 			}
 			client, err := kgo.NewClient(kgo.SeedBrokers(broker))

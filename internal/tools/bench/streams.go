@@ -74,7 +74,8 @@ func Streams(ctx context.Context, r StreamsRun) (*Result, error) {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	if err := createTopic(ctx, r.App.Addr, r.App.output(), 4, nil); err != nil {
+	forever := map[string]*string{"retention.ms": new("-1")} // the results are as old as the input
+	if err := createTopic(ctx, r.App.Addr, r.App.output(), 4, forever); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(r.App.Dir, 0o750); err != nil {

@@ -141,14 +141,17 @@ func topicConfig() map[string]string {
 
 // createTopics creates the missing topics, and starts the group archive at the beginning of a new topic of views.
 func createTopics(ctx context.Context, client *kgo.Client) error {
-	configs := map[string]*string{}
-	for key, value := range topicConfig() {
-		configs[key] = &value
-	}
 	// The views have one partition, so that the history arrives in time order.
 	for name, partitions := range map[string]int32{
 		viewsTopic: 1, statsTopic: 2, signupsTopic: 3, remindersTopic: 3, "dlq." + mailerGroup: 3, "dlq." + appID: 1,
 	} {
+		configs := map[string]*string{}
+		for key, value := range topicConfig() {
+			configs[key] = &value
+		}
+		if name == statsTopic { // after a long pause, the first results are older than the retention
+			configs["message.timestamp.type"] = new("LogAppendTime")
+		}
 		created, err := kafka.EnsureTopic(ctx, client, kafka.Topic{Name: name, Partitions: partitions, Replicas: -1, Configs: configs})
 		if err == nil && created && name == viewsTopic {
 			err = kadm.NewClient(client).CommitAllOffsets(ctx, "archive", kadm.Offsets{name: {0: {Topic: name, LeaderEpoch: -1}}})
