@@ -126,7 +126,7 @@ func TestWarningsAreShownWithAndWithoutReports(t *testing.T) {
 		s.weir(0, "", "list", "--create-topic")
 		run := func() {
 			b := streams.NewBuilder()
-			streams.From(b, "in", serde.String(), serde.String()).To("out", serde.String(), serde.String())
+			streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())).Count().ToStream().To("out", serde.String(), serde.JSON[int64]())
 			_, done := s.runReporting(b, func(c *streams.Config) { c.StopAtEnd, c.DisableReports = true, !reports })
 			must(t, <-done)
 		}
@@ -194,12 +194,25 @@ func TestWhyKnowsOfOutputWhileTheRateIsZero(t *testing.T) {
 	t.Parallel()
 	s := newStreamsFixture(t)
 	must(t, appreport.CreateTopic(t.Context(), s.cl))
-	s.produce(event(0, 1))
+	s.produce(&kgo.Record{Topic: "in"})
 	b := streams.NewBuilder()
 	streams.From(b, "in", serde.String(), serde.String()).To("out", serde.String(), serde.String())
 	s.runReporting(b, func(*streams.Config) {})
 	s.awaitReport(func(a *appreport.App) bool { return a.Instances[0].OutputMs > 0 && a.OutRate == 0 })
 	s.weir(0, "info: There is output: the app last wrote to out ", "why", "app")
+}
+
+func TestWhyNamesARefusal(t *testing.T) {
+	t.Parallel()
+	s := newStreamsFixture(t)
+	must(t, appreport.CreateTopic(t.Context(), s.cl))
+	s.produce(event(0, 1))
+	b := streams.NewBuilder()
+	streams.From(b, "in", serde.String(), serde.String()).To("out", serde.String(), serde.String())
+	if _, done := s.runReporting(b, func(*streams.Config) {}); <-done == nil {
+		t.Fatal("the app has written a result from 1970")
+	}
+	s.weir(0, "results_expire for topic out", "why", "app")
 }
 
 func TestWhyExplainsAPlainGroup(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -44,7 +43,7 @@ func (r *run) renameWriter() {
 		r.awaitLongWait("its watermark", "the app "+old.id)
 		_, err := kafka.Check(r.admin.DeleteGroups(r.t.Context(), old.id))
 		r.must(err)
-		_, err = kafka.Check(r.admin.DeleteTopics(r.t.Context(), old.id+topology.TopicSuffix))
+		_, err = kafka.Check(r.admin.DeleteTopics(r.t.Context(), old.id+"-weir-topology"))
 		r.must(err)
 	}
 	r.check()

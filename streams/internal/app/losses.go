@@ -67,14 +67,17 @@ type harm struct {
 
 // harmError stops an app. It has the form of a refused deploy, so that programs find the ID, but a reset is no remedy for it.
 type harmError struct {
-	code    string
-	refusal *topology.Error
+	code, topic string
+	refusal     *topology.Error
 }
 
 func (e *harmError) Error() string {
 	c := e.refusal.Changes[0]
 	return fmt.Sprintf("%s: %s\n    to fix it: %s\n    to accept it: add %q to Config.AcceptChanges; %s", e.code, c.Description, c.Fix, c.ID, c.Effect)
 }
+
+// Summary is for the app's report.
+func (e *harmError) Summary() string { return e.code + " for topic " + e.topic }
 
 func (e *harmError) Unwrap() error { return e.refusal }
 
@@ -94,7 +97,7 @@ func (l *lossWatcher) refuse(ctx context.Context, h harm) error {
 	if err := l.warnings.load(ctx, l.store); err != nil || l.warnings.has(h.code, h.topic) { // the read at the start may have failed
 		return retriable(err)
 	}
-	return &harmError{h.code, &topology.Error{ApplicationID: l.app, Changes: []topology.Change{{ID: id, Description: h.cause, Fix: h.fix, Effect: h.effect}}}}
+	return &harmError{h.code, h.topic, &topology.Error{ApplicationID: l.app, Changes: []topology.Change{{ID: id, Description: h.cause, Fix: h.fix, Effect: h.effect}}}}
 }
 
 // retriable makes the caller repeat its work after a check that could not be made. err may be nil.

@@ -183,10 +183,19 @@ func recordFailure(c *task.Cause) *appreport.Failure {
 	return f
 }
 
+// refusal is an error with which an app stops before a wrong result.
+type refusal interface {
+	error
+	Summary() string // has nothing of a record
+}
+
 // failure describes the error that stopped an app. It uses only constant texts, since the error may quote a record.
 func failure(err error) *appreport.Failure {
 	if failed, ok := errors.AsType[*task.FailureError](err); ok {
 		return recordFailure(&failed.Cause)
+	}
+	if refusal, ok := errors.AsType[refusal](err); ok {
+		return &appreport.Failure{Cause: refusal.Summary()}
 	}
 	for _, known := range []error{graph.ErrNoTopic, graph.ErrOverlap, runtime.ErrDeleted, runtime.ErrPartitions, taskdb.ErrStale} {
 		if errors.Is(err, known) {
