@@ -25,6 +25,8 @@ import (
 // the join have no caches. A record that is late, or out of order in its own partition, gets the row as of the records before it, unless
 // the table is [Versioned]. That is counted as the miss "newer_row". If another app computes the table, it must write it with [EveryVersion].
 //
+// If compaction has removed versions before a record, and it finds no row, it joins the oldest version that is left.
+//
 // Options: [Named], [Grace] (with a versioned table), and [KeySerde] and [ValueSerde] (for the repartition topic and the
 // grace buffer).
 func JoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(key K, value V, row VT) O, opts ...Option) *Stream[K, O] {

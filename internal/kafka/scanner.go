@@ -28,6 +28,8 @@ type Scanner struct {
 	Committed bool             // read_committed
 	MaxBytes  int32            // of one response, unless its first batch is larger; the default is 1 MiB
 	Metadata  kadm.TopicDetail // optional; it is reloaded after an error
+
+	keepsMarkers bool // chunks have the markers among their records
 }
 
 // Chunk is the result of one fetch. It has whole batches, so it may begin before the requested offset.
@@ -66,6 +68,20 @@ func (s *Scanner) First(ctx context.Context, from, to int64, match func(*kgo.Rec
 		return found == to
 	})
 	return found, err
+}
+
+// FirstGap returns the first offset in [from, to) whose record was removed, as by compaction, or to. Markers and aborted records are not
+// removed. Neither are those that a mirror or a backup has replaced by a marker without a producer, at the last of their offsets.
+func FirstGap(ctx context.Context, cl *kgo.Client, topic string, partition int32, from, to int64) (int64, error) {
+	s, next := Scanner{Client: cl, Topic: topic, Partition: partition, keepsMarkers: true}, from
+	err := s.Scan(ctx, from, to, func(r *kgo.Record) bool {
+		follows := r.Offset == next || r.Attrs.IsControl() && r.ProducerID < 0
+		if follows {
+			next = r.Offset + 1
+		}
+		return follows
+	})
+	return next, err
 }
 
 // Last returns the offset at which the last n records of [from, to) begin. It reads backwards in growing steps.
@@ -140,7 +156,7 @@ func (s *Scanner) decode(raw *kmsg.FetchResponseTopicPartition) (Chunk, error) {
 		committed, _ := kgo.ProcessFetchPartition(opts, raw, newBoundedDecompressor(), nil)
 		chunk.Records, chunk.Aborted = committed.Records, missingFrom(committed.Records, all.Records)
 	}
-	chunk.Records = slices.DeleteFunc(chunk.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
+	chunk.Records = slices.DeleteFunc(chunk.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() && !s.keepsMarkers })
 	return chunk, all.Err
 }
 

@@ -348,6 +348,9 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Time: a.time, OffsetSums: holdings,
+		FirstGap: func(ctx context.Context, tp TopicPartition, from, to int64) (int64, error) {
+			return a.admin.FirstGap(ctx, tp, from, to)
+		},
 		BeforeOpen: a.guard.BeforeOpen, Plan: a.guard.Plan, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		RanAtLeastOnce: a.guard.RanAtLeastOnce, OnCut: a.losses.onCut, OnGap: a.losses.onGap, OnDisorder: a.losses.onDisorder,
 		OnMerged: func(topic string) error { return a.losses.onMerged(ctx, topic) }, Logs: a.logs,

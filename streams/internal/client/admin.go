@@ -245,6 +245,12 @@ func (a *Admin) FirstAt(ctx context.Context, times map[runtime.TopicPartition]in
 	return found, nil
 }
 
+// FirstGap is [runtime.WorkerOptions.FirstGap].
+func (a *Admin) FirstGap(ctx context.Context, tp runtime.TopicPartition, from, to int64) (int64, error) {
+	gap, err := kafka.FirstGap(ctx, a.cl, tp.Topic, tp.Partition, from, to)
+	return gap, classifyLookup(err)
+}
+
 // Close implements runtime.Admin.
 func (a *Admin) Close() { a.cl.Close() }
 

@@ -29,7 +29,7 @@ const (
 	NoRecords      History = iota
 	BeforeAllRows          // those that are older than all changes, since plain rows do not say whether they are a snapshot
 	BacklogRecords         // all old ones, since a change event shows whether its row has existed before
-	BeforeLogStart         // for a user's topic: the old ones that precede all changes of a partition which has lost its first records
+	BeforeLogStart         // for a user's topic: the old ones that precede all changes of a partition which has lost its first records, and those after a gap
 )
 
 // orderedInput names the nodes whose output an operator needs in order.

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -76,4 +77,21 @@ func (w *Worker) reportGap(s *slot, f *Fetched) {
 	if next >= 0 && first > next+1 && !w.o.Setup.isRepartition(f.TopicPartition) {
 		w.o.OnGap(Gap{TopicPartition: f.TopicPartition, From: next, To: first})
 	}
+}
+
+// findCompaction tells a task if compaction has removed records of a table from the range of a fetch. It must precede their Enqueue.
+// A fetch also leaves out aborted records, so only a second look can tell.
+func (w *Worker) findCompaction(ctx context.Context, s *slot, f *Fetched) error {
+	from := s.task.Input(f.TopicPartition).Next
+	if w.o.FirstGap == nil || from < 0 || !f.Skips(from) || !s.task.WatchesGaps(f.TopicPartition, f.Next) {
+		return nil
+	}
+	gap, err := w.o.FirstGap(ctx, f.TopicPartition, from, f.Next)
+	if err != nil {
+		return fmt.Errorf("look for gaps in %s-%d: %w", f.Topic, f.Partition, err)
+	}
+	if gap < f.Next {
+		s.task.SetGap(f.TopicPartition, gap, max(f.Next, f.End))
+	}
+	return nil
 }

@@ -107,7 +107,7 @@ func TestPartitionIsTruncatedWhileItIsRead(t *testing.T) {
 		b.settle()
 		in := TopicPartition{Topic: "in", Partition: 0}
 		b.locked(func() {
-			must(t, b.w.enqueue([]Fetched{{TopicPartition: in, Next: 1, End: 1}}))
+			must(t, b.w.enqueue(t.Context(), []Fetched{{TopicPartition: in, Next: 1, End: 1}}))
 			b.log.assigned[in] = 1
 		})
 		b.settle()

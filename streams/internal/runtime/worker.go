@@ -46,6 +46,8 @@ type WorkerOptions struct {
 	// Plan returns what each active task has to do before it processes records. It is called after BeforeOpen, and may be nil.
 	Plan         func(ctx context.Context, tasks []TaskState) ([]*fill.Plan, error)
 	BeforeCommit func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
+	// FirstGap returns the first offset of a range that no record has, whether aborted or not, or the end of the range. It may be nil.
+	FirstGap func(ctx context.Context, tp TopicPartition, from, to int64) (int64, error)
 	// RanAtLeastOnce reports whether a task's last run may have had no transactions, given its offsets and the ends of its changelogs.
 	// It may be nil.
 	RanAtLeastOnce func(ctx context.Context, committed []Offset, ends map[TopicPartition]int64) (bool, error)
@@ -217,7 +219,7 @@ func (w *Worker) step(ctx context.Context) error {
 	}
 	w.blocker.sleep = func(d time.Duration) bool { return env.Sleep(ctx, env.RealClock(), d) }
 	defer func() { w.blocker.sleep = nil }()
-	if err := w.enqueue(fetched); err != nil {
+	if err := w.enqueue(ctx, fetched); err != nil {
 		return err
 	}
 	w.updateRecordAges()
@@ -285,7 +287,7 @@ func (w *Worker) pollTimeout() time.Duration {
 
 // enqueue passes fetched records to their tasks. Records for a task that is not running are dropped, since the task
 // seeks when it starts.
-func (w *Worker) enqueue(fetched []Fetched) error {
+func (w *Worker) enqueue(ctx context.Context, fetched []Fetched) error {
 	for i := range fetched {
 		f := &fetched[i]
 		s := w.byTP[f.TopicPartition]
@@ -293,6 +295,9 @@ func (w *Worker) enqueue(fetched []Fetched) error {
 			continue
 		}
 		w.reportGap(s, f)
+		if err := w.findCompaction(ctx, s, f); err != nil {
+			return err
+		}
 		for j := range f.Messages {
 			if err := s.task.Enqueue(&f.Messages[j]); err != nil {
 				return err

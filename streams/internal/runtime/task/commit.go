@@ -157,6 +157,7 @@ func (t *Task) HasUncommittedInput() bool {
 // and the group coordinator checks membership only when offsets are committed. It always returns those that have a
 // progress, since that describes the whole task.
 func (t *Task) offsets() []Offset {
+	t.saveGaps()
 	var advanced, unchanged []Offset
 	for _, q := range t.queues {
 		p := q.position()

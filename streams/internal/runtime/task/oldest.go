@@ -1,6 +1,7 @@
 package task
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -16,12 +17,13 @@ import (
 type readAhead struct {
 	overflow *sorter.Sorter // the queue's records by offset, beginning with copies of those in the ring; nil if the ring has all
 	readTo   int64          // the offset up to which it has to be fetched
+	lost     lostHistory
 }
 
 // needsOldest reports whether records may have to look up the waiting changes of the queue.
 func (q *queue) needsOldest() bool {
 	if q.order.Oldest == graph.BeforeLogStart {
-		return q.time < 0 && q.position() > 0 || q.timedFrom > 0 // rows of the first snapshot may be among the timed ones
+		return q.time < 0 && q.position() > 0 || q.timedFrom > 0 || q.lacksHistory() // rows of the first snapshot may be among the timed ones
 	}
 	return q.order.Oldest != graph.NoRecords
 }
@@ -32,7 +34,7 @@ func (t *Task) precedesRows(q *queue, at int64) bool {
 		first := q.input.Arrived().First
 		return first == watermark.None || at < first
 	}
-	return q.needsOldest() && t.isOld(at)
+	return q.needsOldest() && (t.isOld(at) || q.lacksHistory())
 }
 
 // readAhead reports whether the head of a queue, which is next in its group, waits until the changes that it may look up are fetched.
@@ -48,8 +50,13 @@ func (t *Task) readAhead(next *queue) (waits bool, err error) {
 		if at, _ := next.headTime(); !t.precedesRows(q, at) {
 			continue
 		}
-		if q.overflow == nil {
-			q.overflow, q.readTo = sorter.New(sorter.Cursor{}, t.o.SortBytes, t.o.TempFile), q.end
+		if q.lacksHistory() {
+			q.readTo = q.lost.to
+		} else if q.overflow == nil {
+			q.readTo = q.end
+		}
+		if q.overflow == nil && (q.len > maxPopped || q.next < min(q.readTo, q.end)) {
+			q.overflow = sorter.New(sorter.Cursor{}, t.o.SortBytes, t.o.TempFile)
 			for i := 0; i < q.len && err == nil; i++ {
 				err = t.addOverflow(q, q.at(i))
 			}
@@ -87,7 +94,8 @@ func (t *Task) refill(q *queue) (err error) {
 	return nil
 }
 
-// waitingChanges returns the queue of a table's topic, and the sorter that has its changes. The sorter is nil if there are none.
+// waitingChanges returns the queue of a table's topic, and the sorter that has its changes, except perhaps the first maxPopped of its ring.
+// The sorter is nil if there are no others.
 func (t *Task) waitingChanges(topic string) (*queue, *sorter.Sorter) {
 	switch q := t.queue(TopicPartition{Topic: topic, Partition: t.id.Partition}); {
 	case q == nil:
@@ -102,7 +110,7 @@ func (t *Task) waitingChanges(topic string) (*queue, *sorter.Sorter) {
 // PrecedesRows implements host.Task.
 func (h Host) PrecedesRows(topic string) bool {
 	rows, changes := h.t.waitingChanges(topic)
-	if h.t.orders.current == nil || h.t.work.current == nil || changes == nil {
+	if h.t.orders.current == nil || h.t.work.current == nil || changes == nil && (rows == nil || rows.internal || rows.len == 0) {
 		return false
 	}
 	at, _ := h.t.orders.current.headTime()
@@ -111,7 +119,22 @@ func (h Host) PrecedesRows(topic string) bool {
 
 // OldestRow implements host.Task.
 func (h Host) OldestRow(topic string, key []byte) (*processor.Message, error) {
-	_, changes := h.t.waitingChanges(topic)
-	m, err := changes.Oldest(key)
+	q, changes := h.t.waitingChanges(topic)
+	m, err := q.firstChange(changes, key)
+	if m != nil && q.lacksHistory() && (m.Offset < q.position() || m.Offset >= q.lost.to || q.lost.deleted[string(key)]) {
+		m = nil
+	}
 	return m, h.t.fail(err)
+}
+
+func (q *queue) firstChange(changes *sorter.Sorter, key []byte) (*processor.Message, error) {
+	for i := 0; i < min(q.len, maxPopped) && !q.internal; i++ {
+		if m := q.at(i); bytes.Equal(m.Key, key) {
+			return m, nil
+		}
+	}
+	if changes == nil {
+		return nil, nil //nolint:nilnil // there is none
+	}
+	return changes.Oldest(key)
 }

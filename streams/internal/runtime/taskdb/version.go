@@ -34,7 +34,9 @@ type Version struct {
 
 // RowOrder identifies the order of a store's rows. Windows and sessions are sorted by segment first, whose length follows from the
 // retention.
-func RowOrder(desc *graph.Store) int64 { return cmp.Or(desc.RowOrder, desc.SegmentMs, desc.RetentionMs) }
+func RowOrder(desc *graph.Store) int64 {
+	return cmp.Or(desc.RowOrder, desc.SegmentMs, desc.RetentionMs)
+}
 
 // Set records that the rows are at a version, or are being converted to it.
 func (v *Version) Set(number int, migrating bool) {

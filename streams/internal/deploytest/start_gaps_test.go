@@ -1,0 +1,134 @@
+//go:build integration
+
+package deploytest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/streams"
+)
+
+func newCompactingCluster(t *testing.T) *cluster {
+	t.Helper()
+	c := clusterAt(t, kafka.Cluster{Brokers: testcluster.StartWith(t, map[string]string{"log.cleaner.backoff.ms": "20"})})
+	c.create("events")
+	return c
+}
+
+// compact removes the given records from the topic in, and then turns compaction off.
+func (c *cluster) compact(lost ...string) {
+	c.t.Helper()
+	for _, config := range [][2]string{{"min.cleanable.dirty.ratio", "0"}, {"segment.ms", "1"}, {"cleanup.policy", "compact"}} {
+		c.configure("in", config[0], config[1])
+	}
+	for left, minute := true, 200; left; minute++ {
+		c.putHistory("in", fmt.Sprintf("roll%d=%d", minute, min(minute, 290)))
+		if !env.Sleep(c.t.Context(), env.RealClock(), 20*time.Millisecond) {
+			c.t.FailNow()
+		}
+		left = false
+		must(c.t, kafka.ReadPartition(c.t.Context(), c.app.Cluster, "in", 0, 0, c.end("in"), func(r *kgo.Record) {
+			left = left || slices.Contains(lost, string(r.Key)+"="+string(r.Value))
+		}))
+	}
+	c.configure("in", "cleanup.policy", "delete")
+}
+
+// putFiller writes more rows than a fetch and a queue hold.
+func (c *cluster) putFiller(minute string) {
+	c.t.Helper()
+	var rows []*kgo.Record
+	for i, random := 0, rand.NewChaCha8([32]byte{}); i < 2500; i++ {
+		noise := make([]byte, 600)
+		_, err := random.Read(noise)
+		must(c.t, err)
+		rows = append(rows, &kgo.Record{Topic: "in", Key: fmt.Append(nil, minute, "-", i), Value: noise, Timestamp: timeOf(minute)})
+	}
+	must(c.t, c.app.Client.ProduceSync(c.t.Context(), rows...).FirstErr())
+}
+
+func smallQueues(config *streams.Config) { config.Buffered = 100 }
+
+// The record of e precedes the gap, so it cannot have had a version there. The row of d is known to be deleted.
+func TestRecordAfterAGapJoinsTheOldestVersion(t *testing.T) {
+	t.Parallel()
+	for _, long := range []bool{false, true} {
+		c := newCompactingCluster(t)
+		c.putHistory("in", "k=1 k2=5 a=10 b=10 c=10 k3=11")
+		c.putAt(timeOf("12"), "in", "d=")
+		for _, rows := range [][2]string{{"30", "a=40"}, {"41", "b=50 e=50"}, {"51", "c=60"}} {
+			if long {
+				c.putFiller(rows[0])
+			}
+			c.putHistory("in", rows[1])
+		}
+		c.compact("a=10", "b=10", "c=10")
+		c.putHistory("in", "a=295 d=295")
+		c.putHistory("events", "e=2 a=20 d=20 x=20 c=21 b=45 a=46 c=55 d=56 a=296")
+		c.run(joining, smallQueues)
+		c.wantOutput("a=20:40 c=21:60 b=45:50 a=46:40 c=55:60 a=296:295")
+
+		c.putHistory("in", "f=298") // the history is complete again
+		c.putHistory("events", "f=297 a=299")
+		c.run(joining)
+		c.wantOutput("a=20:40 c=21:60 b=45:50 a=46:40 c=55:60 a=296:295 a=299:295")
+	}
+}
+
+// The first run stops behind the gap, so the second does not fetch that.
+func TestGapOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	c := newCompactingCluster(t)
+	c.putHistory("in", "k=1 a=10 b=11 c=30 a=40")
+	c.compact("a=10")
+	c.putHistory("events", "b=12 b=13 a=20")
+	failing := func(b *streams.Builder) {
+		join := func(_, event, row string) string {
+			if event == "13" {
+				panic("the first run ends here")
+			}
+			return event + ":" + row
+		}
+		streams.JoinTable(streams.From(b, "events", text, text), streams.TableFrom(b, "in", text, text, streams.Store("rows")), join).To("out", text, text)
+	}
+	if err := c.newApp(failing).Run(t.Context()); err == nil {
+		t.Fatal("the first run has not failed")
+	}
+	c.wantOutput("b=12:11")
+	c.run(joining)
+	c.wantOutput("b=12:11 b=13:11 a=20:40")
+}
+
+func TestMarkersAndAbortedRecordsAreNotGaps(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.create("events")
+	writer, err := c.app.Cluster.Client(t.Context(), kgo.TransactionalID("writer"))
+	must(t, err)
+	defer writer.Close()
+	for _, txn := range []struct {
+		rows string
+		end  kgo.TransactionEndTry
+	}{{"k=1", kgo.TryCommit}, {"a=2 a=3", kgo.TryAbort}, {"k=4", kgo.TryCommit}, {"a=30", kgo.TryCommit}} {
+		must(t, writer.BeginTransaction())
+		for row := range strings.FieldsSeq(txn.rows) {
+			key, value, _ := strings.Cut(row, "=")
+			must(t, kafka.Produce(t.Context(), writer, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte(value), Timestamp: timeOf(value)}))
+			c.putHistory("in", "other="+value)
+		}
+		must(t, writer.EndTransaction(t.Context(), txn.end))
+	}
+	c.putHistory("events", "a=20 a=40")
+	c.run(joining)
+	c.wantOutput("a=40:30")
+}

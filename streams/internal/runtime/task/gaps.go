@@ -1,0 +1,64 @@
+package task
+
+import (
+	"fmt"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// Compaction removes a version of a row only if a later one follows, so a gap in a table's partition may have been the first version of any
+// row that the rest of the log has. From the gap to the end that the log had when it was found, the history therefore counts as lost.
+// A key whose deletion the task has seen is an exception: it is known to have no row.
+
+// lostHistory is that range of a queue.
+type lostHistory struct {
+	from, to int64 // the first missing offset, and that end
+	deleted  map[string]bool
+}
+
+// lacksHistory reports whether the queue is within the range.
+func (q *queue) lacksHistory() bool {
+	return q.lost.to > 0 && q.lost.from < q.position() && q.position() < q.lost.to
+}
+
+// WatchesGaps reports whether the task needs to know of a gap in a partition below an offset.
+func (t *Task) WatchesGaps(tp TopicPartition, below int64) bool {
+	q := t.queue(tp)
+	return q != nil && q.order.Oldest == graph.BeforeLogStart && below > q.lost.to
+}
+
+// SetGap records that compaction has removed an offset of a partition that ends at end.
+func (t *Task) SetGap(tp TopicPartition, offset, end int64) {
+	q := t.queue(tp)
+	if q.position() >= q.lost.to {
+		q.lost = lostHistory{from: offset}
+	}
+	q.lost.to = end
+}
+
+// noteDeletion is called for each record that leaves a queue.
+func (q *queue) noteDeletion(m *processor.Message) {
+	if m.Value != nil || m.Offset >= q.lost.to {
+		return
+	}
+	if q.lost.deleted == nil {
+		q.lost.deleted = map[string]bool{}
+	}
+	q.lost.deleted[string(m.Key)] = true
+}
+
+// gapMark names the mark with the end of the range. A commit has it while the task would not fetch the gap again.
+func gapMark(topic string) string { return fmt.Sprintf("g:%08x", commit.Hash(topic)) }
+
+func (t *Task) saveGaps() {
+	for _, q := range t.queues {
+		if q.lacksHistory() {
+			t.commit.Marks[gapMark(q.tp.Topic)] = q.lost.to
+		} else if q.lost.to > 0 && q.position() >= q.lost.to {
+			delete(t.commit.Marks, gapMark(q.tp.Topic))
+			q.lost = lostHistory{}
+		}
+	}
+}
