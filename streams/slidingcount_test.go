@@ -110,6 +110,9 @@ func TestSlidingCountOfOneKeyIsLinear(t *testing.T) {
 			emit == streams.OnWindowUpdate && !strings.Contains(fmt.Sprint(rt.out), all) {
 			t.Errorf("strategy %d: %d writes and %d results for %d records", emit, writes, len(rt.out), records)
 		}
+		if rt.pipe(t, "k@102000"); rt.task.PendingBytes() > 2000 { // a full cache would cause a commit after each record
+			t.Errorf("strategy %d: the first record after a commit has changed %d bytes", emit, rt.task.PendingBytes())
+		}
 	}
 }
 

@@ -324,7 +324,7 @@ func suppress(keys int) workload {
 // sliding counts the records of one key, which are all in one window. Each record is in as many windows as there are records.
 func sliding(records int) workload {
 	return workload{fmt.Sprint("sliding count of ", records), 1, func(t *trial, b *streams.Builder) {
-		streams.GroupByKey(t.stream(b)).WindowedBy(streams.Sliding(time.Hour)).EmitStrategy(streams.OnWindowClose).Count().
+		streams.GroupByKey(t.stream(b)).WindowedBy(streams.Sliding(time.Hour).Grace(time.Hour)).EmitStrategy(streams.OnWindowClose).Count().
 			ToStream().ForEach(func(_ streams.Windowed[string], n int64) { t.result.Add(n) })
 	}, holdAndRelease(records, func(int) string { return "all" }, int64(records)*int64(records))}
 }

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"math"
+
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
@@ -62,8 +64,8 @@ type slider struct {
 }
 
 // fetchNearby loads the windows relevant to a record into s.found, ordered by start: those that contain the record,
-// the one just after it, and those just before it.
-func (s *slider) fetchNearby(r *op.Record) error {
+// the one just after it, and those just before it. It stops at a limit.
+func (s *slider) fetchNearby(r *op.Record, limit int) error {
 	s.e.Enter(s.operator)
 	s.found, s.wrote = s.found[:0], s.wrote[:0]
 	from := max(0, r.Timestamp-2*s.diff)
@@ -71,7 +73,9 @@ func (s *slider) fetchNearby(r *op.Record) error {
 		if err != nil {
 			return op.Fail(s.operator, processor.Process, err)
 		}
-		s.found = append(s.found, f)
+		if s.found = append(s.found, f); len(s.found) == limit {
+			break
+		}
 	}
 	return nil
 }
@@ -95,11 +99,16 @@ type neighbors struct {
 
 // add updates the windows that contain a record, and creates the windows that it defines.
 func (s *slider) add(r *op.Record) error {
+	if err := s.fetchNearby(r, math.MaxInt); err != nil {
+		return err
+	}
+	return s.addToFound(r)
+}
+
+// addToFound is add once all windows around the record are in s.found.
+func (s *slider) addToFound(r *op.Record) error {
 	if r.Timestamp < s.diff {
 		return s.addEarly(r)
-	}
-	if err := s.fetchNearby(r); err != nil {
-		return err
 	}
 	n, err := s.updateContaining(r)
 	if err != nil {
@@ -157,12 +166,9 @@ func (s *slider) updateContaining(r *op.Record) (n neighbors, err error) {
 	return n, nil
 }
 
-// addEarly is add for a record whose left window would start before the epoch. The window [0, diff] contains all such
+// addEarly is addToFound for a record whose left window would start before the epoch. The window [0, diff] contains all such
 // records.
 func (s *slider) addEarly(r *op.Record) error {
-	if err := s.fetchNearby(r); err != nil {
-		return err
-	}
 	var all, right op.Row
 	previous := int64(-1)
 	for i := range s.found {

@@ -61,7 +61,7 @@ type slidingCounter struct {
 	failed  error     // notes were lost, so the store must not be flushed
 }
 
-// count adds a record. The first one of a key after the notes were written takes the usual way, and shows whether the key is hot.
+// count adds a record.
 func (c *slidingCounter) count(r *op.Record) (err error) {
 	c.raw.Defer(c.from, nil)
 	defer func() {
@@ -71,19 +71,26 @@ func (c *slidingCounter) count(r *op.Record) (err error) {
 			c.raw.Defer(statestore.Forever, nil)
 		}
 	}()
+	if r.Timestamp < c.diff || c.notes >= maxNotes {
+		if err := c.writeNotes(); err != nil {
+			return err
+		}
+	}
+	if r.Timestamp < c.diff {
+		return c.add(r)
+	}
 	h, err := c.find(r.Key)
-	switch {
-	case err != nil:
-	case h == nil:
-		if err = c.add(r); err == nil && len(c.found) >= minHotWindows {
-			err = c.markHot(r.Key)
+	if err == nil && h == nil {
+		if err := c.fetchNearby(r, minHotWindows); err != nil {
+			return err
 		}
-	case r.Timestamp >= c.diff && c.notes < maxNotes:
+		if len(c.found) < minHotWindows {
+			return c.addToFound(r)
+		}
+		h, err = c.markHot(r.Key)
+	}
+	if err == nil {
 		err = c.note(h, r)
-	default:
-		if err = c.writeNotes(); err == nil {
-			err = c.add(r)
-		}
 	}
 	return op.Fail(c.operator, processor.Process, err)
 }
@@ -97,12 +104,12 @@ func (c *slidingCounter) find(key op.Value) (_ *hotKey, err error) {
 	return c.byKey[string(c.encoded)], err
 }
 
-func (c *slidingCounter) markHot(key op.Value) (err error) {
+func (c *slidingCounter) markHot(key op.Value) (h *hotKey, err error) {
 	if c.encoded, err = c.codec.Append(c.encoded[:0], key); err == nil {
-		h := &hotKey{key: untyped.Assign(op.Value{}, key), included: map[int64]int64{}}
+		h = &hotKey{key: untyped.Assign(op.Value{}, key), included: map[int64]int64{}}
 		c.byKey[string(c.encoded)], c.keys = h, append(c.keys, h)
 	}
-	return err
+	return h, err
 }
 
 // note is [slider.add] for a hot key.
