@@ -129,3 +129,20 @@ func (q *timeScan) take(entry, value []byte) (err error) {
 	q.row = Row[[]byte, []byte]{Key: r.key, Value: r.value, Start: r.start, End: r.end, Timestamp: r.time}
 	return s.byTime.Delete(entry)
 }
+
+// Earliest returns a time, from the given one on, that no row's time is before, or Forever if there is no such row. It is less than a
+// segment early. After an error, which a scan then reports, it returns from. The streams runtime finds it by a type assertion.
+func (s *store) Earliest(from int64) int64 {
+	at := Forever
+	err := s.between(from, Forever, Ascending)(func(r rawRow) (bool, error) {
+		if at = r.start; s.spec.Kind == KindSession {
+			at = r.end
+		}
+		at = int64(s.layout.segment(at)) * s.layout.interval
+		return false, nil
+	})
+	if err != nil {
+		return from
+	}
+	return max(at, from)
+}

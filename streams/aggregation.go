@@ -57,6 +57,7 @@ type aggregation struct {
 	store         graph.Store
 	groups        graph.Store // with many rows for each aggregate; without a name if there is none
 	ignoresValues bool        // it does not read the values of records
+	seesOrder     bool        // a function of the user's folds its records
 	dropsNulls    bool        // also in windows, which otherwise aggregate them
 }
 
@@ -89,11 +90,11 @@ func (g *grouped) aggregate(f aggregateSpec, k storeKind, opts []Option) *table 
 	}
 	x := k.begin(g.s.b, f.prefix, build.Named|build.ForState|build.DeleteWhen|k.allowed, opts)
 	x.Require(!f.nilFunc, "the function is nil")
-	x.ignoresValues = f.ignoresValues
+	x.ignoresValues, x.seesOrder = f.ignoresValues, !f.ignoresValues
 	value, err := build.PickValue(x.Builder, x.Options.Value, cmp.Or(f.value, g.s.value))
 	x.Check(err)
 	if merge := build.Merger(x.Step, g.s.key.Type, value.Type, f.merge, needEachRecord); merge != nil {
-		x.dropsNulls = f.reduces // a null value has no partial aggregate
+		x.dropsNulls, x.seesOrder = f.reduces, false // a null value has no partial aggregate
 		return aggregateCombined(x, g, k, value, aggregate.Merging(f.fold, merge))
 	}
 	fold := f.fold.Deleting(build.Gone(x.Step, x.store, value.Type))
@@ -114,6 +115,10 @@ func connect(
 	}
 	if x.addNode(in.out.Name, in.key); x.Failed {
 		return &table{}
+	}
+	// The windows of sessions and sliding windows depend on the records before, and so does whether a row has expired or was deleted.
+	if x.seesOrder || x.store.Kind == graph.Session || x.store.Sliding || x.Options.Has(build.TTL|build.DeleteWhen|build.Versioned) {
+		x.Builder.Graph.SeesOrder(x.Name)
 	}
 	out := &flow{Name: x.Name}
 	state := &op.State{Operator: x.Name, Store: x.store.Name, Key: in.key, Value: value}

@@ -201,6 +201,7 @@ func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKin
 		return &table{}
 	}
 	b.Graph.Copartition(fmt.Sprintf("%s (%s)", merge, build.Caller()), names...)
+	b.Graph.SeesOrder(merge)
 	out.Name, state.Operator = merge, merge
 	return k.table(b, o, out, state)
 }

@@ -60,7 +60,7 @@ func (s *stream) deduplicate(id op.Func2, ids *untyped.Serde, within time.Durati
 	if st.AddConnectedStore(desc, st.Name); st.Failed {
 		return failedStream()
 	}
-	b.Graph.NeedsOrder(in.out.Name, "")
+	b.Graph.Picks(st.Name)
 	if b.Graph.SetKeys(store, keys); !o.Has(build.PerKey) {
 		b.Graph.AcceptNullKeys(st.Name)
 	}

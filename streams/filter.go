@@ -30,13 +30,13 @@ func (s *Stream[K, V]) TryFilter(keep func(key K, value V) (bool, error), opts .
 }
 
 func (s *stream) tryFilter(keep func(key, value op.Value) (bool, error), opts []Option) *stream {
-	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts, nilFunc: keep == nil}, func(e *op.Env, name string, next op.Next) op.Next {
+	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts, nilFunc: keep == nil, selects: true}, func(e *op.Env, name string, next op.Next) op.Next {
 		return op.TryFilter(e, name, keep, next)
 	})
 }
 
 func (s *stream) filter(test op.Predicate, want bool, opts []Option) *stream {
-	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts, nilFunc: test == nil},
+	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts, nilFunc: test == nil, selects: true},
 		func(e *op.Env, name string, next op.Next) op.Next {
 			return op.Filter(e, name, test, want, next)
 		})

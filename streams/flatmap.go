@@ -19,7 +19,7 @@ func FlatMap[K, V, K2, V2 any](s *Stream[K, V], f func(key K, value V) iter.Seq2
 
 // flatMap is like [stream.mapRecords].
 func (s *stream) flatMap(f op.FlatMapper, key, value *untyped.Serde, opts []Option) *stream {
-	sp := spec{prefix: "KSTREAM-FLATMAP", opts: opts, nilFunc: f == nil, key: key, value: value, mapped: true}
+	sp := spec{prefix: "KSTREAM-FLATMAP", opts: opts, nilFunc: f == nil, key: key, value: value, mapped: true, selects: true}
 	if key == nil {
 		sp.prefix += "VALUES"
 	}

@@ -91,6 +91,7 @@ func joinStreams(left, right *stream, f joiner, w JoinWindows, opts []Option) *s
 	if j.Failed {
 		return failedStream()
 	}
+	j.Builder.Graph.SeesOrder(j.merge)
 	out := &flow{Name: j.merge}
 	if j.self {
 		j.buildSelf(out)

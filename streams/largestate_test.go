@@ -162,7 +162,8 @@ func TestLargeSuppressionIsOnDisk(t *testing.T) {
 			held := from(b, "in").ToTable(store("rows"), streams.NoCache(), streams.InMemory()).Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded()))
 			outgoing := held.ToStream()
 			to(outgoing, "out", str)
-			streams.GroupByKey(outgoing).WindowedBy(streams.Tumbling(time.Second)).Count(streams.InMemory(), streams.OnLate(func(late *strs) { to(late, "late", str) }))
+			streams.GroupByKey(outgoing).WindowedBy(streams.Tumbling(time.Second)).Count(streams.InMemory(), streams.NoChangelog(),
+				streams.OnLate(func(late *strs) { to(late, "late", str) }))
 		})
 		var want []string
 		for i := range 2 * keys { // a row keeps the place of its first change, and the first rows are changed last

@@ -214,7 +214,7 @@ func TestEstimateHasItsStatedError(t *testing.T) {
 				}
 			}
 		})
-		showText(streams.EstimateDistinct(streams.GroupByKey(all), value))
+		show(streams.EstimateDistinct(streams.GroupByKey(all), value), digits{})
 	})
 	for i, salt := range []string{"a", "b", "b", "a"} {
 		must(t, d.PipeMessage(streams.Message{Topic: "in", Key: []byte("k"), Value: []byte(salt)}))

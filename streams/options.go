@@ -110,7 +110,7 @@ func Retention(d time.Duration) Option {
 func TTL(d time.Duration) Option { return option{build.TTL, func(o *build.Options) { o.TTL = d }} }
 
 // NoCache disables the record cache of a store, so that every update is forwarded immediately. By default, updates are
-// deduplicated by key and forwarded at the next commit.
+// deduplicated by key and forwarded at the next commit, unless an operator downstream takes them as records.
 func NoCache() Option { return option{build.NoCache, func(*build.Options) {}} }
 
 // EveryVersion makes [Table.ToStream] emit each version of a row, as of its time, however fast the input is read. Another app needs that to

@@ -52,6 +52,7 @@ func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, v
 		return failedStream()
 	}
 	s.b.Graph.SetCustom(st.Name)
+	s.b.Graph.SeesOrder(st.Name)
 	out := &stream{b: s.b, out: &flow{Name: st.Name}, key: cmp.Or(key, s.key), value: value, rekeyed: s.rekeyed || key != nil}
 	s.out.Then(out.out.Into(func(a *assembly, next op.Next) (op.Next, error) {
 		p, ctx := custom.NewProcessor(a.Env, op.State{Operator: st.Name, Key: out.key, Value: value}, o.Refs, supplier, next)

@@ -88,7 +88,7 @@ func deferredResults() map[string]struct {
 		}, "x", 2},
 		"outer join": {func(b *builder, f func() bool) {
 			failBad(streams.LeftJoin(from(b, "in"), from(b, "other"), left, streams.Within(10*ms)), f)
-		}, "x", 2},
+		}, "x", 1},
 		"join with grace": {func(b *builder, f func() bool) {
 			rows := streams.TableFrom(b, "other", str, str, streams.Store("rows"), streams.Versioned(time.Hour))
 			failBad(streams.LeftJoinTable(from(b, "in"), rows, left, streams.Grace(10*ms)), f)

@@ -50,6 +50,7 @@ func (s *stream) split(opts []Option) *branches {
 		return b
 	}
 	b.name = st.Name
+	s.b.Graph.Selects(st.Name)
 	s.out.ThenNode(st.Name, func(a *assembly) (op.Next, error) {
 		cases := make([]op.Case, len(b.cases))
 		for i, c := range b.cases {

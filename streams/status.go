@@ -72,7 +72,7 @@ func newTaskStatus(t *runtime.TaskStatus) TaskStatus {
 
 // Warning says that the results of an app may be wrong or lost; see [App.Warnings].
 type Warning struct {
-	// Code is "input_expired" or "input_out_of_order". A saved warning may also have the code of a refusal, such as "table_incomplete".
+	// Code is "input_expired". A saved warning may also have the code of a refusal, such as "table_incomplete".
 	Code string
 	// Topic is the topic that it is about.
 	Topic string

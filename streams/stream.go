@@ -71,6 +71,7 @@ type spec struct {
 	allowed    build.Setting  // options allowed in addition to Named
 	key, value *untyped.Serde // nil if the operator keeps that of its input
 	mapped     bool           // the new values can be mapped tombstones
+	selects    bool           // it does not have one result for each record
 }
 
 // add adds a stateless operator downstream of s.
@@ -84,6 +85,9 @@ func (s *stream) add(sp spec, mk operatorFactory) *stream {
 	st.SetRole(graph.Stateless)
 	if st.Failed {
 		return failedStream()
+	}
+	if sp.selects {
+		s.b.Graph.Selects(st.Name)
 	}
 	out := &flow{Name: st.Name}
 	s.out.ThenNode(st.Name, out.Into(func(a *assembly, next op.Next) (op.Next, error) {

@@ -98,8 +98,7 @@ func (t *table) ToStream(opts ...Option) *stream {
 		return failedStream()
 	}
 	if st.Options.Has(build.EveryVersion) {
-		t.b.Graph.NeedsOrder(st.Name, "")
-		t.b.Graph.SetNeedsEveryChange(st.Name)
+		t.b.Graph.Picks(st.Name)
 	}
 	out := &flow{Name: st.Name}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next) (op.Next, error) {

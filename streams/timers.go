@@ -73,7 +73,7 @@ func (b *Builder) addTimers(name string, clock processor.PunctuationType, key, v
 	st.Require(o.Grace >= 0 && o.Grace != Forever, "the grace period %v is negative or unlimited", o.Grace)
 	desc := o.KeyValue(name)
 	desc.Cached, desc.Timestamped, desc.Timed, desc.Content = false, false, clock == WatermarkTime, "timers in event time"
-	if clock == WallClock {
+	if desc.HasGrace = o.Grace > 0; clock == WallClock {
 		desc.Content = "timers by the wall clock"
 	}
 	b.inner.RecordUserNames(name)

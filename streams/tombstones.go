@@ -33,7 +33,7 @@ func (s *Stream[K, V]) DropTombstones(opts ...Option) *Stream[K, V] {
 }
 
 func (s *stream) dropTombstones(opts []Option) *stream {
-	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts}, func(e *op.Env, _ string, next op.Next) op.Next {
+	return s.add(spec{prefix: "KSTREAM-FILTER", opts: opts, selects: true}, func(e *op.Env, _ string, next op.Next) op.Next {
 		return s.nulls(e).Drop(next)
 	})
 }

@@ -42,6 +42,7 @@ func (s *stream) ToTable(opts ...Option) *table {
 	if st.Failed {
 		return &table{}
 	}
+	s.b.Graph.SeesOrder(st.Name)
 	rows := in.out
 	if !o.KeepNil {
 		rows = in.resolveTombstones(st.Name)

@@ -220,7 +220,7 @@ func TestTrialExplainsEqualRecords(t *testing.T) {
 	streams.GroupByKey(paid, streams.ValueSerde(text)).Count().ToStream().Filter(func(_ string, n int64) bool { return n > 1 }).To("paid", text, serde.JSON[int64]())
 	counting := mustValue(b.Build())
 	a.catchUp(counting)
-	a.expect(counting, trial.Options{Explain: []string{"paid:k"}}, "offset 0 k = v", "offset 1 k = v", "input receipts", "which of them exist depends on when commits fall")
+	a.expect(counting, trial.Options{Explain: []string{"paid:k"}}, "offset 0 k = v", "offset 1 k = v", "input receipts")
 }
 
 func TestTrialRehearsesTheDeploy(t *testing.T) {

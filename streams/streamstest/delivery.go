@@ -80,7 +80,7 @@ func (d *Driver) write(o *output) {
 	m := o.Message
 	if log, internal := d.internal[m.Topic]; internal {
 		m.Offset, m.Headers = int64(len(log)), slices.Clone(m.Headers)
-		sorter.TakeTime(&m)
+		sorter.TakeStamp(&m)
 		d.internal[m.Topic] = append(log, m)
 	} else {
 		d.sent = append(d.sent, m)

@@ -123,10 +123,6 @@ func (t *trial) addTopologyCaveats(c *caveats) {
 	if t.from != nil {
 		c.addFor(calls(g, hasStore(func(s *graph.Store) bool { return !s.Logged })), "a store without a changelog starts empty")
 	}
-	c.addFor(calls(g, func(n *graph.Node) bool { return n.Role == graph.Changes && !isFinal(x, n) && needsEachChange(x, n) }),
-		"the changes of a table are filtered, aggregated or joined as records, and which of them exist depends on when commits fall")
-	c.add(len(x.Writers) > 0 || len(g.Sources()) > 1 || g.HasPatterns(),
-		"records of different partitions can meet in another order than in production, which matters if a function keeps the last value or a list")
 }
 
 func (t *trial) addWindowCaveats(c *caveats) {
@@ -138,27 +134,17 @@ func (t *trial) addWindowCaveats(c *caveats) {
 			return s != nil && (s.Kind == graph.Window || s.Kind == graph.Session || s.Grid != nil)
 		})
 	}
-	// Time crosses a topic only with a commit, and a trial commits far less often for the same input.
+	// Another app's time comes only with its commits, and a trial commits far less often for the same input.
 	followsCommits := func(from *graph.Node) (follows bool) {
 		x.Walk(from.Name, x.Upstream, func(n *graph.Node) bool {
-			follows = follows || x.IsRepartitionSink(n) || n.Kind == graph.Source && slices.ContainsFunc(n.Topics, t.hasOtherWriter)
+			follows = follows || n.Kind == graph.Source && slices.ContainsFunc(n.Topics, t.hasOtherWriter)
 			return true
 		})
 		return follows
 	}
-	c.addFor(calls(g, func(n *graph.Node) bool { return hasWindows(n) && followsCommits(n) }), "behind a repartition or another app, the trial may "+
+	c.addFor(calls(g, func(n *graph.Node) bool { return hasWindows(n) && followsCommits(n) }), "behind another app, the trial may "+
 		"accept records that production has dropped as late; that shows as a difference, and can hide a shorter grace period")
 	if t.closesAll() {
 		c.addFor(calls(g, hasWindows), "all windows were closed at the end, so a change in when they close does not show")
 	}
-}
-
-// needsEachChange reports whether the changes of a table matter downstream even if a later one replaces them.
-func needsEachChange(x *graph.Index, from *graph.Node) (needs bool) {
-	x.Walk(from.Name, x.Downstream, func(n *graph.Node) bool {
-		selects := slices.ContainsFunc([]string{"Filter", "FlatMap", "Split", "Branch", "DropTombstones"}, func(name string) bool { return strings.Contains(n.Function, name) })
-		needs = needs || n != from && (selects || len(n.Stores) > 0 && n.Role != graph.TableInput && n.Role != graph.TableLookup)
-		return n.Role != graph.TableInput
-	})
-	return needs
 }

@@ -7,12 +7,11 @@ import (
 
 // The codes of warnings. All but InputExpired stop an app instead, unless it has a saved warning with the code.
 const (
-	TableIncomplete = "table_incomplete"   // a table was built from a topic that had lost records to retention
-	InputExpired    = "input_expired"      // records were deleted before the app read them
-	ResultsExpire   = "results_expire"     // results are older than the retention of their topic
-	InputOutOfOrder = "input_out_of_order" // a join or a deduplication gets another app's records out of order
-	InputMerged     = "input_merged"       // a join looks up another app's table, whose topic does not have each version at its time
-	SlowRestore     = "slow_restore"       // a restore has outlasted the tombstones of its topic
+	TableIncomplete = "table_incomplete" // a table was built from a topic that had lost records to retention
+	InputExpired    = "input_expired"    // records were deleted before the app read them
+	ResultsExpire   = "results_expire"   // results are older than the retention of their topic
+	InputMerged     = "input_merged"     // a join looks up another app's table, whose topic does not have each version at its time
+	SlowRestore     = "slow_restore"     // a restore has outlasted the tombstones of its topic
 )
 
 // Warning says that the results of an app may be wrong or lost, although it runs.

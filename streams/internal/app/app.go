@@ -352,7 +352,7 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 			return a.admin.FirstGap(ctx, tp, from, to)
 		},
 		BeforeOpen: a.guard.BeforeOpen, Plan: a.guard.Plan, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
-		RanAtLeastOnce: a.guard.RanAtLeastOnce, OnCut: a.losses.onCut, OnGap: a.losses.onGap, OnDisorder: a.losses.onDisorder,
+		RanAtLeastOnce: a.guard.RanAtLeastOnce, OnCut: a.losses.onCut, OnGap: a.losses.onGap,
 		OnMerged: func(topic string) error { return a.losses.onMerged(ctx, topic) }, Logs: a.logs,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{

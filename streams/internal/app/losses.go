@@ -118,14 +118,6 @@ func (l *lossWatcher) onGap(g runtime.Gap) {
 	env.Notify(l.wake)
 }
 
-// onDisorder is [runtime.WorkerOptions.OnDisorder].
-func (l *lossWatcher) onDisorder(topic string) {
-	l.warnings.add(lasting(appreport.InputOutOfOrder, topic, "", fmt.Sprintf("the records that another app writes to topic %s come too late or have "+
-		"no event time, as a tombstone has none with TimestampFromValue, so a JoinTable or Deduplicate may decide otherwise than with live traffic: "+
-		"compute them in this app", topic)))
-	env.Notify(l.wake)
-}
-
 // onMerged is [runtime.WorkerOptions.OnMerged].
 func (l *lossWatcher) onMerged(ctx context.Context, topic string) error {
 	return l.refuse(ctx, harm{

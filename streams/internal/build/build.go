@@ -56,7 +56,7 @@ func New(newError func(operator, call, pos string, cause error) error) *Builder 
 	}
 }
 
-var errUnordered = errors.New("a JoinTable or Deduplicate gets the records of one topic both directly and through a repartition topic, " +
+var errUnordered = errors.New("an operator that depends on the order of its records gets those of one topic both directly and through a repartition topic, " +
 	"so a backlog can reach it out of order: call Repartition on the direct stream, or on the changes of the table")
 
 // Finish validates the topology and returns it with its sources, keyed by node name.
@@ -66,6 +66,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		b.deferred = b.deferred[1:]
 		f()
 	}
+	b.Graph.FindTakenChanges()
 	for _, check := range b.checks {
 		check()
 	}

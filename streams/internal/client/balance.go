@@ -63,6 +63,7 @@ type userData struct {
 	Version     string           `json:"version,omitempty"` // see Options.Version
 	Run         uint32           `json:"run,omitempty"`     // see Options.Run
 	Supported   bool             `json:"sorts,omitempty"`   // see ErrOlderRelease
+	Origins     bool             `json:"origins,omitempty"` // likewise
 	storequery.Advertisement
 }
 
@@ -106,6 +107,7 @@ type assignmentData struct {
 	Moving       bool     `json:"moving,omitempty"`      // another rebalance has to follow
 	Fingerprint  string   `json:"fingerprint,omitempty"` // as the member sent it
 	AllSupported bool     `json:"all_sort,omitempty"`    // every member has set userData.Supported
+	AllOrigins   bool     `json:"all_origins,omitempty"` // and userData.Origins
 }
 
 // ProtocolName implements kgo.GroupBalancer.
@@ -133,7 +135,7 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions(), HasOutputs: true}
 	data := userData{
 		Process: b.process, State: map[string]int64{}, Following: formatTaskIDs(following), Started: b.started, Topology: topology.pack(topics),
-		Version: b.version, Run: b.run, Supported: true, Advertisement: storequery.Advertisement{URL: b.url},
+		Version: b.version, Run: b.run, Supported: true, Origins: true, Advertisement: storequery.Advertisement{URL: b.url},
 	}
 	for id, at := range state {
 		data.State[id.String()] = at
@@ -167,7 +169,7 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	}
 	first := !b.joined
 	b.joined = true
-	mixed := data.Fingerprint != "" && !data.AllSupported
+	mixed := data.Fingerprint != "" && isOlder(b.layout, data.AllSupported, data.AllOrigins)
 	if mixed && !first { // the first may be that of a predecessor
 		return nil, ErrOlderRelease
 	}
@@ -215,10 +217,10 @@ const drainInterval = 2 * time.Second
 // Balance implements kgo.ConsumerBalancerBalance.
 func (b *balancer) Balance(c *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
 	var reports []assign.Report
-	p := plan{fingerprints: map[string]string{}, allSupported: true}
+	p := plan{fingerprints: map[string]string{}, allSupported: true, allOrigins: true}
 	c.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		r, data := parseSubscription(m.MemberID, meta)
-		reports, p.allSupported = append(reports, r), p.allSupported && data.Supported
+		reports, p.allSupported, p.allOrigins = append(reports, r), p.allSupported && data.Supported, p.allOrigins && data.Origins
 		p.members, p.fingerprints[r.ID] = append(p.members, r.ID), data.Fingerprint
 	})
 	p.Result = assign.Balance(reports, assign.Cluster{Partitions: topics, Ends: b.changelogEnds, Unread: b.unread}, b.options)
@@ -271,9 +273,9 @@ func parseSubscription(member string, meta *kmsg.ConsumerMemberMetadata) (r assi
 // plan is the result of a rebalance, ready to be sent to the members.
 type plan struct {
 	assign.Result
-	members      []string
-	fingerprints map[string]string
-	allSupported bool
+	members                  []string
+	fingerprints             map[string]string
+	allSupported, allOrigins bool
 }
 
 // IntoSyncAssignment implements kgo.IntoSyncAssignment.
@@ -289,7 +291,7 @@ func (p plan) IntoSyncAssignment() (all []kmsg.SyncGroupRequestGroupAssignment) 
 			last := &body.Topics[len(body.Topics)-1]
 			last.Partitions = append(last.Partitions, tp.Partition)
 		}
-		data := assignmentData{formatTaskIDs(a.Standby), formatTaskIDs(a.Warmup), p.StaleTopics, p.Moving || p.Draining, p.fingerprints[member], p.allSupported}
+		data := assignmentData{formatTaskIDs(a.Standby), formatTaskIDs(a.Warmup), p.StaleTopics, p.Moving || p.Draining, p.fingerprints[member], p.allSupported, p.allOrigins}
 		if text, err := json.Marshal(data); err == nil {
 			body.UserData = text
 		}

@@ -16,7 +16,8 @@ import (
 var ErrFenced = errors.New("another process joined the group with the same instance ID: check whether the state directory is a copy")
 
 // ErrOlderRelease means that the group has a member which this release cannot share tasks with: it would process the records that a
-// cursor covers again. Such a member does not say in its subscription that it sorts.
+// cursor covers again. Such a member does not say in its subscription that it sorts or, if the app sorts a repartition topic, that it reads
+// the origins of records.
 var ErrOlderRelease = errors.New("the group has an instance of an older release of Weir, which cannot run beside this one: " +
 	"stop all instances, then start them with this release")
 

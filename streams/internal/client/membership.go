@@ -74,13 +74,17 @@ func Uses(m kadm.DescribedGroupMember, topic string) (version string, uses bool)
 
 // IsOlder reports whether a group member is one of [ErrOlderRelease]. A group that is rebalancing shows no subscriptions, so the
 // balancer checks each assignment too.
-func IsOlder(m kadm.DescribedGroupMember) bool {
+func IsOlder(l *runtime.Layout, m kadm.DescribedGroupMember) bool {
 	meta, ok := m.Join.AsConsumer()
 	if !ok {
 		return false
 	}
 	_, data := parseSubscription(m.MemberID, meta)
-	return data.Process != "" && !data.Supported
+	return data.Process != "" && isOlder(l, data.Supported, data.Origins)
+}
+
+func isOlder(l *runtime.Layout, sorts, origins bool) bool {
+	return !sorts || !origins && l.SortsRepartition()
 }
 
 // Instances returns the instances of the application that have an [Options.URL].

@@ -96,6 +96,9 @@ func TestJoinIsRefusedIfAnotherAppsTableLacksVersions(t *testing.T) {
 		}, false},
 		"regrouped": {func(b *streams.Builder) *streams.Table[string, string] {
 			return streams.GroupBy(streams.From(b, "changes", text, text), last, text).Reduce(last, streams.NoCache())
+		}, false},
+		"regrouped and not sorted": {func(b *streams.Builder) *streams.Table[string, string] {
+			return streams.GroupBy(streams.From(b, "changes", text, text), last, text).Reduce(last, streams.NoCache(), streams.Combine())
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -149,9 +152,13 @@ func TestTombstoneWithoutATimeLeavesOtherKeysSorted(t *testing.T) {
 	c.run(func(b *streams.Builder) {
 		streams.SelectKey(streams.From(b, "changes", text, text), func(key, _ string) string { return key }).To("in", text, text)
 	}, asWriter)
-	wantWarnings(t, c.run(func(b *streams.Builder) {
+	log := new(testkit.LogBuffer)
+	c.run(func(b *streams.Builder) {
 		joinEvents(b, streams.TableFrom(b, "in", text, text, streams.Store("rows"), streams.TimestampFromValue(timeOf)))
-	}), "input_out_of_order/in")
+	}, logTo(log))
+	if !strings.Contains(log.String(), "reason=no_time") {
+		t.Errorf("the log is:\n%s", log)
+	}
 	c.wantOutput("c=2:1 b=31:30")
 }
 
@@ -183,16 +190,19 @@ func TestRecordBeforeTheRetainedHistoryJoinsTheOldestVersion(t *testing.T) {
 	}
 }
 
-func TestJoinWarnsOfRowsThatComeAfterTheirRecords(t *testing.T) {
+func TestRowsThatComeAfterTheirRecordsAreCounted(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.create("changes")
 	c.create("events")
 	c.putHistory("events", "a=10")
-	for _, run := range [][2]string{{"a=1", ""}, {"a=5", "input_out_of_order/in"}} {
-		c.putHistory("changes", run[0])
+	for i, row := range []string{"a=1", "a=5"} {
+		log := new(testkit.LogBuffer)
+		c.putHistory("changes", row)
 		c.run(relayingTable, asWriter)
-		wantWarnings(t, c.run(joining), run[1])
+		if c.run(joining, logTo(log)); strings.Contains(log.String(), "reason=overtaken") != (i == 1) {
+			t.Errorf("after %s the log is:\n%s", row, log)
+		}
 	}
 }
 
@@ -229,7 +239,7 @@ func (c *cluster) changeCommit(offset int64, change func(*commit.Metadata)) {
 func (c *cluster) stopWhileSorting() {
 	c.t.Helper()
 	c.changeCommit(1, func(m *commit.Metadata) {
-		m.Cursor, m.Sample = sorter.Cursor{Time: timeOf("3").UnixMilli(), Next: 3, End: 3}, &sorter.Sample{Offset: 1, Time: timeOf("9").UnixMilli()}
+		m.Cursor, m.Sample = sorter.Cursor{Position: sorter.Position{Time: timeOf("3").UnixMilli()}, Next: 3, End: 3}, &sorter.Sample{Offset: 1, Time: timeOf("9").UnixMilli()}
 	})
 }
 
@@ -272,7 +282,7 @@ func TestCursorOfMovedRecordsNeedsTheJoin(t *testing.T) {
 	c.putHistory("in", "a=1 b=9 b=3")
 	c.run(joining)
 	c.changeCommit(1, func(m *commit.Metadata) {
-		m.Cursor = sorter.Cursor{Time: timeOf("3").UnixMilli(), Next: 3, End: 3, Keyed: true, Moved: true}
+		m.Cursor = sorter.Cursor{Position: sorter.Position{Time: timeOf("3").UnixMilli()}, Next: 3, End: 3, Keyed: true, Moved: true}
 	})
 	alone := func(b *streams.Builder) { streams.TableFrom(b, "in", text, text, streams.Store("rows")) }
 	if err := c.newApp(alone).Run(t.Context()); !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "no longer sorts") {
@@ -353,7 +363,9 @@ func TestRestartWithinASnapshotKeepsFetching(t *testing.T) {
 		streams.JoinTable(streams.From(b, "events", text, text), table, func(_, event string, _ snapshotRow) string { return event }).To("out", text, text)
 	}
 	c.run(join)
-	c.changeCommit(0, func(m *commit.Metadata) { m.Cursor = sorter.Cursor{Time: -1, Next: 10, End: rows} })
+	c.changeCommit(0, func(m *commit.Metadata) {
+		m.Cursor = sorter.Cursor{Position: sorter.Position{Time: -1}, Next: 10, End: rows}
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must(t, errors.Join(c.newApp(join, func(config *streams.Config) { config.RestoreBytes = 1 << 20 }).Run(ctx), ctx.Err()))

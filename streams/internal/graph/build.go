@@ -25,6 +25,8 @@ type Builder struct {
 	globals      map[string]Global // by table node
 	nullKeys     map[string]bool   // nodes that process records with a null key
 	everyChange  map[string]bool   // see [Builder.SetNeedsEveryChange]
+	seesOrder    map[string]bool
+	selects      map[string]bool
 	ordered      []orderedInput
 }
 
@@ -38,6 +40,8 @@ func NewBuilder() *Builder {
 		readers:      map[string]string{},
 		nullKeys:     map[string]bool{},
 		everyChange:  map[string]bool{},
+		seesOrder:    map[string]bool{},
+		selects:      map[string]bool{},
 		globals:      map[string]Global{},
 	}
 }

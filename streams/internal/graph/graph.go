@@ -127,6 +127,7 @@ type Store struct {
 	Content          string            // what the rows are, if no other operator can read them; saved topologies contain it
 	Combined         bool              // its records were combined before their repartition topic
 	Timed            bool              // it has timers in event time
+	HasGrace         bool              // and they fire some time after their own
 	Seen             bool              // its rows say that a record was forwarded; see [Store.WaitsForOutput]
 	AfterOutput      bool              // a replay repeats lost output only if it finds the old rows; see [Store.WaitsForOutput]
 	Keys             Keys

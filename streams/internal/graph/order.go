@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// A stream-table join and a deduplication decide by the order of their records. A task therefore processes their sources in the order of
-// event time, and so does every task upstream. The sources that have to be merged in that order form a group. docs/internals/streams.md
-// describes how.
+// An operator that can see the order of its records gets them in the order of event time, and so does every task upstream. The sources that
+// have to be merged for that form a group. docs/internals/streams.md describes how.
 
-// Order is the part that a source, or the sink of a repartition topic, has in that. It is zero for other nodes.
+// Order is the part that a source, or the sink of a repartition topic, has in that. Other nodes have only Read.
 type Order struct {
 	Group   int  // from 1. That of a sink is the group of its sources.
 	Rows    bool // its records change a table that is looked up
 	Records bool // its records are joined with a table, or deduplicated
 	Oldest  History
+	Read    bool // an operator downstream can see the order of its output
 
 	// For a source of the user's:
 	Sortable bool // its records may be sorted by their timestamps
@@ -38,15 +38,25 @@ type orderedInput struct {
 	table  string // empty for none
 }
 
-// NeedsOrder records that an operator needs the records of a stream in order, and merged with the changes of a table unless that is empty.
-func (b *Builder) NeedsOrder(stream, table string) {
-	b.ordered = append(b.ordered, orderedInput{stream, table})
+// SeesOrder marks an operator whose results depend on the order of its records, and on that of the others that use its stores.
+func (b *Builder) SeesOrder(node string) {
+	b.seesOrder[node] = true
+	b.SetNeedsEveryChange(node)
 }
 
-// LooksUp is [Builder.NeedsOrder] for a join that reads some stores of the table. It must be connected to them.
+// Picks is [Builder.SeesOrder] for an operator that picks among records or versions by their time, such as a deduplication.
+func (b *Builder) Picks(node string) {
+	b.SeesOrder(node)
+	b.ordered = append(b.ordered, orderedInput{stream: node})
+}
+
+// Selects marks a stateless operator that does not have one result for each record.
+func (b *Builder) Selects(node string) { b.selects[node] = true }
+
+// LooksUp is [Builder.Picks] for a join that reads some stores of a table. It must be connected to them.
 func (b *Builder) LooksUp(join, table string) {
-	b.NeedsOrder(b.nodes[join].Parents[0], table)
-	b.SetNeedsEveryChange(join)
+	b.SeesOrder(join)
+	b.ordered = append(b.ordered, orderedInput{b.nodes[join].Parents[0], table})
 	lineage, _ := b.Lineage(table)
 	for _, name := range lineage {
 		n := b.nodes[name]
@@ -57,6 +67,32 @@ func (b *Builder) LooksUp(join, table string) {
 			b.SetNeedsEveryChange(name)
 		}
 	}
+}
+
+// FindTakenChanges finds the tables whose changes an operator takes as records. It must get each of them, and they depend on the order
+// of the table's own input. A final result is the only one of its row, and an operator that only maps changes leaves the last of each row.
+func (b *Builder) FindTakenChanges() {
+	takers := maps.Clone(b.selects)
+	for name, n := range b.nodes {
+		takers[name] = takers[name] || n.Kind == Processor && n.Role != Stateless
+	}
+	takes := func(child string) bool { return b.leadsTo(takers, child) }
+	for _, n := range b.nodes {
+		if n.Role != Changes || !slices.ContainsFunc(n.Children, takes) || b.isFinal(n) {
+			continue
+		}
+		if b.SetNeedsEveryChange(n.Name); !b.IsCopyOfTopic(n.Parents[0]) {
+			b.SeesOrder(n.Name)
+		}
+	}
+}
+
+// isFinal reports whether the changes of a table are the final results of windows.
+func (b *Builder) isFinal(n *Node) bool {
+	if n.Role == FinalSuppression || b.stores[n.Rows].Held {
+		return true
+	}
+	return n.Rows == "" && len(n.Parents) == 1 && b.isFinal(b.nodes[n.Parents[0]])
 }
 
 // KeepOldest sets [Order.Oldest] for the source of a table, and returns its topic.
@@ -115,6 +151,17 @@ func (b *Builder) newGroups() *groups {
 	}
 	for _, in := range b.ordered {
 		g.merge(slices.Concat(b.upstream(in.stream), b.tableSources(in)))
+	}
+	for name := range b.seesOrder {
+		sources := b.upstream(name)
+		for _, store := range b.nodes[name].Stores {
+			for _, user := range b.Users(store) {
+				if b.nodes[name].Role != TableLookup && b.seesOrder[user] || b.nodes[name].Custom {
+					sources = append(sources, b.upstream(user)...)
+				}
+			}
+		}
+		g.merge(sources)
 	}
 	return g
 }
@@ -189,6 +236,7 @@ func (b *Builder) setOrders() {
 		g.walk(b.tableSources(in), func(s string) { b.nodes[s].Order.Rows = true })
 	}
 	for _, n := range b.nodes {
+		n.Order.Read = slices.ContainsFunc(n.Children, func(child string) bool { return b.leadsTo(b.seesOrder, child) })
 		if n.Kind == Source && n.Order.Group > 0 {
 			n.Order.Sortable, n.Order.Keyed = !n.WallClock, b.becomesRows(n)
 		}

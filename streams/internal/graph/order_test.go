@@ -19,13 +19,21 @@ func joined(t *testing.T) *Builder {
 	return b
 }
 
+func addJoin(t *testing.T, b *Builder, stream, table string) {
+	t.Helper()
+	if err := b.AddProcessor(stream+"-join", stream); err != nil {
+		t.Fatal(err)
+	}
+	b.LooksUp(stream+"-join", table)
+}
+
 func TestGroupsReachUpstream(t *testing.T) {
 	b := joined(t)
-	b.NeedsOrder("moved", "rows")
+	addJoin(t, b, "moved", "rows")
 	nodes := b.Build().Index().Nodes
 	for name, want := range map[string]Order{
-		"in": {Group: 1, Records: true, Sortable: true}, "sink": {Group: 1, Records: true},
-		"moved": {Group: 2, Records: true, Sortable: true}, "rows-source": {Group: 2, Rows: true, Sortable: true, Keyed: true},
+		"in": {Group: 1, Read: true, Records: true, Sortable: true}, "sink": {Group: 1, Records: true},
+		"moved": {Group: 2, Read: true, Records: true, Sortable: true}, "rows-source": {Group: 2, Rows: true, Sortable: true, Keyed: true},
 	} {
 		if got := nodes[name].Order; got != want {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
@@ -35,11 +43,11 @@ func TestGroupsReachUpstream(t *testing.T) {
 
 func TestSourceDoesNotWaitForItself(t *testing.T) {
 	b := joined(t)
-	b.NeedsOrder("in", "rows")
+	addJoin(t, b, "in", "rows")
 	if b.CanOrder("moved", "rows", false, false) || b.CanOrder("moved", "rows", true, false) || !b.CanOrder("moved", "rows", false, true) {
 		t.Error("a second join of the table does not need exactly a copy of it")
 	}
-	b.NeedsOrder("moved", "rows")
+	addJoin(t, b, "moved", "rows")
 	if nodes := b.Build().Index().Nodes; !b.HasUnorderedSources() || nodes["in"].Order.Group == nodes["moved"].Order.Group {
 		t.Error("without the copy, the stream waits for its own repartition topic")
 	}

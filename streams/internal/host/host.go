@@ -76,6 +76,10 @@ type Task interface {
 	OnExpire(store string, f func(key []byte, now int64) error)
 	// TTLTime returns the clock for TTLs.
 	TTLTime() int64
+	// OrderTime returns the highest timestamp up to the record in progress in its source partition, or 0 if it has none.
+	OrderTime() int64
+	// PlaceResult gives the records that are sent until end is called the position of a due result.
+	PlaceResult(r *DueResult) (end func())
 	// HasPassed reports whether the task has processed its sorted input up to a time. The rows of a snapshot do not count.
 	HasPassed(at int64) bool
 	// PrecedesRows reports whether the record in progress may be older than the retained history of the table in a repartition topic.
@@ -97,6 +101,15 @@ type Outgoing struct {
 	Key, Value   []byte
 	Timestamp    int64 // milliseconds since the epoch
 	Headers      []processor.Header
+	OrderTime    int64 // see [Task.OrderTime]
+}
+
+// DueResult is the place of a result that an operator emits because its time has come.
+type DueResult struct {
+	watermark.Place
+
+	Start int64 // of its window, or another number that orders the results of one time before their keys do
+	Key   []byte
 }
 
 // GlobalRows reads the serialized rows of a global table. The table is updated concurrently, and each read sees the

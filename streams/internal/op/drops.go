@@ -17,22 +17,24 @@ const (
 	NoBranch
 )
 
-// The reasons for join misses.
+// The reasons for misses, whose records are processed.
 const (
 	NoRow Reason = iota + NoBranch + 1
 	NoMatch
 	NewerRow
+	Overtaken
+	NoTime
 	NoRowYet
 	NoMatchYet
 )
 
-// explain returns the metric label of a reason, and advice for the user.
-func (r Reason) explain() (label, advice string) {
+// Explain returns the metric label of a reason, and advice for the user.
+func (r Reason) Explain() (label, advice string) {
 	text := [...][2]string{
 		NullKey:        {"null_key", "the operator needs a key: produce the records with one, or set it with SelectKey or GroupBy"},
 		NullValue:      {"null_value", "the operator ignores null values: read the topic as a table if they mean deletions"},
 		NullForeignKey: {"null_foreign_key", "the row has no foreign key: use a left join to keep such rows"},
-		Late:           {"late", "the watermark is too far ahead of the record: raise the grace period or the retention, or check the timestamps"},
+		Late:           {"late", "its partition or the watermark is too far ahead of the record: raise the grace period or the retention, or check the timestamps"},
 		Outdated:       {"late", "the versioned table has a newer version of the row, and the operator uses only the latest"},
 		BeforeStart:    {"before_start", "the record is older than the start of the window: start it earlier, or check the timestamps"},
 		InvalidTime:    {"invalid_timestamp", "check the producer and TimestampFrom, or choose another OnInvalidTime"},
@@ -44,6 +46,10 @@ func (r Reason) explain() (label, advice string) {
 		NoMatch: {"no_partner", "the other stream had no record with the key in the window: check keys, timestamps and the window"},
 		NewerRow: {"newer_row", "the record came after a later change of its row, and was joined with that: make the table Versioned, or " +
 			"load a stream's history together with its table's"},
+		Overtaken: {"overtaken", "later records were processed while its partition was silent, or over 5 s behind, so a replay may give " +
+			"another result: check the producer's clock, and load history before the app starts"},
+		NoTime: {"no_time", "another app has written a record without an event time, such as a tombstone, so it is placed by its timestamp: " +
+			"compute the records in this app"},
 		NoRowYet:   {"no_row_yet", "the other table has no row for the key so far; the join is updated when it gets one"},
 		NoMatchYet: {"no_partner_yet", "the other stream has no record with the key in the window so far; one may still arrive"},
 	}[r]
@@ -55,7 +61,7 @@ func (e *Env) Drop(operator string, r Reason) {
 	if r == Late {
 		e.lateDrops++
 	}
-	label, advice := r.explain()
+	label, advice := r.Explain()
 	e.DropAt(operator, label, advice)
 }
 
@@ -71,14 +77,14 @@ func (e *Env) DropsNull(operator string, r *Record) bool {
 
 // Miss counts a record for which a join finds no match.
 func (e *Env) Miss(operator string, r Reason) {
-	label, advice := r.explain()
+	label, advice := r.Explain()
 	e.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
 }
 
 // Advice returns the advice for a metric label, and reports whether an operator of the DSL uses that label.
 func Advice(label string) (advice string, known bool) {
 	for r := NullKey; r <= NoMatchYet; r++ {
-		if own, advice := r.explain(); own == label {
+		if own, advice := r.Explain(); own == label {
 			return advice, true
 		}
 	}

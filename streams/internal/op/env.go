@@ -32,6 +32,7 @@ type Env struct {
 	punctuating     bool
 	replaying       bool // see [Env.AsReplay]
 	mappedTombstone bool // see tombstone.go
+	restamped       bool // see [Env.Restamped]
 	lateDrops       int64
 
 	timeline *watermark.Timeline
@@ -97,6 +98,26 @@ func (e *Env) AsReplay(replayed bool, f func() error) error {
 	defer func(was bool) { e.replaying = was }(e.replaying)
 	e.replaying = e.replaying || replayed
 	return f()
+}
+
+// OrderTime returns the time that the source partition of the current record had reached with it. It is 0 for what no such record explains:
+// a result that was held back, or one whose timestamp a processor has chosen.
+func (e *Env) OrderTime() int64 {
+	switch {
+	case e.restamped, e.punctuating && e.emitting == nil:
+		return 0
+	case e.emitting != nil:
+		return e.emitting.OrderTime
+	default:
+		return e.Task.OrderTime()
+	}
+}
+
+// Restamped passes on a record whose timestamp a processor has chosen.
+func (e *Env) Restamped(next Next, r Record) error {
+	defer func(was bool) { e.restamped = was }(e.restamped)
+	e.restamped = true
+	return next(r)
 }
 
 // HoldCause calls [host.Causes.Hold], or returns 0.

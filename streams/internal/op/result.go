@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/untyped"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -22,8 +23,11 @@ type Result struct {
 	Record     Record
 	start, end int64 // window bounds, if windowed
 	windowed   bool
-	Origin     uint64     // if 0, the task decides
-	Cause      host.Cause // see [host.Causes.Emit]
+	Origin     uint64         // if 0, the task decides
+	Cause      host.Cause     // see [host.Causes.Emit]
+	OrderTime  int64          // see [Env.OrderTime]
+	due        host.DueResult // see [Result.Place]
+	placed     bool
 
 	// If one of these has failed, Emit reports that in place of forwarding the result.
 	BadKey, BadValue Undecoded
@@ -41,6 +45,12 @@ func (r *Result) Set(key Value, now Row, h []processor.Header) {
 
 // SetWindow gives the result a window.
 func (r *Result) SetWindow(start, end int64) { r.start, r.end, r.windowed = start, end, true }
+
+// Place says that the result is due at a time. Those of one time must be emitted in the order of start and key.
+func (r *Result) Place(g *watermark.Gate, due, start int64, key []byte) {
+	r.due.Place, r.placed = g.Place(due)
+	r.due.Start, r.due.Key = start, key
+}
 
 // Emit calls forward, which sends the result downstream. A failure goes to the error handler, and Emit returns nil if
 // the handler skips the result.
@@ -60,6 +70,9 @@ func (r *Result) Emit(e *Env, forward func() error) (err error) {
 	}
 	if e.Causes != nil {
 		defer e.Causes.Emit(r.Cause)()
+	}
+	if r.placed {
+		defer e.PlaceResult(&r.due)()
 	}
 	return forward()
 }

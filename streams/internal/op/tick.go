@@ -66,9 +66,9 @@ func (e *Env) FeedsTimed(node string) bool { return e.timeline.Follows(node, fal
 type Throttle struct{ next time.Time }
 
 // Open reports whether a scan may run now, and if so, starts the next interval.
-func (t *Throttle) Open(e *Env) bool {
+func (t *Throttle) Open(e *Env, g *watermark.Gate) bool {
 	now := e.Now()
-	if now.Before(t.next) {
+	if now.Before(t.next) && !g.InStep() {
 		return false
 	}
 	t.next = now.Add(e.EmitInterval())

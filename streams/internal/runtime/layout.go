@@ -25,6 +25,13 @@ type TaskSpec struct {
 	Partitions []TopicPartition
 }
 
+// SortsRepartition reports whether a task sorts a repartition topic.
+func (l *Layout) SortsRepartition() bool {
+	return slices.ContainsFunc(l.graph.Subtopologies, func(s graph.Subtopology) bool {
+		return slices.ContainsFunc(s.Nodes, func(n graph.Node) bool { return n.Kind == graph.Sink && n.Order.Group > 0 })
+	})
+}
+
 // NewLayout returns the layout of an application.
 func NewLayout(app string, g *graph.Topology) *Layout {
 	l := &Layout{graph: g, app: app, topics: map[string]int{}, tableOutputs: map[int][]string{}}

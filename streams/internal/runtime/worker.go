@@ -51,7 +51,6 @@ type WorkerOptions struct {
 	// RanAtLeastOnce reports whether a task's last run may have had no transactions, given its offsets and the ends of its changelogs.
 	// It may be nil.
 	RanAtLeastOnce func(ctx context.Context, committed []Offset, ends map[TopicPartition]int64) (bool, error)
-	OnDisorder     func(topic string)                     // see [task.Options]
 	OnMerged       func(topic string) error               // see [task.Options]
 	OnCut          func(ctx context.Context, c Cut) error // an error keeps the task closed; may be nil
 	OnGap          func(g Gap)                            // must not block; may be nil

@@ -62,7 +62,7 @@ func (g *Guard) sessionsExpired(since time.Time) bool {
 // process, whose protocol may keep it from joining.
 func (g *Guard) checkReleases(ctx context.Context) error {
 	members, err := g.app.Members(ctx)
-	if slices.ContainsFunc(members, client.IsOlder) {
+	if slices.ContainsFunc(members, func(m kadm.DescribedGroupMember) bool { return client.IsOlder(g.layout, m) }) {
 		return &runningError{client.ErrOlderRelease}
 	}
 	return err

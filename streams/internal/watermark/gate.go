@@ -17,6 +17,8 @@ type Gate struct {
 	holds     []*Hold
 	alone     bool // its only input is a partition of the user's, in which nothing is reordered
 	restamped bool // a processor before it may give records other timestamps than those of the inputs
+
+	steps *stepping // nil unless its results take their turns among the records
 }
 
 // Gate returns a gate for the input of nodes.
@@ -43,10 +45,7 @@ func (t *Timeline) StoreGate(s *graph.Store) *Gate {
 
 func (g *Gate) link() {
 	t := g.timeline
-	var sources set
-	for _, n := range g.nodes {
-		sources = sources.with(n.sources)
-	}
+	sources := sourcesOf(g.nodes)
 	if g.scope = t.plan.scope(sources); g.scope < 0 || slices.ContainsFunc(sources, func(s *source) bool { return !s.needed }) {
 		return // nothing in these nodes ever closes
 	}
@@ -61,6 +60,13 @@ func (g *Gate) link() {
 		}
 		return false
 	})
+}
+
+func sourcesOf(nodes []*node) (sources set) {
+	for _, n := range nodes {
+		sources = sources.with(n.sources)
+	}
+	return sources
 }
 
 func (g *Gate) waitsFor(h *Hold) bool {
@@ -110,25 +116,34 @@ func (g *Gate) Floor() int64 {
 	for _, in := range g.inputs {
 		floor, follows = min(floor, in.floor(g.scope)), follows && in.follows
 	}
-	if follows {
+	if floor = max(floor, g.orderTime()); follows {
 		return max(floor, g.Top())
 	}
 	return floor
 }
 
 // Allow returns the highest time up to wanted to which an operator may advance.
-func (g *Gate) Allow(wanted int64) int64 {
+func (g *Gate) Allow(wanted int64) int64 { return min(g.allow(wanted), g.stepLimit()) }
+
+// Ended reports whether a bounded run has processed all records of the gate.
+func (g *Gate) Ended() bool { return g.Floor() == Max && g.allow(Max) == Max }
+
+func (g *Gate) allow(wanted int64) int64 {
 	if len(g.inputs) == 0 {
 		return wanted
 	}
 	all, highest, floor, limit := g.eventTime(), None, Max, Max
 	for _, in := range g.inputs {
 		highest, floor = max(highest, in.highest), min(floor, in.floor(g.scope))
+		passed := None
+		if g.steps != nil {
+			wanted, passed = min(wanted, in.reached), in.passed
+		}
 		if !g.alone {
-			limit = min(limit, in.limit(g.scope, all))
+			limit = min(limit, max(in.limit(g.scope, all), passed))
 		}
 	}
-	limit = min(limit, max(all.value(), floor))
+	limit = min(limit, max(all.value(), floor, g.orderTime()))
 	if wanted > limit && limit >= max(highest, floor, all.value()) && (g.store == nil || g.alone || g.allRead(all)) {
 		// No record is ahead of the watermark, so the timestamp is not that of an input record: a processor has raised it, or it
 		// is that of a stored row. It counts as far as the wall clock allows.

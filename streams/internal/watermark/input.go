@@ -22,6 +22,8 @@ type Input struct {
 	fetched int64
 	seen    int64 // see [Input.Seen]
 	arrived Arrived
+
+	next, reached, passed int64 // see [Input.Next] and [Input.Order]
 }
 
 // check is the state of [Input.confirm].
@@ -40,6 +42,7 @@ func (t *Timeline) AddInput(tp TopicPartition) *Input {
 		return nil
 	}
 	in := &Input{timeline: t, tp: tp, source: s, scope: t.plan.scope(set{s}), time: inputTime{EventTime: NoEventTime(), nextFuture: None}, highest: None, head: None, seen: None}
+	in.next, in.reached, in.passed = None, Max, None
 	in.arrived = Arrived{Time: None, First: None, NextRound: Max}
 	t.inputs = append(t.inputs, in)
 	t.link()
@@ -82,7 +85,15 @@ func (in *Input) Checkpoint() Checkpoint { return Checkpoint{in.time} }
 func (in *Input) Time() int64 { return in.time.value() }
 
 // Undo takes back the Count of a record that has failed.
-func (in *Input) Undo(to Checkpoint) { in.time = to.time }
+func (in *Input) Undo(to Checkpoint) { in.time, in.next = to.time, None }
+
+// TimeWith returns what [Input.Time] would be after a record.
+func (in *Input) TimeWith(at int64) int64 {
+	if at > in.timeline.wallFor(at) {
+		return in.Time()
+	}
+	return max(in.Time(), at)
+}
 
 // Mature counts the timestamps that were in the future and no longer are. Call it only when the partition has no unread
 // records, which may be older.
@@ -136,7 +147,9 @@ func (in *Input) Assume(limit, idle int64) {
 }
 
 // Follow is for the test driver too. It gives the input the time of another partition of its topic.
-func (in *Input) Follow(sibling *Input) { in.time, in.highest = sibling.time, sibling.highest }
+func (in *Input) Follow(sibling *Input) {
+	in.time, in.highest, in.next = sibling.time, sibling.highest, sibling.next
+}
 
 // SetFed states whether another application writes the partition. Any of its tasks may, as with a repartition topic.
 func (in *Input) SetFed(fed bool) {

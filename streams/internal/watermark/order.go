@@ -1,7 +1,7 @@
 package watermark
 
-// The tasks that sort their input wait for the same rounds as the watermarks, with two differences. They go by order times, and they do
-// not wait for the results that operators hold, which get the order time at which they are emitted.
+// The tasks that sort their input wait for the same rounds as the watermarks, with two differences. They go by order times, and they wait
+// for the results that operators hold only once those are due.
 
 // Arrived says which records of a partition have all been fetched.
 type Arrived struct {
@@ -60,6 +60,10 @@ func (t *Tracker) passedOrder(s *source) Frontier {
 				f = Frontier{order: None}
 			case progress != nil && progress.Order.Known:
 				f.order = max(f.order, progress.Order.Time)
+				// The writer needs no further record to emit a result that the time of its sources has reached.
+				if due := progress.Order.Due; due <= min(f.order, t.tops[t.plan.scope(set{feed})].value()) || due != Max && t.o.closes() {
+					f.order, f.round = min(f.order, due-1), 0
+				}
 			case p.isUsed():
 				f.order = None
 			}

@@ -1,5 +1,8 @@
-// Package watermark decides how far event time may advance, so that the order in which tasks happen to run makes no record
-// late. It is pure: the runtime and the test driver do the I/O. ADR 32 has the reasons for the design.
+// Package watermark decides how far event time may advance. It is pure: the runtime and the test driver do the I/O.
+//
+// The safety property: an operator passes a time only when every source partition upstream has been processed beyond it, or is silent.
+// A record that still arrives before that time is overtaken. While none is, the results are those of one thread that reads the merged
+// input. Whether a partition is silent is the only guess, and it is made in producers.go. ADRs 32 and 56 have the reasons for the design.
 //
 // There are two halves:
 //
@@ -48,6 +51,7 @@ type node struct {
 	sub       *graph.Subtopology
 	ancestors map[string]bool // within its sub-topology
 	sources   set             // its ancestors that are sources, or itself
+	rank      int             // higher than that of all nodes upstream
 }
 
 // source is a source node.
@@ -59,6 +63,9 @@ type source struct {
 	feeds   set     // the sources of those sinks
 	roots   set     // the user's sources that its records come from, or itself
 	depth   int     // the number of repartition topics on the longest way from a root
+
+	clock   *source // the same for all sources whose records meet in one order
+	delayed bool    // an operator upstream emits records some time after their timestamps
 
 	needed bool // its records reach an operator that may depend on time
 	closes bool // an operator in its own task closes windows or expires rows by them
@@ -106,6 +113,7 @@ func NewPlan(app string, g *graph.Topology) *Plan {
 		s.findRoots()
 	}
 	slices.SortStableFunc(p.sources, func(a, b *source) int { return a.depth - b.depth })
+	p.findOrder()
 	for i := range g.Subtopologies {
 		p.addScopes(&g.Subtopologies[i])
 	}
@@ -166,6 +174,33 @@ func (s *source) findRoots() {
 	}
 }
 
+// findOrder sets what the order of due results depends on. The sources are sorted.
+func (p *Plan) findOrder() {
+	depth := func(n *node) int {
+		return slices.MaxFunc(n.sources, func(a, b *source) int { return a.depth - b.depth }).depth
+	}
+	nodes := slices.SortedFunc(maps.Values(p.nodes), func(a, b *node) int {
+		return cmp.Or(depth(a)-depth(b), len(a.ancestors)-len(b.ancestors), cmp.Compare(a.Name, b.Name))
+	})
+	for i, n := range nodes {
+		n.rank = i
+	}
+	for _, s := range p.sources {
+		s.clock, s.delayed = s, p.isAfter(s.node, (*node).delays)
+	}
+	for _, s := range p.sources {
+		for _, other := range p.sources {
+			if from := other.clock; s.ordered() && (other.node.Order.Group == s.node.Order.Group || slices.Contains(s.feeds, other)) {
+				for _, x := range p.sources {
+					if x.clock == from {
+						x.clock = s.clock
+					}
+				}
+			}
+		}
+	}
+}
+
 // addScopes adds the scope of each node and each store that depends on time.
 func (p *Plan) addScopes(sub *graph.Subtopology) {
 	if sub.Global != nil {
@@ -186,7 +221,7 @@ func (p *Plan) addScopes(sub *graph.Subtopology) {
 		}
 	}
 	for _, group := range p.groups(sub) {
-		if sorts := slices.ContainsFunc(group, (*source).isRepartition); sorts || len(group) > 1 {
+		if sorts := slices.ContainsFunc(group, (*source).isRepartition); sorts || len(group) > 1 || len(group[0].node.Topics) > 1 || group[0].node.Pattern != nil {
 			add(group, sorts)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // Moment is the beginning of a round. The zero value precedes all.
 type Moment struct {
 	round  int64
-	tops   []EventTime // by scope
-	order  int64       // the highest order time
+	tops   []EventTime       // by scope
+	order  map[*source]int64 // see [Tracker.order]
 	newest map[*source]int64
 	began  time.Time
 }
@@ -31,11 +31,11 @@ type Upstream struct {
 func (u *Upstream) limit(s *source, m Moment) (order Frontier, time int64) {
 	switch {
 	case u == nil:
-		return Frontier{order: m.order, round: m.round}, Max
+		return Frontier{order: m.order[s.clock], round: m.round}, Max
 	case u.Stopped && (s.node.Order.Records || !s.node.Order.Rows):
 		return Frontier{order: m.newest[s] + 1, final: u.Behind == ""}, min(u.Held, m.newest[s])
 	default:
-		return Frontier{order: m.order, round: m.round}, u.Held
+		return Frontier{order: m.order[s.clock], round: m.round}, u.Held
 	}
 }
 
@@ -45,14 +45,16 @@ const (
 	// OldAfter is the age from which a timestamp is old.
 	OldAfter = 10 * time.Second
 
-	minHold       = time.Second // also for all records that were there at the first round
+	silentAfter   = 100 * time.Millisecond // until then, a partition holds the others at its own time, for at most maxHold
+	minHold       = time.Second            // also for all records that were there at the first round
 	holdPerRecord = 100 * time.Millisecond
 	maxHold       = 5 * time.Second
 )
 
 // growth is how a partition of the user's has recently grown.
 type growth struct {
-	until      time.Time // it counts as growing
+	grewAt     time.Time
+	until      time.Time // it counts as catching up, if its records are old
 	time       int64     // the highest timestamp that is known of it
 	advancedAt time.Time // when that last changed
 
@@ -63,6 +65,9 @@ type growth struct {
 
 // grow records a new end offset. from is negative at the first round.
 func (g *growth) grow(from, to int64, now time.Time) {
+	if to > max(from, 0) {
+		g.grewAt = now
+	}
 	if records := min(to-max(from, 0), int64(maxHold/holdPerRecord)); records > 0 && from < 0 {
 		g.until = now.Add(minHold)
 	} else if records > 0 {
@@ -87,10 +92,10 @@ func (g *growth) catchingUp(now time.Time) bool {
 	return now.Before(g.until) && (g.time == None || isOld(g.time, now) && now.Sub(g.advancedAt) < maxHold)
 }
 
-// isCatchingUp reports whether a partition gets no frontier for now. One that an application writes has nothing else to advance by, so that must
-// not last while a live producer is merely late.
+// isCatchingUp reports whether a partition gets no frontier for now. A producer that is no faster than the wall clock never catches
+// up, so waiting for it is of use only if time can follow it. Time cannot if it is ahead already, or if an application writes the partition too.
 func (p *partition) isCatchingUp(now time.Time) bool {
-	return p.growth.catchingUp(now) && (p.upstream == nil || !p.growth.steady)
+	return p.growth.catchingUp(now) && (!p.growth.steady || p.upstream == nil && p.growth.time >= p.given)
 }
 
 // remember keeps the moments of the last maxHold, and the one before them.
@@ -128,12 +133,16 @@ func (p *partition) hasFrontierAfter(m Moment) bool {
 // completeAt returns the moment whose records are all below the end offset of a user's partition, and why that is not the round's.
 func (t *Tracker) completeAt(p *partition, loading bool, r *Round) (Moment, Reason) {
 	m, reason := r.Moment, Reason("")
+	waits := loading || p.upstream == nil && r.began.Sub(p.growth.grewAt) < silentAfter
 	switch {
 	case t.o.Bounded:
-	case p.isCatchingUp(r.began), loading && (r.began.Sub(t.history[0].began) < maxHold || p.hasFrontierAfter(t.history[0])):
-		m, reason = Moment{}, CatchingUp
-	case loading:
-		m, reason = t.history[0], CatchingUp
+	case p.isCatchingUp(r.began), waits && (r.began.Sub(t.history[0].began) < maxHold || p.hasFrontierAfter(t.history[0])):
+		m = Moment{}
+	case waits:
+		m = t.history[0]
+	}
+	if m.round != r.round && (loading || p.isCatchingUp(r.began)) {
+		reason = CatchingUp
 	}
 	if u := p.upstream; u != nil && u.Passed.round < m.round {
 		m = u.Passed

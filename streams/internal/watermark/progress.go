@@ -32,6 +32,9 @@ type Order struct {
 	Sorted bool  // no record from here on was written without an order time
 	Time   int64 // no record that the task sends from now on has a lower order time
 	First  int64 // the first order time in the partition, or None
+
+	Due    int64  // when the task's next result is due, or Max. It is sent with the time before that, whatever Time is.
+	Origin string // no record that the task sends from now on has Time and a lower origin
 }
 
 // Merge returns the order of a new partition that continues two which are drained.
@@ -42,7 +45,7 @@ func (o Order) Merge(other Order) Order {
 	if o.First == None || other.First != None && other.First < o.First {
 		o.First = other.First
 	}
-	o.Time = max(o.Time, other.Time)
+	o.Time, o.Due, o.Origin = max(o.Time, other.Time), min(o.Due, other.Due), ""
 	return o
 }
 
@@ -76,7 +79,7 @@ func (p *Progress) held(s *source) (at int64, reported bool) {
 	return Max, false
 }
 
-// Append appends the encoding of p, a sequence of varints. Later versions may add more at the end.
+// Append appends the encoding of p, a sequence of varints and an origin. Later versions may add more at the end.
 func (p *Progress) Append(b []byte) []byte {
 	flag := func(set bool) int64 {
 		if set {
@@ -93,14 +96,14 @@ func (p *Progress) Append(b []byte) []byte {
 		fields = append(fields, int64(h.topic), h.time)
 	}
 	if o := p.Order; o.Known {
-		fields = append(fields, flag(p.Fed)|2|flag(o.Sorted)<<2, o.Time, o.First, 0) // the format has an unused field
+		fields = append(fields, flag(p.Fed)|2|flag(o.Sorted)<<2, o.Time, o.First, (o.Due+1)&Max, int64(len(o.Origin))) // Max becomes 0, which format 5 has here
 	} else {
 		fields = append(fields, flag(p.Fed))
 	}
 	for _, n := range fields {
 		b = binary.AppendVarint(b, n)
 	}
-	return b
+	return append(b, p.Order.Origin...)
 }
 
 // DecodeProgress is the inverse of [Progress.Append]. It returns nil for any other input.
@@ -124,8 +127,12 @@ func DecodeProgress(b []byte) *Progress {
 	if ok && len(b) > 0 {
 		flags := next()
 		if p.Fed = flags&1 != 0; flags&2 != 0 {
-			p.Order = Order{Known: true, Sorted: flags&4 != 0, Time: next(), First: next()}
-			next() // unused
+			p.Order = Order{Known: true, Sorted: flags&4 != 0, Time: next(), First: next(), Due: (next() - 1) & Max}
+		}
+	}
+	if ok && len(b) > 0 && p.Order.Known {
+		if size := next(); size >= 0 && size <= int64(len(b)) {
+			p.Order.Origin = string(b[:size])
 		}
 	}
 	if !ok {

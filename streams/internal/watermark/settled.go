@@ -30,11 +30,25 @@ func (t *Tracker) Settled(commits map[TopicPartition]Commit, writers map[string]
 		if slices.ContainsFunc(bySource[s], func(progress *Progress) bool { return progress.Waiting < held[s] }) {
 			return false
 		}
+		if reached := min(held[s], reachedBy(s, bySource)); slices.ContainsFunc(bySource[s], func(p *Progress) bool { return p.Order.Known && p.Order.Due <= reached }) {
+			return false
+		}
 		if s.follows() && !t.o.closes() && !haveOneTime(bySource[s]) {
 			return false
 		}
 	}
 	return true
+}
+
+// reachedBy returns the order time that the user's sources upstream of s have reached.
+func reachedBy(s *source, bySource map[*source][]*Progress) int64 {
+	at := None
+	for _, root := range s.roots {
+		for _, p := range bySource[root] {
+			at = max(at, min(p.Order.Time, p.Committed.Past))
+		}
+	}
+	return at
 }
 
 // heldByWriters returns the time of the results that the writers of a source hold back. They may do so until they get new records.

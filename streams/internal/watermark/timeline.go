@@ -19,6 +19,11 @@ type Timeline struct {
 	gates  []*Gate
 	holds  []*Hold
 	sinks  []sink
+
+	stepping []*Gate
+	step     *Gate // see [Timeline.BeginStep]; nil outside a step
+	stepAt   int64
+	inSteps  bool // a step is under way, or being looked for
 }
 
 // sink is a repartition topic that the task writes, and on whose watermark an operator depends.
@@ -56,6 +61,11 @@ func (t *Timeline) wallFor(at int64) int64 {
 
 // Awaited reports whether other tasks wait for the progress of this one.
 func (t *Timeline) Awaited() bool { return len(t.sinks) > 0 }
+
+// Feeds reports whether the task writes a repartition topic on whose time an operator depends. t may be nil.
+func (t *Timeline) Feeds(topic string) bool {
+	return t != nil && slices.ContainsFunc(t.sinks, func(s sink) bool { return s.source.topic == topic })
+}
 
 // Urgent reports whether results are known to wait for that progress. Otherwise only versioned stores do, or processors that may
 // never read their watermark.

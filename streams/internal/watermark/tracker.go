@@ -22,8 +22,8 @@ type Tracker struct {
 	o          Options
 	partitions map[TopicPartition]*partition
 	bySource   map[*source][]*partition
-	tops       []EventTime // by scope
-	order      int64       // the highest order time that has been committed
+	tops       []EventTime       // by scope
+	order      map[*source]int64 // by [source.clock], the highest order time that has been committed
 	topics     map[*source]topicState
 	newest     map[*source]int64 // the highest timestamp in each repartition topic
 	history    []Moment
@@ -61,6 +61,7 @@ type partition struct {
 	frontiers frontiers
 	orders    frontiers // if it is read in order
 	growth    growth
+	given     int64     // the time of its last frontier
 	upstream  *Upstream // nil unless other applications write its topic
 	by        Cause     // why its last frontier is not that of the last round
 }
@@ -87,7 +88,7 @@ func NewTracker(p *Plan, o Options) *Tracker {
 	if o.Bounded {
 		o.Idle = 0
 	}
-	t := &Tracker{plan: p, o: o, order: None, topics: map[*source]topicState{}, newest: map[*source]int64{}}
+	t := &Tracker{plan: p, o: o, order: map[*source]int64{}, topics: map[*source]topicState{}, newest: map[*source]int64{}}
 	for range p.scopes {
 		t.tops = append(t.tops, NoEventTime())
 	}
@@ -142,7 +143,7 @@ type Round struct {
 func (t *Tracker) Begin(now time.Time) *Round {
 	t.news = false
 	t.rounds++
-	return &Round{Moment: Moment{round: t.rounds, tops: slices.Clone(t.tops), order: t.order, newest: maps.Clone(t.newest), began: now}}
+	return &Round{Moment: Moment{round: t.rounds, tops: slices.Clone(t.tops), order: maps.Clone(t.order), newest: maps.Clone(t.newest), began: now}}
 }
 
 // Finish ends a round, and reports whether it found any change.
@@ -180,7 +181,7 @@ func (t *Tracker) noteCommits(r *Round) {
 				continue
 			}
 			if progress.Order.Known {
-				t.order = max(t.order, progress.Order.Time)
+				t.order[s.clock] = max(t.order[s.clock], progress.Order.Time)
 			}
 			t.newest[s] = max(t.newest[s], progress.Sent.Past)
 			for scope, roots := range t.plan.scopes {
@@ -269,6 +270,7 @@ func (t *Tracker) addSourceFrontiers(s *source, r *Round) {
 				bounds[i].time = min(bounds[i].time, limit)
 			}
 		}
+		p.given = bounds[t.plan.scope(set{s})].time
 		p.add(&p.frontiers, Frontier{bounds: bounds, round: m.round, quiet: t.isQuiet(p, r.began), final: t.o.closes()})
 	}
 }
@@ -381,7 +383,9 @@ func (t *Tracker) Advance(in *Input, position int64) {
 
 // Follows reports whether the time of a task can advance with records that it does not get.
 func (t *Tracker) Follows() bool {
-	return slices.ContainsFunc(t.plan.sources, (*source).follows)
+	return slices.ContainsFunc(t.plan.sources, func(s *source) bool {
+		return s.follows() || s.ordered() && t.plan.isAfter(s.node, func(n *node) bool { return n.Timed })
+	})
 }
 
 // follows reports whether the time of a partition follows that of the others of its topic.

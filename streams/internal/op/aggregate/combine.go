@@ -66,16 +66,14 @@ const (
 // Combining says when records may be combined.
 type Combining struct {
 	Windows *Windows // nil for none
-	Local   bool     // the aggregation is in the same task, so which records are late must not depend on when they are forwarded
+	Local   bool     // the aggregation is in the same task
 	Off     bool     // each record is forwarded at once, because an operator downstream would notice a delay
 }
 
 type combiner struct {
 	Combining
 
-	seen      int64           // the highest timestamp
-	gate      *watermark.Gate // nil unless windows close in this task
-	limit     int             // of partials
+	limit     int // of partials
 	e         *op.Env
 	operator  string
 	collect   Step
@@ -115,30 +113,25 @@ func (f Aggregation) Combiner(e *op.Env, s op.State, how Combining, next op.Next
 	}
 	if w := how.Windows; how.Local && w != nil && w.Advance > 0 {
 		// No commit interrupts a flush, which writes a row for each partial aggregate and window.
-		c.gate, c.limit = e.Timeline().Gate(s.Operator), int(max(1, maxPartials/max(1, w.Size/w.Advance)))
+		c.limit = int(max(1, maxPartials/max(1, w.Size/w.Advance)))
 	}
 	e.OnFlush(c.flush)
 	return op.DropNullKeys(e, s.Operator, c.process)
 }
 
 func (c *combiner) process(r op.Record) error {
-	if !c.mayBeLate(r.Timestamp) {
+	at := c.e.OrderTime()
+	if w := c.Windows; w == nil || w.Advance == 0 || at <= r.Timestamp || w.First(max(r.Timestamp, 0)).End > op.SubTime(at, w.Grace) {
 		// The rows of a fill must be the same records each time.
 		return c.add(&r, c.Off || c.e.Filling())
 	}
+	// The record is late for a window. It passes on its own, with the order time by which the aggregation sees that.
 	if _, err := c.flush(); err != nil {
 		return err
 	}
+	c.result.OrderTime = at
+	defer func() { c.result.OrderTime = 0 }()
 	return c.add(&r, true)
-}
-
-// mayBeLate takes note of a timestamp, and reports whether one of its windows would have closed in this task if no record were held.
-func (c *combiner) mayBeLate(at int64) bool {
-	if c.seen = max(c.seen, at); c.gate == nil || at == c.seen {
-		return false
-	}
-	closed := op.SubTime(c.gate.Counted(c.seen), c.Windows.Grace)
-	return at < closed && c.Windows.First(max(at, 0)).End <= closed
 }
 
 func (c *combiner) add(r *op.Record, thenFlush bool) error {

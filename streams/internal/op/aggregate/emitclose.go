@@ -44,6 +44,7 @@ type closeEmitter struct {
 
 	scan func() (*encodedRow, bool, error) // returns those rows; nil if there are no more
 	row  *encodedRow                       // from scan, and not emitted yet
+	turns
 }
 
 type encodedRow = statestore.Row[[]byte, []byte]
@@ -51,6 +52,7 @@ type encodedRow = statestore.Row[[]byte, []byte]
 // heldStore is the part of a window or session store that is not in statestore.Store.
 type heldStore interface {
 	ScanByTime(from, to, spacing int64) func() (r *encodedRow, more bool, err error)
+	Earliest(from int64) int64
 	Expire(before int64) error
 }
 
@@ -126,7 +128,7 @@ func (c *closeEmitter) beginIfDue(w *closing, closeTime, seen int64) watermark.D
 	case c.scan != nil:
 	case first > seen || first >= c.rule.openFrom(closeTime):
 		return watermark.NotDue
-	case !c.throttle.Open(c.e):
+	case !c.throttle.Open(c.e, c.gate):
 		return watermark.DueLater
 	default:
 		c.begin(first, closeTime)
@@ -187,6 +189,7 @@ func (c *closeEmitter) emit(r *encodedRow) error {
 	c.pass(r)
 	c.result.Set(key, now, nil)
 	c.result.SetWindow(r.Start, r.End)
+	c.result.Place(c.gate, c.dueAt(c.storeTime(r)), r.Start, r.Key)
 	return c.result.Emit(c.e, func() error {
 		return op.Forward(c.next, c.windowed(c.e.Values, key, r.Start, r.End), now, op.Row{}, nil)
 	})

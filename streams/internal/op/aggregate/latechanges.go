@@ -32,7 +32,7 @@ func DropLateChanges(e *op.Env, c ClosingWindows, process op.Next, late op.Next)
 		end := c.End(e.Values, r.Key)
 		closesAt := op.AddTime(end, closing.lag)
 		var err error
-		if closesAt > clock.Observe(r.Timestamp) && end > closed && (!c.Exact || closesAt > clock.Gate.Counted(r.Timestamp)) {
+		if clock.Observe(r.Timestamp); closesAt > clock.ForRecord() && end > closed && (!c.Exact || closesAt > clock.Gate.Counted(r.Timestamp)) {
 			if err = process(r); err == nil {
 				cached.Lower(closesAt - 1)
 			}

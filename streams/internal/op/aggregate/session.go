@@ -12,7 +12,7 @@ type Sessions struct{ Gap, Grace int64 }
 // closing returns when the sessions close.
 func (w Sessions) closing() closing {
 	same := func(at int64) int64 { return at }
-	return closing{lag: op.AddTime(w.Gap, w.Grace), lastEnd: later(1), firstOpen: same, newest: same}
+	return closing{batched: true, lag: op.AddTime(w.Gap, w.Grace), lastEnd: later(1), firstOpen: same, newest: same}
 }
 
 // Merger merges the aggregate of an old session into agg, that of the combined session. has reports whether agg exists.
@@ -56,7 +56,7 @@ func Session(e *op.Env, operator string, rows *SessionRows, w Sessions, fold Fol
 		e.Enter(operator)
 		start, end := r.Timestamp, r.Timestamp
 		touched = touched[:0]
-		earliest := op.SubTime(r.Timestamp, w.Gap)
+		earliest := max(op.SubTime(r.Timestamp, w.Gap), op.SubTime(rows.clock.ForRecord(), rows.retention)) // the store may expire them later
 		if rows.emitter != nil {
 			earliest = max(earliest, closed) // sessions that were emitted, or are about to be, are final
 		}

@@ -12,6 +12,7 @@ import (
 
 // closing describes when the windows of an aggregation close. A window's store time is its start, and that of a session its end.
 type closing struct {
+	batched   bool                        // a window can close at any millisecond
 	lag       int64                       // the close time is this far behind the operator's time
 	lastEnd   func(at int64) int64        // a close time at which all windows of a record are closed
 	firstOpen func(closeTime int64) int64 // the store time of the first window that is open at a close time
@@ -61,16 +62,17 @@ func closeRuleOf(g *grid.Grid, inclusive bool) closeRule {
 // members of a cogroup share it.
 type windowedRows struct {
 	closing
-	e        *op.Env
-	operator string
-	clock    *op.Clock
-	closed   int64           // the lowest close time; see [closedBeforeDefault]
-	emitter  *closeEmitter   // nil if every update is forwarded
-	open     *watermark.Hold // keeps the windows of other tables while ours can change
-	cached   *watermark.Hold // for the changes in the cache
-	headers  *op.HeaderCache // nil unless cached
-	key      op.KeyOf
-	next     op.Next
+	e         *op.Env
+	operator  string
+	clock     *op.Clock
+	closed    int64           // the lowest close time; see [closedBeforeDefault]
+	emitter   *closeEmitter   // nil if every update is forwarded
+	open      *watermark.Hold // keeps the windows of other tables while ours can change
+	cached    *watermark.Hold // for the changes in the cache
+	headers   *op.HeaderCache // nil unless cached
+	key       op.KeyOf
+	retention int64
+	next      op.Next
 }
 
 // openWindowed opens a window or session store, once per task. Changes are forwarded immediately or when the cache is flushed. If the
@@ -83,6 +85,7 @@ func openWindowed[S op.CachedStore](e *op.Env, s op.State, as op.StoreKind[S], r
 	t = windowedRows{
 		e: e, operator: s.Operator, clock: op.OpenClock(e, op.ClockMark(s.Store), s.Operator), key: key, next: next, closed: math.MinInt64,
 		open: e.Timeline().HoldOpenWindows(s.Operator, s.Store), cached: e.Timeline().HoldCache(s.Operator, s.Store),
+		retention: raw.Spec().RetentionMs,
 	}
 	op.OfferRows(e, s, true, next, key)
 	if raw.Spec().Held {
@@ -107,6 +110,8 @@ func (t *windowedRows) written(stored bool, err error, key op.Value, start, end 
 		err = t.headers.Put(key, start, end, h)
 	case t.emitter == nil:
 		return op.Forward(t.next, t.key(t.e.Values, key, start, end), now, old, h)
+	default:
+		t.emitter.noteRow(start, end)
 	}
 	return op.Fail(t.operator, processor.Process, err)
 }
@@ -116,21 +121,24 @@ func (t *windowedRows) start(c closing) {
 	if t.newest != nil {
 		return
 	}
-	t.closing = c
+	if t.closing = c; t.emitter != nil {
+		t.emitter.takeTurns(&t.closing, t.clock)
+	}
 	t.e.OnTick(t.operator, func() (watermark.Due, error) {
 		_, due, err := t.closeAt(t.clock.Tick(op.AddTime(c.lastEnd(t.clock.Seen()), c.lag)))
 		return due, err
 	})
 }
 
-// observe advances time for a record, and returns the close time.
+// observe advances time for a record, and returns the time at which its windows count as closed.
 func (t *windowedRows) observe(at int64) (int64, error) {
 	now := t.clock.Observe(at)
+	own := max(op.SubTime(t.clock.ForRecord(), t.lag), t.closed)
 	if t.emitter == nil {
-		return max(op.SubTime(now, t.lag), t.closed), nil
+		return own, nil
 	}
 	closeTime, _, err := t.closeAt(now)
-	return max(closeTime, t.closed), err
+	return max(closeTime, own), err
 }
 
 // closeAt emits the windows that have closed at a time. It returns the close time, or a later one that an earlier run had reached.

@@ -42,6 +42,7 @@ type delay struct {
 	result   *op.Result
 
 	key, value *op.LenientCodec
+	buf        []byte
 }
 
 // delayKey is the store key of a buffered record.
@@ -88,6 +89,7 @@ func (d Delay) Open(e *op.Env, next op.Next) (op.Next, error) {
 		e.Values.Release(values)
 	}
 	p.updateHold()
+	p.clock.Gate.Step(watermark.Results{Operator: d.Operator, Next: func() int64 { return op.AddTime(p.oldest, d.Grace) }})
 	e.OnTick(d.Operator, func() (watermark.Due, error) {
 		return p.release(op.SubTime(p.clock.Tick(op.AddTime(p.clock.Seen(), d.Grace)), d.Grace))
 	})
@@ -145,6 +147,10 @@ func (d *delay) release(to int64) (watermark.Due, error) {
 			return watermark.DueLater, err
 		}
 		d.result.Set(r.Key.key, op.Row{Value: r.Value.value, OK: true, At: r.Key.at}, r.Value.headers)
+		if _, sorted := d.clock.Gate.Place(0); sorted && !d.result.BadKey.Failed() {
+			d.buf, _ = d.key.Append(d.buf[:0], r.Key.key) // it was encoded before
+			d.result.Place(d.clock.Gate, op.AddTime(r.Key.at, d.grace), 0, d.buf)
+		}
 		if err := d.result.Emit(d.e, func() error { return d.next(d.result.Record) }); err != nil {
 			return watermark.DueNow, err
 		}

@@ -51,6 +51,7 @@ func Suppress(e *op.Env, s op.State, by Suppression, next op.Next) (op.Next, err
 		config: by, buffer: b, clock: clock, next: next, result: op.NewResult(e, s), replayed: replayed, hold: e.Hold(s.Operator),
 	}
 	p.hold.Set(p.earliest())
+	clock.Gate.Step(watermark.Results{Operator: s.Operator, Next: b.due(by.Wait)})
 	e.OnTick(s.Operator, func() (watermark.Due, error) {
 		end := op.NoEnd
 		if last, ok := b.last(); ok {
@@ -220,6 +221,8 @@ func (s *suppressor) emit(key string, w *bufferedRow) error {
 	s.result.BadKey, s.result.BadValue = s.key.Take(), s.value.Take()
 	s.result.Set(k, now, w.headers)
 	s.result.Origin = w.origin
+	s.result.Place(s.clock.Gate, min(op.AddTime(w.at, s.config.Wait), s.clock.Now()), 0, []byte(key)) // a full buffer emits it early
+
 	if err == nil && (s.result.BadKey.Failed() || s.result.BadValue.Failed()) { // the row stays unless the handler skips it
 		if err := s.result.Emit(s.e, nil); err != nil {
 			return err

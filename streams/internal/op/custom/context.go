@@ -155,7 +155,12 @@ func Forward(c *Context, r op.Record, n int) error {
 		c.result.Record = r
 		return c.result.Emit(e, func() error { return c.next(c.result.Record) })
 	}
-	err := c.next(r)
+	var err error
+	if c.busy && r.Timestamp != c.record.Timestamp {
+		err = e.Restamped(c.next, r)
+	} else {
+		err = c.next(r)
+	}
 	e.Enter(c.name)
 	return err
 }

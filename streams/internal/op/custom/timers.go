@@ -78,8 +78,8 @@ func (s *TimerStore) Open(ctx processor.Stores) (*Timers, error) {
 // Values returns the arena for the arguments and results of the other methods.
 func (h *Timers) Values() *op.Arena { return h.t.e.Values }
 
-// passed returns the time by which timers count as fired for the current record. On a backlog the watermark lags, so they may not have
-// fired yet. The record must not cancel or replace them then, since with live traffic it would come too late.
+// passed returns the time by which timers count as fired for the current record. They may not have yet, during their grace period or behind
+// an operator that holds results back. How long that lasts can differ between runs, so the record must not cancel or replace them.
 func (h *Timers) passed() int64 {
 	if h.t.WallClock {
 		return watermark.None
@@ -174,6 +174,7 @@ func (s *TimerStore) Fire(c *Context, setters []string, f func(*Context, op.Reco
 	}
 	r.clock, t.hold = op.OpenClock(e, op.ClockMark(s.Store), setters...), e.Hold(c.name)
 	t.hold.Set(0) // until the first tick knows better
+	r.clock.Gate.Step(watermark.Results{Operator: c.name, Next: r.nextDue, Timers: true, Always: true})
 	e.OnTick(c.name, r.tickEventTime)
 	e.WatchWindow(c.name, r.clock, true, func() int64 { return op.AddTime(r.next, s.Grace) })
 	return nil
@@ -196,6 +197,14 @@ type firing struct {
 	endLimit int64 // at the end of a bounded run, the latest timer that there was; otherwise NoEnd
 
 	wakeAt int64 // when the task is next woken for the wall clock
+}
+
+// nextDue returns when the first timer in event time fires. An error recurs when it does.
+func (r *firing) nextDue() int64 {
+	if first, err := r.queue.First(); err == nil && first <= r.endLimit {
+		return op.AddTime(first, r.Grace)
+	}
+	return op.NoEnd
 }
 
 // fire fires some of the timers that are due by a time.
@@ -231,6 +240,9 @@ func (r *firing) fireFirst() (err error) {
 	}
 	if err != nil {
 		return cmp.Or(r.queue.Remove(r.first), op.Fail(r.Operator, processor.Deserialize, fmt.Errorf("timer %.100q: %w", r.first.Key, err)))
+	}
+	if r.clock != nil {
+		r.result.Place(r.clock.Gate, op.AddTime(r.next, r.Grace), 0, r.first.Key)
 	}
 	if r.result.Record = timer; r.first.End != timerqueue.Never {
 		r.again = &timerqueue.Timer{Key: r.first.Key, At: timerqueue.Never, End: r.first.End}
@@ -268,14 +280,14 @@ func (r *firing) tickEventTime() (due watermark.Due, err error) {
 	}
 	limit := op.SubTime(now, r.Grace)
 	switch {
-	case now != watermark.Max:
+	case !gate.Ended():
 		r.endLimit = op.NoEnd
 	case r.endLimit == op.NoEnd:
 		r.endLimit, err = r.queue.Last()
 		fallthrough
 	default:
 		r.endLimit = max(r.endLimit, r.clock.Seen())
-		limit = r.endLimit
+		limit = min(r.endLimit, limit)
 	}
 	if err != nil {
 		return watermark.DueLater, err

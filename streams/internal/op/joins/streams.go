@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -66,6 +67,7 @@ func (j Streams) Open(e *op.Env, next op.Next) (left op.Next, right op.Next, err
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
 		e.WatchWindow(j.Left.Join, p.clock, true, p.due)
+		p.clock.Gate.Step(watermark.Results{Operator: j.Left.Join, Next: p.due, Always: true})
 		e.OnTick(j.Left.Join, p.tick)
 	}
 	return l.process, r.process, nil
@@ -145,7 +147,7 @@ func (s *joinSide) handleUnmatched(r *op.Record) error {
 func (s *joinSide) joinStored(r *op.Record) (matched bool, err error) {
 	from, to := max(0, r.Timestamp-s.before), max(0, r.Timestamp+s.after)
 	if s.unmatched.late(r.Timestamp) { // matches of a late record depend on expiry, so use the same bound as Kafka Streams
-		from = max(from, min(s.other.Time(), s.unmatched.clock.Now())-s.retention+1)
+		from = max(from, max(min(s.other.Time(), s.unmatched.clock.Now()), s.env.OrderTime())-s.retention+1)
 	}
 	values := s.env.Values.Len()
 	for row, err := range s.other.Fetch(r.Key, from, to, statestore.Ascending) {
@@ -188,6 +190,7 @@ func (s *joinSide) openUnmatched(key *untyped.Serde, store string) func(w unmatc
 			return err
 		}
 		result.Record, result.BadKey, result.BadValue = op.Record{Key: w.key, Value: v, Timestamp: w.at}, w.bad, s.values.Take()
+		s.unmatched.place(result, w)
 		return result.Emit(s.env, func() error { return s.forwardUnmatched(&result.Record) })
 	}
 }

@@ -23,6 +23,8 @@ type unmatched struct {
 	stale    bool      // the oldest record has found a match since the last scan
 	throttle op.Throttle
 
+	keys *op.LenientCodec
+	buf  []byte
 	rows statestore.KeyValue[unmatchedKey, list] // nil if unmatched records are not buffered
 	hold *watermark.Hold
 	emit [2]func(w unmatchedKey, value []byte) error
@@ -43,7 +45,8 @@ func (u *unmatched) open(store string, key *untyped.Serde) error {
 	if err != nil {
 		return err
 	}
-	u.rows, err = statestore.AsKeyValue(raw, unmatchedKeyCodec{u.env.LenientCodec(key, op.State{Operator: u.operator, Store: store})}, listCodec{})
+	u.keys = u.env.LenientCodec(key, op.State{Operator: u.operator, Store: store})
+	u.rows, err = statestore.AsKeyValue(raw, unmatchedKeyCodec{u.keys}, listCodec{})
 	if err := cmp.Or(err, op.CheckStoredKeys(u.env, raw, key, op.KeyPart{Cut: func(b []byte) []byte { return b[min(len(b), unmatchedPrefix):] }})); err != nil {
 		return err
 	}
@@ -101,7 +104,9 @@ func (u *unmatched) replace(w unmatchedKey, values list) error {
 }
 
 // late reports whether a record arrived after the grace period.
-func (u *unmatched) late(at int64) bool { return u.grace != op.NoEnd && at+u.grace < u.clock.Now() }
+func (u *unmatched) late(at int64) bool {
+	return u.grace != op.NoEnd && at+u.grace < u.clock.ForRecord()
+}
 
 // closesAt returns the time from which any record that could match one with timestamp at is late, or op.NoEnd.
 func (u *unmatched) closesAt(at, span int64) int64 {
@@ -119,6 +124,15 @@ func (u *unmatched) closed(at, span int64) bool {
 // due returns the time at which the window of the next unmatched record closes.
 func (u *unmatched) due() int64 {
 	return min(u.closesAt(u.oldest[0], u.span[0]), u.closesAt(u.oldest[1], u.span[1]))
+}
+
+// place gives an unmatched record its place among the due results. A key that cannot be encoded fails when it is emitted.
+func (u *unmatched) place(r *op.Result, w unmatchedKey) {
+	side, due := sideOf(w.left), u.closesAt(w.at, u.span[sideOf(w.left)])
+	if _, sorted := u.clock.Gate.Place(due); sorted && !w.bad.Failed() {
+		u.buf, _ = u.keys.Append(append(u.buf[:0], side), w.key)
+		r.Place(u.clock.Gate, due, w.at, u.buf)
+	}
 }
 
 // tick emits what has closed. It also finds the oldest record again, so that one that was matched holds nothing back.
@@ -140,7 +154,7 @@ func (u *unmatched) release() (watermark.Due, error) {
 
 // scan emits records ordered by time, then right before left, then by key, until the windows of both sides are open.
 func (u *unmatched) scan() (watermark.Due, error) {
-	if !u.throttle.Open(u.env) {
+	if !u.throttle.Open(u.env, u.clock.Gate) {
 		return watermark.DueLater, nil
 	}
 	kept := [2]int64{op.NoEnd, op.NoEnd} // the first record that stays

@@ -31,6 +31,7 @@ const (
 	progressTag = 0xff_ff_ff_fe - iota
 	cursorTag
 	writerTag
+	originTag // of the cursor
 	lowestTag = 0xff_ff_ff_00
 )
 
@@ -64,7 +65,9 @@ func (m Metadata) Encode() string {
 		if m.Sample != nil {
 			section = appendNumbers(section, m.Sample.Offset, m.Sample.Time)
 		}
-		b = appendSection(b, cursorTag, section)
+		if b = appendSection(b, cursorTag, section); m.Cursor.Origin != "" {
+			b = appendSection(b, originTag, []byte(m.Cursor.Origin))
+		}
 	}
 	if m.Writer != nil {
 		b = appendSection(b, writerTag, m.Writer.append(nil))
@@ -115,13 +118,15 @@ func decodeSections(b []byte, m *Metadata) {
 		case progressTag:
 			m.Progress = watermark.DecodeProgress(r.b)
 		case cursorTag:
-			c := sorter.Cursor{Time: r.next(), Next: r.next(), End: r.next(), Keyed: r.next() == 1, Moved: r.next() == 1, TimedFrom: r.next()}
+			c := sorter.Cursor{Position: sorter.Position{Time: r.next()}, Next: r.next(), End: r.next(), Keyed: r.next() == 1, Moved: r.next() == 1, TimedFrom: r.next()}
 			if !r.bad {
 				m.Cursor = c
 			}
 			if s := (sorter.Sample{Offset: r.next(), Time: r.next()}); !r.bad {
 				m.Sample = &s
 			}
+		case originTag:
+			m.Cursor.Origin = string(r.b)
 		case writerTag:
 			m.Writer = decodeWriter(r)
 		}

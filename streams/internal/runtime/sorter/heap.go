@@ -1,15 +1,32 @@
 package sorter
 
-import "github.com/weirstream/weir/streams/processor"
+import (
+	"cmp"
+	"strings"
+
+	"github.com/weirstream/weir/streams/processor"
+)
 
 // rank is the sort key of a record, and where its holder keeps it.
 type rank struct {
-	time, offset int64
-	slot         int
+	Position
+
+	offset int64
+	slot   int
 }
 
 func (r rank) before(other rank) bool {
-	return r.time < other.time || r.time == other.time && r.offset < other.offset
+	if r.Time != other.Time {
+		return r.Time < other.Time
+	}
+	return cmp.Or(strings.Compare(r.Origin, other.Origin), cmp.Compare(r.offset, other.offset)) < 0
+}
+
+// entry is a record that waits.
+type entry struct {
+	processor.Message
+
+	stamp Stamp
 }
 
 // ranks is a binary min-heap. Package container/heap would allocate for each record.
@@ -43,7 +60,7 @@ func (h *ranks) pop() rank {
 // heap holds the records that are in memory.
 type heap struct {
 	ranks    ranks
-	messages []processor.Message // by slot
+	messages []entry // by slot
 	free     []int
 }
 
@@ -51,7 +68,7 @@ func (h *heap) len() int { return len(h.ranks) }
 
 func (h *heap) first() rank { return h.ranks[0] }
 
-func (h *heap) push(time int64, m *processor.Message) {
+func (h *heap) push(at Position, m *entry) {
 	slot := len(h.messages)
 	if n := len(h.free); n > 0 {
 		slot, h.free = h.free[n-1], h.free[:n-1]
@@ -59,12 +76,12 @@ func (h *heap) push(time int64, m *processor.Message) {
 	} else {
 		h.messages = append(h.messages, *m)
 	}
-	h.ranks.push(rank{time, m.Offset, slot})
+	h.ranks.push(rank{at, m.Offset, slot})
 }
 
-func (h *heap) pop() processor.Message {
+func (h *heap) pop() entry {
 	slot := h.ranks.pop().slot
 	m := h.messages[slot]
-	h.messages[slot], h.free = processor.Message{}, append(h.free, slot)
+	h.messages[slot], h.free = entry{}, append(h.free, slot)
 	return m
 }

@@ -36,7 +36,9 @@ func (s *Sorter) KeepKeyOrder() {
 }
 
 // Overtakes reports whether a keyed sorter would have to move records for a new one.
-func (s *Sorter) Overtakes(key []byte, time int64) bool { return s.keys.hasNewer(key, s.raised(time)) }
+func (s *Sorter) Overtakes(key []byte, time int64) bool {
+	return s.keys.hasNewer(key, s.raised(Position{Time: time}).Time)
+}
 
 func (k *keyTimes) hasNewer(key []byte, time int64) bool {
 	if len(k.newest) == 0 || key == nil {
@@ -65,32 +67,32 @@ func (k *keyTimes) planMove(m *processor.Message, time int64) {
 		k.moves, k.earliest = map[string][]rank{}, math.MaxInt64
 	}
 	moves := k.moves[string(m.Key)]
-	moves = moves[:sort.Search(len(moves), func(i int) bool { return moves[i].time >= time })]
-	k.moves[string(m.Key)], k.earliest = append(moves, rank{time: time, offset: m.Offset}), min(k.earliest, time)
+	moves = moves[:sort.Search(len(moves), func(i int) bool { return moves[i].Time >= time })]
+	k.moves[string(m.Key)], k.earliest = append(moves, rank{Position: Position{Time: time}, offset: m.Offset}), min(k.earliest, time)
 }
 
 // Move moves the records that others have overtaken, and drops those that the cursor then covers. That sorts all records again, so it
 // waits until the next one may be affected. After a restart, call it once all records below the cursor's limit are added or skipped.
 func (s *Sorter) Move() error {
-	if s.keys.moves == nil || s.len == 0 || s.keys.earliest > s.Time() {
+	if s.keys.moves == nil || s.len == 0 || s.keys.earliest > s.Next().Time {
 		return nil
 	}
 	old, moves := Sorter{memory: s.memory, runs: s.runs}, s.keys.moves
 	s.memory, s.runs, s.bytes, s.oldest, s.cursor.Moved = heap{}, runs{create: s.runs.create}, 0, nil, true
 	s.keys.clear()
 	for range s.len {
-		time := old.Time()
+		at := old.Next()
 		m, err := old.take()
 		own := moves[string(m.Key)]
 		if i := sort.Search(len(own), func(i int) bool { return own[i].offset > m.Offset }); i < len(own) && m.Key != nil {
-			time = min(time, own[i].time)
+			at.Time = min(at.Time, own[i].Time)
 		}
 		switch {
 		case err != nil:
-		case s.cursor.Covers(time, m.Offset):
+		case s.cursor.Covers(at, m.Offset):
 			s.release(m.Offset)
 		default:
-			err = s.hold(&m, time)
+			err = s.hold(&m, at)
 		}
 		if err != nil {
 			return errors.Join(err, old.Close())

@@ -21,7 +21,7 @@ func (s *Sorter) Oldest(key []byte) (*processor.Message, error) {
 		}
 	}
 	l, ok := s.oldest[string(key)]
-	if !ok || s.cursor.Covers(l.time, l.offset) {
+	if !ok || s.cursor.Covers(l.Position, l.offset) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	if l.run == nil {
@@ -31,29 +31,29 @@ func (s *Sorter) Oldest(key []byte) (*processor.Message, error) {
 	if _, err := r.read(1 << 10); err != nil {
 		return nil, err
 	}
-	return &r.head, nil
+	return &r.head.Message, nil
 }
 
 func (s *Sorter) indexKeys() error {
 	s.oldest = map[string]location{}
 	for _, r := range s.memory.ranks {
-		s.noteOldest(r.time, &s.memory.messages[r.slot], location{})
+		s.noteOldest(r.Position, &s.memory.messages[r.slot].Message, location{})
 	}
 	for _, head := range s.runs.heads {
 		own := s.runs.open[head.slot]
 		for r := own.from(own.at); r.next < r.size; {
-			time, err := r.read(chunk)
+			at, err := r.read(chunk)
 			if err != nil {
 				return err
 			}
-			s.noteOldest(time, &r.head, location{run: own, at: r.at})
+			s.noteOldest(at, &r.head.Message, location{run: own, at: r.at})
 		}
 	}
 	return nil
 }
 
-func (s *Sorter) noteOldest(time int64, m *processor.Message, l location) {
-	l.rank = rank{time: time, offset: m.Offset}
+func (s *Sorter) noteOldest(at Position, m *processor.Message, l location) {
+	l.rank = rank{Position: at, offset: m.Offset}
 	if known, ok := s.oldest[string(m.Key)]; ok && known.before(l.rank) {
 		return
 	}

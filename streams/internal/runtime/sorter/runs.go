@@ -29,7 +29,7 @@ type run struct {
 	size     int64
 	topic    string
 	part     int32
-	head     processor.Message
+	head     entry
 	at, next int64  // the positions of head and of the record after it
 	buf      []byte // the file from next on; never reused, since operators may keep the bytes of a record
 }
@@ -55,9 +55,9 @@ func (r *runs) add(h *heap) error {
 	own := &run{file: file}
 	r.open = append(r.open, own)
 	for buf := make([]byte, 0, 2*chunk); h.len() > 0; {
-		time, m := h.first().time, h.pop()
+		at, m := h.first().Position, h.pop()
 		own.topic, own.part = m.Topic, m.Partition
-		if buf = appendRecord(buf, time, &m); len(buf) < chunk && h.len() > 0 {
+		if buf = appendRecord(buf, at, &m); len(buf) < chunk && h.len() > 0 {
 			continue
 		}
 		if _, err := file.WriteAt(buf, own.size); err != nil {
@@ -68,7 +68,7 @@ func (r *runs) add(h *heap) error {
 	return r.advance(len(r.open) - 1)
 }
 
-func (r *runs) pop() (processor.Message, error) {
+func (r *runs) pop() (entry, error) {
 	slot := r.heads.pop().slot
 	m := r.open[slot].head
 	return m, r.advance(slot)
@@ -81,9 +81,9 @@ func (r *runs) advance(slot int) error {
 		r.open[slot] = nil
 		return own.file.Close()
 	}
-	time, err := own.read(chunk)
+	at, err := own.read(chunk)
 	if err == nil {
-		r.heads.push(rank{time, own.head.Offset, slot})
+		r.heads.push(rank{at, own.head.Offset, slot})
 	}
 	return err
 }
@@ -98,22 +98,22 @@ func (r *runs) close() (err error) {
 	return err
 }
 
-// read makes the next record the head, and returns its time. It reads at least ahead bytes at once.
-func (r *run) read(ahead int) (time int64, err error) {
+// read makes the next record the head, and returns its position. It reads at least ahead bytes at once.
+func (r *run) read(ahead int) (at Position, err error) {
 	n := 4
 	if err = r.fill(n, ahead); err == nil {
 		n += int(binary.BigEndian.Uint32(r.buf))
 		err = r.fill(n, ahead)
 	}
 	if err == nil {
-		r.head = processor.Message{Topic: r.topic, Partition: r.part}
-		time, err = decodeRecord(r.buf[4:n], &r.head)
+		r.head = entry{Message: processor.Message{Topic: r.topic, Partition: r.part}}
+		at, err = decodeRecord(r.buf[4:n], &r.head)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read sorted records: %w", err)
+		return at, fmt.Errorf("read sorted records: %w", err)
 	}
 	r.at, r.next, r.buf = r.next, r.next+int64(n), r.buf[n:]
-	return time, nil
+	return at, nil
 }
 
 func (r *run) fill(n, ahead int) error {
@@ -130,18 +130,22 @@ func (r *run) fill(n, ahead int) error {
 	return nil
 }
 
-func appendRecord(b []byte, time int64, m *processor.Message) []byte {
+func appendRecord(b []byte, at Position, m *entry) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0)
-	for _, n := range [...]int64{time, m.Offset, m.Timestamp, int64(len(m.Headers))} {
+	for _, n := range [...]int64{at.Time, m.stamp.Time, m.stamp.OrderTime, m.Offset, m.Timestamp, int64(len(m.Headers))} {
 		b = binary.AppendVarint(b, n)
 	}
-	b = appendBytes(appendBytes(b, m.Key), m.Value)
+	b = appendBytes(appendBytes(appendText(b, at.Origin), m.Key), m.Value)
 	for _, h := range m.Headers {
-		b = appendBytes(append(binary.AppendVarint(b, int64(len(h.Key))), h.Key...), h.Value)
+		b = appendBytes(appendText(b, h.Key), h.Value)
 	}
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	return b
+}
+
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendVarint(b, int64(len(text))), text...)
 }
 
 func appendBytes(b, field []byte) []byte {
@@ -151,7 +155,7 @@ func appendBytes(b, field []byte) []byte {
 	return append(binary.AppendVarint(b, int64(len(field))), field...)
 }
 
-func decodeRecord(b []byte, m *processor.Message) (time int64, err error) {
+func decodeRecord(b []byte, m *entry) (at Position, err error) {
 	number := func() int64 {
 		n, size := binary.Varint(b)
 		if size <= 0 {
@@ -169,10 +173,12 @@ func decodeRecord(b []byte, m *processor.Message) (time int64, err error) {
 		}
 		return field
 	}
-	time, m.Offset, m.Timestamp = number(), number(), number()
+	at.Time, m.stamp.Time, m.stamp.OrderTime, m.Offset, m.Timestamp = number(), number(), number(), number(), number()
 	headers := number()
+	at.Origin = string(bytes())
+	m.stamp.Origin = at.Origin
 	for m.Key, m.Value = bytes(), bytes(); headers > 0 && err == nil; headers-- {
 		m.Headers = append(m.Headers, processor.Header{Key: string(bytes()), Value: bytes()})
 	}
-	return time, err
+	return at, err
 }

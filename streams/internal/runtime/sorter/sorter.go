@@ -1,58 +1,25 @@
 // Package sorter puts the records of a repartition topic's partition into the order of event time.
 //
-// The partition interleaves the records of several tasks. Each task writes its own in the order of their *order time*: the highest
-// timestamp that it has processed. Sorting by that time and the offset thus merges the tasks, and keeps the order of each.
+// The partition interleaves the records of several tasks. Each task writes its own in the order of their [Position]. Sorting by that and
+// the offset thus merges the tasks, and keeps the order of each.
 //
 // The topic is the only durable copy. A task commits the offset of the first record that it has not processed, with a [Cursor] that
 // identifies the processed records after it.
 package sorter
 
 import (
-	"encoding/binary"
 	"math"
-	"slices"
 	"sort"
 
-	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// header has the order time of a record as a varint, if that differs from its timestamp.
-const header = "__streams.time"
-
-// Stamper gives records their order times.
-type Stamper struct {
-	headers []processor.Header
-	value   []byte
-}
-
-// Stamp gives a record an order time. The record is valid until the next call.
-func (s *Stamper) Stamp(o *host.Outgoing, time int64) {
-	if time != o.Timestamp {
-		s.value = binary.AppendVarint(s.value[:0], time)
-		s.headers = append(append(s.headers[:0], o.Headers...), processor.Header{Key: header, Value: s.value})
-		o.Headers = s.headers
-	}
-}
-
-// TakeTime returns the order time of a message, and removes its header.
-func TakeTime(m *processor.Message) int64 {
-	for i, h := range m.Headers {
-		if time, n := binary.Varint(h.Value); h.Key == header && n > 0 {
-			if m.Headers = slices.Delete(m.Headers, i, i+1); len(m.Headers) == 0 {
-				m.Headers = nil
-			}
-			return time
-		}
-	}
-	return m.Timestamp
-}
-
 // Cursor identifies the records that a sorter has returned. The zero value has none.
 type Cursor struct {
-	Time int64 // of the last one
+	Position // of the last one
+
 	Next int64 // the offset after it
-	End  int64 // the offset after the records that the sorter had when it reached Time
+	End  int64 // the offset after the records that the sorter had when it reached that position
 
 	Keyed bool // the sorter keeps the order of each key; see keys.go
 	Moved bool // and has moved records for that, so only a sorter can tell which of them the cursor covers
@@ -61,8 +28,9 @@ type Cursor struct {
 }
 
 // Covers reports whether a record was returned.
-func (c Cursor) Covers(time, offset int64) bool {
-	return time < c.Time && offset < c.End || time <= c.Time && offset < c.Next
+func (c Cursor) Covers(p Position, offset int64) bool {
+	order := p.Compare(c.Position)
+	return order < 0 && offset < c.End || order <= 0 && offset < c.Next
 }
 
 // Limit returns the offset from which the cursor covers no record.
@@ -102,26 +70,27 @@ func New(from Cursor, budget int, create func() (File, error)) *Sorter {
 	return &Sorter{cursor: from, next: from.Limit(), budget: budget, runs: runs{create: create}}
 }
 
-// Add adds the next message of the partition. One that is older than the cursor follows the others of the cursor's time.
-func (s *Sorter) Add(m *processor.Message, time int64) error {
+// Add adds the next message of the partition. One that is before the cursor follows the others of the cursor's position.
+func (s *Sorter) Add(m *processor.Message, own Stamp) error {
 	if n := len(s.batches); n == 0 || s.batches[n-1].round != unsealed {
-		s.batches = append(s.batches, batch{first: Sample{m.Offset, time}, round: unsealed})
+		s.batches = append(s.batches, batch{first: Sample{m.Offset, own.Time}, round: unsealed})
 	}
-	if time >= 0 {
-		s.keys.planMove(m, s.raised(time))
+	at := s.raised(own.Position)
+	if own.Time >= 0 {
+		s.keys.planMove(m, at.Time)
 	}
-	time = s.raised(time)
 	s.batches[len(s.batches)-1].left++
 	s.next, s.len = max(s.next, m.Offset+1), s.len+1
-	return s.hold(m, time)
+	return s.hold(&entry{*m, own}, at)
 }
 
-func (s *Sorter) hold(m *processor.Message, time int64) error {
-	if s.memory.push(time, m); s.cursor.Keyed {
-		s.keys.add(m.Key, time)
+func (s *Sorter) hold(e *entry, at Position) error {
+	m := &e.Message
+	if s.memory.push(at, e); s.cursor.Keyed {
+		s.keys.add(m.Key, at.Time)
 	}
 	if s.oldest != nil {
-		s.noteOldest(time, m, location{})
+		s.noteOldest(at, m, location{})
 	}
 	if s.bytes += size(m); s.bytes <= s.budget || s.runs.create == nil {
 		return nil
@@ -130,15 +99,15 @@ func (s *Sorter) hold(m *processor.Message, time int64) error {
 	return s.runs.add(&s.memory)
 }
 
-func (s *Sorter) raised(time int64) int64 {
-	if s.cursor.Next > 0 {
-		return max(time, s.cursor.Time)
+func (s *Sorter) raised(p Position) Position {
+	if s.cursor.Next > 0 && p.Compare(s.cursor.Position) < 0 {
+		return s.cursor.Position
 	}
-	return time
+	return p
 }
 
 func size(m *processor.Message) int {
-	const overhead = 160
+	const overhead = 224
 	n := overhead + len(m.Key) + len(m.Value)
 	for _, h := range m.Headers {
 		n += overhead/4 + len(h.Key) + len(h.Value)
@@ -159,49 +128,53 @@ func (s *Sorter) Len() int { return s.len }
 // Large reports whether the records take at least half of the budget.
 func (s *Sorter) Large() bool { return s.runs.len() > 0 || s.bytes >= s.budget/2 }
 
-// Position returns a record at or below the offsets of all that are left. There must be one, as for the next three methods.
-func (s *Sorter) Position() Sample { return s.batches[0].first }
+// First returns a record at or below the offsets of all that are left. There must be one, as for the next three methods.
+func (s *Sorter) First() Sample { return s.batches[0].first }
 
 // Round returns the round by which the first record that was added is known to have existed.
 func (s *Sorter) Round() int64 { return s.batches[0].round }
 
-// Time returns the time of the record that is next.
-func (s *Sorter) Time() int64 {
+// Next returns the position of the record that is next.
+func (s *Sorter) Next() Position {
 	if s.runIsNext() {
-		return s.runs.first().time
+		return s.runs.first().Position
 	}
-	return s.memory.first().time
+	return s.memory.first().Position
 }
 
 func (s *Sorter) runIsNext() bool {
 	return s.runs.len() > 0 && (s.memory.len() == 0 || s.runs.first().before(s.memory.first()))
 }
 
-// Pop removes the next record, and returns it with a cursor that covers it.
-func (s *Sorter) Pop() (m processor.Message, _ Cursor, err error) {
+// Pop removes the next record, and returns it with the stamp that it was added with.
+func (s *Sorter) Pop() (m processor.Message, own Stamp, _ error) {
 	if err := s.Move(); err != nil {
-		return m, s.cursor, err
+		return m, own, err
 	}
-	time := s.Time()
-	if m, err = s.take(); err != nil {
-		return m, s.cursor, err
+	at := s.Next()
+	e, err := s.take()
+	if err != nil {
+		return m, own, err
 	}
-	if s.keys.remove(m.Key, time); time != s.cursor.Time || s.cursor.Next == 0 {
-		s.cursor.Time, s.cursor.End = time, s.next
+	if s.keys.remove(e.Key, at.Time); at != s.cursor.Position || s.cursor.Next == 0 {
+		s.cursor.Position, s.cursor.End = at, s.next
 	}
-	s.cursor.Next = m.Offset + 1
-	s.release(m.Offset)
-	return m, s.cursor, nil
+	s.cursor.Next = e.Offset + 1
+	s.release(e.Offset)
+	return e.Message, e.stamp, nil
 }
 
+// Cursor returns a cursor that covers the records which were returned.
+func (s *Sorter) Cursor() Cursor { return s.cursor }
+
 // take removes the next record from the memory or its file.
-func (s *Sorter) take() (processor.Message, error) {
+func (s *Sorter) take() (entry, error) {
 	if s.runIsNext() {
 		return s.runs.pop()
 	}
-	m := s.memory.pop()
-	s.bytes -= size(&m)
-	return m, nil
+	e := s.memory.pop()
+	s.bytes -= size(&e.Message)
+	return e, nil
 }
 
 // release stops counting a record.

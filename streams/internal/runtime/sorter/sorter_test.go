@@ -8,9 +8,11 @@ import (
 	"reflect"
 	"slices"
 	"sort"
+	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/streams/internal/host"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -50,9 +52,9 @@ func (f *file) WriteAt(p []byte, _ int64) (int, error) {
 	return len(p), nil
 }
 
-// interleave returns a partition that some writers have filled in turns, and the order time of each record. A value names its writer.
-func interleave(r *rand.Rand, n int) (log []processor.Message, times []int64) {
-	clocks, offset := []int64{-1, -1, -1}, int64(0)
+// interleave returns a partition that some writers have filled in turns, and the stamp of each record. A value names its writer.
+func interleave(r *rand.Rand, n int) (log []processor.Message, times []Stamp) {
+	clocks, sent, offset := []int64{-1, -1, -1}, make([]int64, 3), int64(0)
 	for len(log) < n {
 		w := r.IntN(len(clocks))
 		for range 1 + r.IntN(20) {
@@ -61,7 +63,9 @@ func interleave(r *rand.Rand, n int) (log []processor.Message, times []int64) {
 			if r.IntN(4) == 0 {
 				m.Key, m.Headers = nil, []processor.Header{{Key: "h", Value: []byte{}}, {Key: "null"}}
 			}
-			log, times = append(log, m), append(times, clocks[w])
+			sent[w] += r.Int64N(200)
+			at := Position{clocks[w], string(AppendIndex(nil, sent[w]))}
+			log, times = append(log, m), append(times, Stamp{at, m.Timestamp + 1})
 		}
 	}
 	return log, times
@@ -83,7 +87,7 @@ func TestRecordsComeInOrderFromMemoryAndFiles(t *testing.T) {
 			order[i] = i
 			must(t, s.Add(&log[i], times[i]))
 		}
-		slices.SortStableFunc(order, func(a, b int) int { return int(times[a] - times[b]) })
+		slices.SortStableFunc(order, func(a, b int) int { return times[a].Compare(times[b].Position) })
 		for _, key := range []string{"3", "17", "none"} {
 			want := slices.IndexFunc(order, func(i int) bool { return string(log[i].Key) == key })
 			if got, err := s.Oldest([]byte(key)); err != nil || (got == nil) != (want < 0) || got != nil && got.Offset != log[order[want]].Offset {
@@ -91,7 +95,7 @@ func TestRecordsComeInOrderFromMemoryAndFiles(t *testing.T) {
 			}
 		}
 		for _, i := range order {
-			if m, _, err := s.Pop(); err != nil || !reflect.DeepEqual(m, log[i]) {
+			if m, own, err := s.Pop(); err != nil || !reflect.DeepEqual(m, log[i]) || own != times[i] {
 				t.Fatalf("seed %d: got %+v, %v, want %+v", seed, m, err, log[i])
 			}
 			if m, err := s.Oldest(log[i].Key); err != nil || m != nil && m.Offset == log[i].Offset {
@@ -114,26 +118,26 @@ func TestEachRecordIsReturnedOnceAcrossRestarts(t *testing.T) {
 			caughtUp := next == len(log) || log[next].Offset >= cursor.Limit()
 			switch n := r.IntN(60); {
 			case n == 0 && s.Len() > 0:
-				position := s.Position().Offset
+				position := s.First().Offset
 				must(t, s.Close())
 				s, next = New(cursor, 4000, d.create), slices.IndexFunc(log, func(m processor.Message) bool { return m.Offset >= position })
 			case n < 5:
 				s.Seal(int64(next))
-			case n < 12 && caughtUp && (s.Len() == 0 || s.Position().Offset >= cursor.Limit()):
+			case n < 12 && caughtUp && (s.Len() == 0 || s.First().Offset >= cursor.Limit()):
 				if s.Reset() {
 					cursor = Cursor{}
 				}
 			case n < 30 && next < len(log):
-				if !cursor.Covers(times[next], log[next].Offset) {
+				if !cursor.Covers(times[next].Position, log[next].Offset) {
 					must(t, s.Add(&log[next], times[next]))
 				}
 				next++
 			case s.Len() > 0 && caughtUp:
-				m, c, err := s.Pop()
+				m, _, err := s.Pop()
 				if returned[m.Offset]++; err != nil || m.Offset <= last[m.Value[0]] {
 					t.Fatalf("seed %d: offset %d follows %d of the same writer; %v", seed, m.Offset, last[m.Value[0]], err)
 				}
-				cursor, last[m.Value[0]] = c, m.Offset
+				cursor, last[m.Value[0]] = s.Cursor(), m.Offset
 			}
 		}
 		if len(returned) != len(log) || d.open != 0 {
@@ -157,10 +161,10 @@ func TestOlderChangeMovesEarlierOnesOfItsKey(t *testing.T) {
 		log, s, got := keyedLog(r, 200), New(Cursor{}, 200<<r.IntN(11), d.create), map[string]int64{}
 		s.KeepKeyOrder()
 		for i := range log {
-			must(t, s.Add(&log[i], log[i].Timestamp))
+			must(t, s.Add(&log[i], At(log[i].Timestamp)))
 		}
 		for now := range int64(260) {
-			for s.Len() > 0 && s.Time() <= now {
+			for s.Len() > 0 && s.Next().Time <= now {
 				m, _, err := s.Pop()
 				must(t, err)
 				got[string(m.Key)] = m.Offset
@@ -194,7 +198,7 @@ func TestKeysKeepTheirOrderAcrossRestartsAndCompaction(t *testing.T) {
 			}
 			switch n := r.IntN(60); {
 			case n < 2 && s.Len() > 0:
-				position, cleaned := s.Position().Offset, r.Int64N(200)*int64(seed%2)
+				position, cleaned := s.First().Offset, r.Int64N(200)*int64(seed%2)
 				must(t, s.Close())
 				log = slices.DeleteFunc(slices.Clone(log), func(m processor.Message) bool {
 					return slices.ContainsFunc(log, func(later processor.Message) bool {
@@ -209,17 +213,17 @@ func TestKeysKeepTheirOrderAcrossRestartsAndCompaction(t *testing.T) {
 				if caughtUp && s.HasPassed(m.Timestamp) && s.Overtakes(m.Key, m.Timestamp) {
 					continue
 				}
-				if next++; cursor.Covers(m.Timestamp, m.Offset) {
+				if next++; cursor.Covers(Position{Time: m.Timestamp}, m.Offset) {
 					s.Skip(m, m.Timestamp)
 				} else {
-					must(t, s.Add(m, m.Timestamp))
+					must(t, s.Add(m, At(m.Timestamp)))
 				}
 			case s.Len() > 0 && caughtUp:
-				m, c, err := s.Pop()
+				m, _, err := s.Pop()
 				if before, ok := last[string(m.Key)]; err != nil || ok && m.Offset <= before {
 					t.Fatalf("seed %d: offset %d follows %d of the same key; %v", seed, m.Offset, before, err)
 				}
-				cursor, last[string(m.Key)], returned[m.Offset] = c, m.Offset, true
+				cursor, last[string(m.Key)], returned[m.Offset] = s.Cursor(), m.Offset, true
 			}
 		}
 		if i := slices.IndexFunc(log, func(m processor.Message) bool { return !returned[m.Offset] }); i >= 0 || d.open != 0 {
@@ -232,8 +236,8 @@ func TestMoveReturnsDiskErrors(t *testing.T) {
 	d := &disk{}
 	s, row := New(Cursor{}, chunk, d.create), &processor.Message{Key: []byte("k"), Value: make([]byte, chunk)}
 	s.KeepKeyOrder()
-	must(t, s.Add(row, 9))
-	must(t, s.Add(&processor.Message{Offset: 1, Key: row.Key}, 1))
+	must(t, s.Add(row, At(9)))
+	must(t, s.Add(&processor.Message{Offset: 1, Key: row.Key}, At(1)))
 	d.full = true
 	if _, _, err := s.Pop(); !errors.Is(errors.Join(err, s.Close()), errDisk) || d.open != 0 {
 		t.Errorf("got %v with %d open files", err, d.open)
@@ -256,34 +260,57 @@ func TestDiskErrorsAreReturned(t *testing.T) {
 	for name, create := range map[string]func() (File, error){
 		"create": func() (File, error) { return nil, errDisk }, "write": (&disk{full: true}).create, "read": (&disk{err: errDisk}).create,
 	} {
-		if err := New(Cursor{}, 1, create).Add(big, 1); !errors.Is(err, errDisk) {
+		if err := New(Cursor{}, 1, create).Add(big, At(1)); !errors.Is(err, errDisk) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	d := &disk{}
 	s := New(Cursor{}, chunk+1000, d.create)
-	must(t, errors.Join(s.Add(big, 1), s.Add(big, 2)))
+	must(t, errors.Join(s.Add(big, At(1)), s.Add(big, At(2))))
 	d.err = errDisk
 	_, oldest := s.Oldest(nil)
 	if _, _, err := s.Pop(); !errors.Is(err, errDisk) || !errors.Is(oldest, errDisk) {
 		t.Errorf("got %v and %v", err, oldest)
 	}
-	record := appendRecord(nil, 1, &processor.Message{Key: []byte("key")})
+	record := appendRecord(nil, Position{1, "origin"}, &entry{Message: processor.Message{Key: []byte("key")}})
 	for n := 4; n < len(record); n++ {
-		if _, err := decodeRecord(record[4:n], new(processor.Message)); err == nil {
+		if _, err := decodeRecord(record[4:n], new(entry)); err == nil {
 			t.Errorf("the first %d bytes of a record were read", n)
 		}
 	}
 }
 
-func TestOrderTimeTravelsOnlyIfItDiffers(t *testing.T) {
+func TestStampTravelsInAHeader(t *testing.T) {
 	own := []processor.Header{{Key: "h"}}
-	for _, time := range []int64{-1, 5, 9} {
-		o := host.Outgoing{Timestamp: 5, Headers: own}
-		new(Stamper).Stamp(&o, time)
+	for _, want := range []Stamp{{Position{-1, ""}, 0}, {Position{5, "\x00a"}, 5}, {Position{9, "b"}, 7}} {
+		o := host.Outgoing{Timestamp: 5, Headers: own, OrderTime: want.OrderTime}
+		new(Stamper).Stamp(&o, want.Time, []byte(want.Origin))
 		m := processor.Message{Timestamp: 5, Headers: o.Headers}
-		if (len(o.Headers) == 1) != (time == 5) || TakeTime(&m) != time || !reflect.DeepEqual(m.Headers, own) {
-			t.Errorf("time %d: %+v", time, m)
+		if got := TakeStamp(&m); got != want || !reflect.DeepEqual(m.Headers, own) {
+			t.Errorf("got %+v and %+v, want %+v", got, m, want)
+		}
+	}
+	format5 := processor.Message{Timestamp: 5, Headers: []processor.Header{{Key: "__streams.time", Value: []byte{18}}}}
+	if got, plain := TakeStamp(&format5), TakeStamp(&processor.Message{Timestamp: 5}); got != At(9) || plain != At(5) {
+		t.Errorf("got %+v and %+v", got, plain)
+	}
+}
+
+func TestOriginsAreInTheOrderOfTheirParts(t *testing.T) {
+	source := func(c Class, topic string, partition int32, offset int64) string {
+		return string(AppendIndex([]byte(SourceOrigin(c, topic, partition)), offset))
+	}
+	due := func(rank int, start int64, key string) string {
+		return string(AppendDueOrigin(nil, &host.DueResult{Place: watermark.Place{Rank: rank}, Start: start, Key: []byte(key)}))
+	}
+	origins := []string{
+		source(Rows, "z", 9, 9), source(Records, "a", 0, 0), source(Records, "a", 0, 255), source(Records, "a", 0, 256), source(Records, "a", 1, 0),
+		source(Records, "a", 256, 0), source(Records, "a-b", 0, 0), due(0, 9, "z"), due(1, 0, ""), due(1, 0, "a"), due(1, 0, "a\x00"), due(1, 0, "a\x01"),
+		due(1, 256, "a"), due(2, 0, strings.Repeat("a", 9999)),
+	}
+	for i := 1; i < len(origins); i++ {
+		if caused := string(AppendIndex([]byte(origins[i-1]), 1<<40)); caused >= origins[i] || len(origins[i]) > 300 {
+			t.Errorf("%q is not before %.40q", caused, origins[i])
 		}
 	}
 }

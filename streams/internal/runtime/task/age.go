@@ -33,7 +33,7 @@ func (q *queue) oldestTime() int64 {
 	case q.len > 0:
 		return q.first().Timestamp
 	case q.held() > 0:
-		return q.sorter.Time()
+		return q.sorter.Next().Time
 	case len(q.staged) > 0:
 		return q.staged[0].Timestamp
 	default:

@@ -59,19 +59,16 @@ func (t *Task) Enqueue(m *processor.Message) error {
 	if m.Topic == t.retryTopic && m.Offset >= q.next {
 		t.unwrapRetry(m)
 	}
-	at := m.Timestamp
-	if len(m.Headers) > 0 && t.o.Wait {
-		at = sorter.TakeTime(m)
-	}
+	stamp := sorter.TakeStamp(m)
 	switch {
 	case q.overflow != nil:
 		if q.receive(m) {
 			return t.addOverflow(q, m)
 		}
 	case q.sorter == nil && m.Offset >= q.cursor.Limit() && len(q.staged) == 0, m.Offset < max(q.next, q.resumeAt):
-		q.push(m)
+		q.push(m, stamp.OrderTime)
 	case q.internal:
-		return t.admit(q, m, at)
+		return t.admit(q, m, stamp)
 	case q.receive(m):
 		q.staged = append(q.staged, *m)
 	}
@@ -115,7 +112,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	if q.reports = (reports{start: from.Offset, metadata: m, writer: m.Writer}); q.input != nil {
 		q.input.Resume(m.Time, m.Progress)
-		q.resumeOrder(m.Progress)
+		t.resumeOrder(q, m.Progress)
 		if m.Progress != nil && committed {
 			q.reports.published = m.Progress
 		}
@@ -154,6 +151,7 @@ func (t *Task) addQueue(topic string) *queue {
 	if q.input = t.o.Timeline.AddInput(q.tp); q.input != nil {
 		q.reports.metadata = commit.Metadata{Time: watermark.None, Progress: new(q.input.Progress(nil))}
 	}
+	_, q.internal = t.sub.Input(t.o.ApplicationID, topic)
 	t.joinGroup(q)
 	t.queues = append(t.queues, q)
 	return q

@@ -47,7 +47,7 @@ func (t *Task) readAhead(next *queue) (waits bool, err error) {
 		if q == next || q.order.Oldest != graph.BeforeLogStart || !q.needsOldest() || q.sorter != nil || q.len == 0 {
 			continue
 		}
-		if at, _ := next.headTime(); !t.precedesRows(q, at) {
+		if at, _ := next.headPosition(); !t.precedesRows(q, at.Time) {
 			continue
 		}
 		if q.lacksHistory() {
@@ -69,7 +69,7 @@ func (t *Task) readAhead(next *queue) (waits bool, err error) {
 func (q *queue) readsAhead() bool { return q.overflow != nil && q.next < min(q.readTo, q.end) }
 
 func (t *Task) addOverflow(q *queue, m *processor.Message) error {
-	if err := q.overflow.Add(m, 0); err != nil {
+	if err := q.overflow.Add(m, sorter.At(0)); err != nil {
 		return fmt.Errorf("task %s: %w", t.id, err)
 	}
 	return nil
@@ -85,7 +85,7 @@ func (t *Task) refill(q *queue) (err error) {
 		}
 		var m processor.Message
 		if m, _, err = q.overflow.Pop(); err == nil && m.Offset > q.at(q.len-1).Offset {
-			q.append(&m)
+			q.append(&m, 0)
 		}
 	}
 	if err != nil {
@@ -113,8 +113,8 @@ func (h Host) PrecedesRows(topic string) bool {
 	if h.t.orders.current == nil || h.t.work.current == nil || changes == nil && (rows == nil || rows.internal || rows.len == 0) {
 		return false
 	}
-	at, _ := h.t.orders.current.headTime()
-	return h.t.precedesRows(rows, at)
+	at, _ := h.t.orders.current.headPosition()
+	return h.t.precedesRows(rows, at.Time)
 }
 
 // OldestRow implements host.Task.

@@ -1,11 +1,12 @@
 package task
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/host"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
@@ -20,32 +21,25 @@ type group struct {
 	queues []*queue
 	waits  bool      // its earliest record waits for a round
 	since  time.Time // when that began
-
-	// The order times of what the group sends. The rows of a snapshot do not advance the one for rows.
-	time, rowTime int64
-	recordTime    int64 // of the records that have looked up rows
-}
-
-// sortedSink is a repartition topic whose reader sorts it.
-type sortedSink struct {
-	topic string
-	group *group
-	rows  bool // its records only change a table
+	place            // of what it sends
 }
 
 // orders is a task's part in the order of records.
 type orders struct {
 	groups  []*group
-	sinks   []sortedSink
-	stamper sorter.Stamper
 	wall    int64  // the last reading of the wall clock
 	current *queue // of the record in progress
+	time    int64  // see [Host.OrderTime]
+	stamping
 }
 
 // ordering is a queue's part.
 type ordering struct {
 	order    graph.Order
 	group    *group // nil if its order does not matter
+	source   string // the name of its node
+	origin   string // see [sorter.SourceOrigin]
+	lastAt   int64  // the order time of the last record, if the partition is one of the user's
 	snapshot bool   // the head is a row of a snapshot
 	fast     bool   // the head has the timestamp of a fast clock
 	firstAt  int64  // see [watermark.Order.First]
@@ -66,84 +60,98 @@ const maxFastRecords = 16
 func (t *Task) group(id int) *group {
 	i := slices.IndexFunc(t.orders.groups, func(g *group) bool { return g.id == id })
 	if i < 0 {
-		i, t.orders.groups = len(t.orders.groups), append(t.orders.groups, &group{id: id, time: watermark.None, rowTime: watermark.None, recordTime: watermark.None})
+		i, t.orders.groups = len(t.orders.groups), append(t.orders.groups, &group{id: id, place: place{time: watermark.None, rowTime: watermark.None, dueTime: watermark.None}})
 	}
 	return t.orders.groups[i]
 }
 
-// findSortedSinks finds the topics whose records need an order time.
-func (t *Task) findSortedSinks() {
-	for i := range t.sub.Nodes {
-		if n := &t.sub.Nodes[i]; t.o.Wait && n.Kind == graph.Sink && n.Order.Group > 0 {
-			topic := graph.RepartitionTopic(t.o.ApplicationID, n.Topics[0])
-			t.orders.sinks = append(t.orders.sinks, sortedSink{topic, t.group(n.Order.Group), !n.Order.Records})
-		}
-	}
-}
-
 // joinGroup adds a queue to its group, if it has one.
 func (t *Task) joinGroup(q *queue) {
-	if n, _ := t.sub.Input(t.o.ApplicationID, q.tp.Topic); t.o.Wait && q.input != nil && n.Order.Group > 0 {
-		q.order, q.group, q.firstAt = n.Order, t.group(n.Order.Group), watermark.None
-		q.group.queues = append(q.group.queues, q)
+	n, _ := t.sub.Input(t.o.ApplicationID, q.tp.Topic)
+	if !t.o.Wait || q.input == nil || n.Order.Group == 0 {
+		return
 	}
+	class := sorter.Records
+	if n.Order.Rows && n.Order.Records {
+		class = sorter.RowsAndRecords
+	} else if n.Order.Rows {
+		class = sorter.Rows
+	}
+	q.order, q.group, q.firstAt, q.lastAt = n.Order, t.group(n.Order.Group), watermark.None, watermark.None
+	q.source, q.origin, q.group.queues = n.Name, sorter.SourceOrigin(class, q.tp.Topic, q.tp.Partition), append(q.group.queues, q)
+	q.input.Order(watermark.None, watermark.None)
 }
 
 // resumeOrder continues from the progress of a commit, which may be nil.
-func (q *queue) resumeOrder(p *watermark.Progress) {
+func (t *Task) resumeOrder(q *queue, p *watermark.Progress) {
 	if g := q.group; g != nil && p != nil && p.Order.Known {
-		if !q.order.Rows && !q.input.IsRepartition() {
-			g.recordTime = max(g.recordTime, q.input.Time())
-		}
 		q.firstAt, g.rowTime = p.Order.First, max(g.rowTime, p.Order.Time)
-		if g.time = max(g.time, g.rowTime); !q.input.IsRepartition() {
-			g.time = max(g.time, q.input.Time())
+		if g.time = max(g.time, g.rowTime); !q.internal {
+			g.time, q.lastAt = max(g.time, q.input.Time()), min(g.rowTime, q.input.Time())
 		}
+		t.resumeSinks(g, p.Order)
 	}
 }
 
-func (q *queue) orderProgress() watermark.Order {
+func (t *Task) orderProgress(q *queue) watermark.Order {
 	if q.group == nil {
 		return watermark.Order{}
 	}
-	return watermark.Order{Known: true, Sorted: q.position() >= q.sortFrom, Time: q.group.rowTime, First: q.firstAt}
-}
-
-// stamp gives a record its order time, if its reader needs that.
-func (t *Task) stamp(out *host.Outgoing) {
-	for i := range t.orders.sinks {
-		switch s := &t.orders.sinks[i]; {
-		case s.topic != out.Topic:
-		case !s.rows:
-			t.orders.stamper.Stamp(out, s.group.time)
-		case t.sendsRows(): // like those of a snapshot, these rows have existed before
-			t.orders.stamper.Stamp(out, watermark.None)
-		default:
-			t.orders.stamper.Stamp(out, s.group.rowTime)
-		}
+	return watermark.Order{
+		Known: true, Sorted: q.position() >= q.sortFrom, Time: q.group.rowTime, First: q.firstAt, Due: q.input.NextDue(), Origin: t.lastOrigin(q.group),
 	}
 }
 
-// advanceOrder lets the head of a queue advance the time of its group.
-func (t *Task) advanceOrder(q *queue) {
-	g, at := q.group, q.first().Timestamp
-	switch {
-	case len(q.popped) == 0:
-	case q.internal:
-		at = q.popped[0].cursor.Time
-	default: // they differ for a row of a snapshot, and for a tombstone
+// headOrder returns the time at which the head of a queue is processed, and that at which it belongs.
+func (t *Task) headOrder(q *queue) (at, own int64) {
+	if at = q.first().Timestamp; len(q.popped) > 0 && q.internal {
+		return q.popped[0].cursor.Time, q.popped[0].time
+	}
+	if len(q.popped) > 0 { // they differ for a row of a snapshot, and for a tombstone
 		at = min(at, q.popped[0].cursor.Time)
 	}
-	if t.checkDisorder(q, at); (!q.internal || len(q.popped) == 0) && t.isFuture(at) {
+	if t.isFuture(at) {
 		at = q.input.Time()
 	}
-	if !q.order.Rows {
-		g.recordTime = max(g.recordTime, at)
+	switch {
+	case q.snapshot, q.internal, q.tp.Topic == t.retryTopic:
+		return at, watermark.None
+	case len(q.popped) > 0:
+		return at, q.popped[0].time
+	case q.input.Arrived().Shuffle.Has(watermark.Interleaved): // the records before it are those of other tasks
+		return at, at
+	default:
+		return at, max(at, q.lastAt)
+	}
+}
+
+// isOvertaken reports whether the group has processed a record after the time at which another belongs. The rows of a snapshot have none.
+func (g *group) isOvertaken(own int64) bool {
+	return own != watermark.None && own < max(g.rowTime, g.dueTime)
+}
+
+// advanceOrder moves the position of a group to the head of a queue.
+func (t *Task) advanceOrder(q *queue) {
+	g := q.group
+	at, own := t.headOrder(q)
+	if g.isOvertaken(own) {
+		t.countMisplaced(q, q.first(), op.Overtaken)
+	}
+	if g.sent = 0; len(q.popped) > 0 && q.internal {
+		g.origin = append(g.origin[:0], q.popped[0].cursor.Origin...)
+	} else if len(q.popped) == 0 && !q.internal {
+		g.origin = sorter.AppendIndex(append(g.origin[:0], q.origin...), q.first().Offset)
+	} else { // it was sorted by its timestamp, or written before its topic was sorted
+		g.origin = g.origin[:0]
+	}
+	if len(q.popped) > 0 && q.popped[0].cursor.IsDue() {
+		g.dueTime = max(g.dueTime, at)
+		return
 	}
 	if g.time = max(g.time, at); q.snapshot {
 		return
 	}
-	if g.rowTime = max(g.rowTime, at); q.firstAt == watermark.None {
+	if g.rowTime, q.lastAt = max(g.rowTime, at), max(q.lastAt, at); q.firstAt == watermark.None {
 		q.firstAt = at
 	}
 }
@@ -189,22 +197,25 @@ func (q *queue) note() {
 	}
 }
 
-// headTime returns the order time of the queue's next record, if it has one.
-func (q *queue) headTime() (at int64, ok bool) {
+// headPosition returns the position of the queue's next record, if it has one. The origin of a record of the user's lacks the offset,
+// which no comparison between queues needs.
+func (q *queue) headPosition() (p sorter.Position, ok bool) {
 	switch {
 	case len(q.popped) > 0:
-		return q.popped[0].cursor.Time, true
+		p = q.popped[0].cursor.Position
 	case q.len == 0 && q.held() > 0:
-		return q.sorter.Time(), true
+		p = q.sorter.Next()
 	case q.len == 0:
-		return 0, false
+		return p, false
 	case q.snapshot || q.internal && q.order.Rows: // rows that cannot be sorted go first
-		return watermark.None, true
+		p.Time = watermark.None
 	case q.fast:
-		return max(q.input.Time(), 0), true
+		p.Time = max(q.input.Time(), 0)
 	default:
-		return q.first().Timestamp, true
+		p.Time = q.first().Timestamp
 	}
+	p.Origin = cmp.Or(p.Origin, q.origin)
+	return p, true
 }
 
 // headRound returns the round by which the oldest record of the queue is known to have existed. It must have a record.
@@ -223,21 +234,28 @@ func (q *queue) headRound() int64 {
 	return watermark.Max
 }
 
-// earliest returns the queue with the group's earliest record, or nil, and the time of that. At equal times, rows go first.
+// earliest returns the queue with the group's earliest record, or nil, and the time of that.
 func (g *group) earliest() (best *queue, time int64) {
+	var first sorter.Position
 	for _, q := range g.queues {
-		if at, ok := q.headTime(); ok && (best == nil || at < time || at == time && q.order.Rows && !best.order.Rows) {
-			best, time = q, at
+		p, ok := q.headPosition()
+		if !ok {
+			continue
+		}
+		// A topic can have the rows of one join and the records of another, so its class does not always put the rows first.
+		byRole := best != nil && p.Time == first.Time && q.order.Rows != best.order.Rows && p.IsDue() == first.IsDue()
+		if best == nil || byRole && q.order.Rows || !byRole && p.Compare(first) < 0 {
+			best, first = q, p
 		}
 	}
-	return best, time
+	return best, first.Time
 }
 
 // nextOf returns the queue with a group's earliest record, or nil if there is none or it has to wait.
 func (t *Task) nextOf(g *group) *queue {
 	best, at := g.earliest()
 	waited := g.waits
-	if g.waits = best != nil && t.needsRound(g, at) && !t.allows(g, best, at); !g.waits {
+	if g.waits = best != nil && !t.allows(g, best, at); !g.waits {
 		return best
 	}
 	if !waited {
@@ -246,22 +264,15 @@ func (t *Task) nextOf(g *group) *queue {
 	return nil
 }
 
-// needsRound reports whether the end offsets of a group's queues are not enough to tell that a record is next. They are for a fresh record
-// and topics that no task writes. An old record may be one of a backlog that is still being loaded.
-func (t *Task) needsRound(g *group, at int64) bool {
-	for _, q := range g.queues {
-		if q.sorter != nil || q.len == 0 && (t.isOld(at) || q.input.Fed()) {
-			return true
-		}
-	}
-	return false
-}
-
 // allows reports whether no record can still arrive that precedes the head of best.
 //
+// An empty queue never proves that by its own end offset, which may have been read before the record existed and excludes open transactions.
 // The round is that of the oldest record in any queue, and not that of best. Otherwise a producer that is always behind the others
 // would keep their records waiting.
 func (t *Task) allows(g *group, best *queue, at int64) bool {
+	if len(g.queues) == 1 && best.len > 0 {
+		return true
+	}
 	if at == watermark.None && best.order.Rows && (!best.order.Records || best.len > 0 && len(best.popped) == 0) {
 		best.awaited = best.len == 0 && best.admitted() < best.cursor.Limit()
 		return !best.awaited
@@ -294,12 +305,14 @@ func (t *Task) AwaitsOrder() bool {
 }
 
 // FeedsSorter reports whether the task writes a topic whose reader sorts it.
-func (t *Task) FeedsSorter() bool { return len(t.orders.sinks) > 0 }
+func (t *Task) FeedsSorter() bool {
+	return slices.ContainsFunc(t.orders.sinks, func(s stampedSink) bool { return s.group != nil })
+}
 
 // CommitAwaited reports whether the task has uncommitted progress that sorting tasks wait for. If rows is set, only the rows of tables count.
 func (t *Task) CommitAwaited(rows bool) bool {
-	return slices.ContainsFunc(t.orders.sinks, func(s sortedSink) bool {
-		return (s.rows || !rows) && slices.ContainsFunc(s.group.queues, func(q *queue) bool { return q.position() != q.committed })
+	return slices.ContainsFunc(t.orders.sinks, func(s stampedSink) bool {
+		return s.group != nil && (s.rows || !rows) && slices.ContainsFunc(s.group.queues, func(q *queue) bool { return q.position() != q.committed })
 	})
 }
 

@@ -66,7 +66,12 @@ func (t *Task) processNext() (bool, error) {
 	if gone, err := t.applySkip(q); gone || err != nil {
 		return gone, err
 	}
-	if t.beginRecord(q, m); t.expiry != nil {
+	if t.beginRecord(q, m); t.o.Timeline.HasSteps() {
+		if more, err := t.stepBefore(q); more || err != nil {
+			return more, err
+		}
+	}
+	if t.expiry != nil {
 		if more, err := t.expireBefore(m); more || err != nil {
 			return more, err
 		}
@@ -79,7 +84,7 @@ func (t *Task) processHead(q *queue, m *processor.Message) (_ bool, err error) {
 	t.PublishOldest()
 	t.time = max(t.time, m.Timestamp)
 	q.time = max(q.time, m.Timestamp)
-	if t.orders.current = q; q.group != nil {
+	if t.orders.current, t.orders.time = q, t.orderTime(q); q.group != nil {
 		t.advanceOrder(q)
 	}
 	if again, err := t.run(q, m); again || err != nil {

@@ -30,7 +30,7 @@ func (t *Task) progress(q *queue) watermark.Progress {
 		p.Ended, p.Ahead, p.Stop, p.Run = false, 0, watermark.None, 0
 		p.HoldAll(q.reports.holds)
 	}
-	p.Order = q.orderProgress()
+	p.Order = t.orderProgress(q)
 	if t.jobs.StopsTime() || t.hasDueResults() {
 		p.Waiting = watermark.None
 	} else {

@@ -9,6 +9,7 @@ import (
 type queue struct {
 	tp           TopicPartition
 	ring         []processor.Message // length is a power of two
+	orderTimes   []int64             // for the messages in the ring; see [sorter.Stamp.OrderTime]
 	head, len    int
 	stamped      bool  // the head's timestamp has been extracted
 	originalTime int64 // the head's timestamp before extraction
@@ -30,9 +31,9 @@ func newQueue(tp TopicPartition) *queue {
 }
 
 // push appends a message, unless [queue.receive] rejects it.
-func (q *queue) push(m *processor.Message) {
+func (q *queue) push(m *processor.Message, orderTime int64) {
 	if q.receive(m) {
-		q.append(m)
+		q.append(m, orderTime)
 	}
 }
 
@@ -50,19 +51,20 @@ func (q *queue) receive(m *processor.Message) bool {
 	}
 }
 
-func (q *queue) append(m *processor.Message) {
+func (q *queue) append(m *processor.Message, orderTime int64) {
 	if q.len == len(q.ring) {
-		q.grow()
+		q.ring, q.orderTimes, q.head = grown(q.ring, q.head), grown(q.orderTimes, q.head), 0
 	}
-	q.ring[(q.head+q.len)&(len(q.ring)-1)] = *m
+	i := (q.head + q.len) & (len(q.ring) - 1)
+	q.ring[i], q.orderTimes[i] = *m, orderTime
 	q.len++
 }
 
-func (q *queue) grow() {
-	bigger := make([]processor.Message, max(64, 2*len(q.ring)))
-	n := copy(bigger, q.ring[q.head:])
-	copy(bigger[n:], q.ring[:q.head])
-	q.ring, q.head = bigger, 0
+// grown returns a longer copy of a full ring, which starts with its head.
+func grown[T any](ring []T, head int) []T {
+	bigger := make([]T, max(64, 2*len(ring)))
+	copy(bigger[copy(bigger, ring[head:]):], ring[:head])
+	return bigger
 }
 
 // first returns the head; the queue must not be empty.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/streams/internal/host"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -17,7 +18,7 @@ import (
 // such a partition too. Its records have no order times, so their timestamps serve. Only started operators can extract those, so the
 // records are staged until the next tick.
 //
-// Some records cannot be sorted; see [queue.canSort]. Such a record waits until the sorter is empty, and the records that are behind it then
+// Some records cannot be sorted; see [Task.canSort]. Such a record waits until the sorter is empty, and the records that are behind it then
 // are read in the order of their offsets.
 
 // maxDisorder is how far, in milliseconds, the tasks of a live application can be apart.
@@ -98,11 +99,11 @@ func (t *Task) admitStaged(q *queue) (left bool, _ error) {
 		if err := t.dropProcessed(q); err != nil {
 			return false, err
 		}
-		if q.sample = nil; q.sorter != nil && m.Offset >= q.cursor.Limit() && (q.unsortedTo > 0 || !q.canSort(m, at, err)) {
+		if q.sample = nil; q.sorter != nil && m.Offset >= q.cursor.Limit() && (q.unsortedTo > 0 || !t.canSort(q, m, at, err)) {
 			q.unsortedTo = cmp.Or(q.unsortedTo, max(q.next, q.end))
 			return true, nil
 		}
-		if err := t.admit(q, m, at); err != nil {
+		if err := t.admit(q, m, sorter.At(at)); err != nil {
 			return false, err
 		}
 	}
@@ -149,16 +150,17 @@ func (t *Task) compareClocks(q *queue) {
 }
 
 // canSort reports whether a message may enter the sorter, given the results of [Task.sortTime].
-func (q *queue) canSort(m *processor.Message, at int64, err error) bool {
+func (t *Task) canSort(q *queue, m *processor.Message, at int64, err error) bool {
 	timeless := errors.Is(err, host.ErrPartitionTime)
 	if err != nil && !timeless {
 		return true
 	}
 	// A record without a time has that of the records before it, unless they are another task's. Then its timestamp is the best guess.
 	if timeless && (m.Value != nil || !q.sameClock && q.isKeyed()) {
-		if q.guessed = q.input.Arrived().Shuffle.Has(watermark.Interleaved); !q.guessed {
+		if !q.input.Arrived().Shuffle.Has(watermark.Interleaved) {
 			return false
 		}
+		t.countMisplaced(q, m, op.NoTime)
 	}
 	// A late change must not move the earlier changes of its row.
 	return at != watermark.None && !q.sorter.HasPassed(at) || !q.sorter.Overtakes(m.Key, at)
@@ -190,21 +192,4 @@ func (t *Task) admitAll() error {
 // isComplete reports whether the records in the sorter wait for no more of their partition.
 func (q *queue) isComplete() bool {
 	return q.held() > 0 && (q.unsortedTo > 0 || q.input.Arrived().Final && len(q.staged) == 0)
-}
-
-// checkDisorder reports, once, that the records of another application do not give a join or a deduplication what it needs. at is the
-// order time of the one that is next.
-func (t *Task) checkDisorder(q *queue, at int64) {
-	if q.disordered || !q.input.Fed() || t.o.OnDisorder == nil || q.snapshot || at == watermark.None || q.first().Value == nil {
-		return // a row of a snapshot, and perhaps a tombstone, has no time of its own
-	}
-	unsorted := q.sorter == nil && at < q.input.Time()-maxDisorder
-	lateRow := q.order.Rows && at < q.group.recordTime-maxDisorder
-	if !unsorted && !lateRow && !q.guessed {
-		return
-	}
-	if snapshot, _ := t.operators.IsSnapshot(q.first()); !snapshot { // a sorter gives such a row the time of its cursor
-		q.disordered = true
-		t.o.OnDisorder(q.tp.Topic)
-	}
 }

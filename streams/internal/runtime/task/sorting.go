@@ -26,16 +26,15 @@ type sorting struct {
 	unsortedTo int64               // if positive, a record could not be sorted, and those below this offset follow it in the order of offsets
 	timedFrom  int64               // see [sorter.Cursor.TimedFrom] and [queue.isTimed]
 	sameClock  bool                // the last record with a time of its own had that as its timestamp
-	guessed    bool                // a record without a time was sorted by a timestamp from another clock
 	truncated  bool                // the log has lost records that the queue had
 	merged     bool                // see [Task.checkMerged]
-	disordered bool                // see [Task.checkDisorder]
 	awaited    bool                // the group waits for more of this partition
 }
 
 // popped describes a record that has left the sorter.
 type popped struct {
 	cursor sorter.Cursor
+	time   int64 // of its stamp, which is lower than that of the cursor if it was overtaken
 	round  int64
 	first  sorter.Sample // the position of the sorter before
 }
@@ -47,7 +46,7 @@ const maxPopped = 1024
 func (t *Task) openSorter(q *queue, in *InputStart, m *commit.Metadata) {
 	q.cursor, q.sample, q.timedFrom = m.Cursor, m.Sample, m.Cursor.TimedFrom
 	q.cursor.Next, q.cursor.End = min(q.cursor.Next, in.End), min(q.cursor.End, in.End) // the log may have lost records
-	if _, q.internal = t.sub.Input(t.o.ApplicationID, q.tp.Topic); q.group == nil {
+	if q.group == nil {
 		return
 	}
 	if q.internal {
@@ -76,16 +75,16 @@ func (t *Task) getsFill(q *queue) bool {
 }
 
 // admit adds a new message to a queue that has a sorter or a cursor.
-func (t *Task) admit(q *queue, m *processor.Message, at int64) error {
+func (t *Task) admit(q *queue, m *processor.Message, stamp sorter.Stamp) error {
 	switch {
-	case q.cursor.Covers(at, m.Offset):
+	case q.cursor.Covers(stamp.Position, m.Offset):
 		if q.sorter != nil {
-			q.sorter.Skip(m, at)
+			q.sorter.Skip(m, stamp.Time)
 		}
 	case q.sorter == nil, q.held() == 0 && len(q.popped) == 0 && m.Offset < q.sortFrom:
-		q.append(m)
+		q.append(m, stamp.OrderTime)
 	default:
-		if err := q.sorter.Add(m, at); err != nil {
+		if err := q.sorter.Add(m, stamp); err != nil {
 			return fmt.Errorf("task %s: %w", t.id, err)
 		}
 	}
@@ -103,19 +102,19 @@ func (q *queue) held() int {
 
 // popSorted moves the sorter's next record to the ring.
 func (t *Task) popSorted(q *queue) error {
-	round, first := q.sorter.Round(), q.sorter.Position()
-	m, cursor, err := q.sorter.Pop()
+	round, first := q.sorter.Round(), q.sorter.First()
+	m, stamp, err := q.sorter.Pop()
 	if err != nil {
 		return fmt.Errorf("task %s: %w", t.id, err)
 	}
-	q.append(&m)
-	q.popped = append(q.popped, popped{cursor, round, first})
+	q.append(&m, stamp.OrderTime)
+	q.popped = append(q.popped, popped{q.sorter.Cursor(), stamp.Time, round, first})
 	return nil
 }
 
 // popAhead moves the records whose order is final to the ring.
 func (t *Task) popAhead(q *queue) error {
-	for q.held() > 0 && q.len == len(q.popped) && q.len < maxPopped && !q.needsOldest() && t.hasAllBefore(q, q.sorter.Time(), q.sorter.Round()) {
+	for q.held() > 0 && q.len == len(q.popped) && q.len < maxPopped && !q.needsOldest() && t.hasAllBefore(q, q.sorter.Next().Time, q.sorter.Round()) {
 		if err := t.popSorted(q); err != nil {
 			return err
 		}
@@ -162,7 +161,7 @@ func (q *queue) firstSorted() (first sorter.Sample, ok bool) {
 	case len(q.popped) > 0:
 		return q.popped[0].first, true
 	case q.held() > 0:
-		return q.sorter.Position(), true
+		return q.sorter.First(), true
 	default:
 		return first, false
 	}

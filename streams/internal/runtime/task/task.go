@@ -38,7 +38,6 @@ type Options struct {
 	OldestTime    Gauge                    // gets the timestamp of the oldest unprocessed record, or 0 if there is none; may be nil
 	Flows         Flows                    // nil does not count the records of each operator
 	Trace         TraceFunc                // nil creates no spans
-	OnDisorder    func(topic string)       // see [Task.checkDisorder]; may be nil
 	OnMerged      func(topic string) error // see [Task.checkMerged]; may be nil
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [host.Task]
@@ -141,7 +140,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
 		t.addQueue(topic)
 	}
-	t.findSortedSinks()
+	t.findStampedSinks()
 	t.sendsAtOnce = sendsAtOnce(t.sub)
 	if err := t.openStores(); err != nil {
 		return nil, errors.Join(fmt.Errorf("task %s: %w", id, err), t.closeStores())

@@ -45,7 +45,7 @@ func (c *recordingCollector) Send(o *host.Outgoing) error {
 func TestTruncationBehindACursorRewinds(t *testing.T) {
 	t.Parallel()
 	r, tp := newFixture(t, nil), TopicPartition{Topic: "in"}
-	metadata := commit.Metadata{Cursor: sorter.Cursor{Time: 5, Next: 8, End: 9}}.Encode()
+	metadata := commit.Metadata{Cursor: sorter.Cursor{Position: sorter.Position{Time: 5}, Next: 8, End: 9}}.Encode()
 	r.OpenInput(InputStart{From: Offset{TopicPartition: tp, Offset: 4, Metadata: metadata}, Committed: true, End: 9, Readable: 9, Stop: -1})
 	r.SetEnd(tp, 2, 2)
 	if _, err := r.ProcessNext(); !errors.Is(err, ErrRetry) {

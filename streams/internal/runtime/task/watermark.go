@@ -16,7 +16,7 @@ const recordsPerTick = 256
 // ticker says when a task ticks.
 type ticker struct {
 	records int // since the last tick
-	chunks  int // see [Task.catchUp]
+	chunks  int // see [Task.advance]
 	woken   bool
 	ticked  bool
 	due     watermark.Due // the result of the last tick
@@ -87,7 +87,7 @@ func (t *Task) tick() (more bool, err error) {
 			return false, err
 		}
 	}
-	if k.due, err = t.operators.Tick(); err != nil {
+	if k.due, err = t.advance(); err != nil {
 		return false, err
 	}
 	if staged {

@@ -19,6 +19,7 @@ func (plainHost) Waker() func()                                            { ret
 func (plainHost) RecordLimit(string) int                                   { return math.MaxInt }
 func (plainHost) MayFit(string, []byte) bool                               { return true }
 func (plainHost) OnExpire(string, func([]byte, int64) error)               {}
+func (plainHost) OrderTime() int64                                         { return 0 }
 func (plainHost) TTLTime() int64                                           { return watermark.None }
 func (plainHost) DropAt(_, _, _ string)                                    {}
 func (plainHost) MissAt(_, _, _ string, _ bool)                            {}

@@ -1,0 +1,158 @@
+package task
+
+import (
+	"bytes"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/host"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/runtime/sorter"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// A record for a repartition topic inherits the position of what has caused it, and that record's order time.
+
+// place is the position of what a group is processing.
+type place struct {
+	time    int64
+	rowTime int64 // for the changes of a table: the rows of a snapshot do not advance it
+	// dueTime is the time of the last due result. It is not committed, since the end of a bounded run makes results due that are ahead
+	// of the next run's records.
+	dueTime int64
+	origin  []byte
+	sent    int64 // the number of records with that origin
+}
+
+// stamping is the state of a task's sinks.
+type stamping struct {
+	sinks   []stampedSink
+	stamper sorter.Stamper
+	origin  []byte // scratch
+	aside   place  // see [Host.PlaceResult]
+}
+
+// stampedSink is a repartition topic whose reader depends on time.
+type stampedSink struct {
+	topic string
+	group *group // nil unless the reader sorts it
+	rows  bool   // its records only change a table
+
+	time   int64 // of the last record
+	origin []byte
+}
+
+func (t *Task) findStampedSinks() {
+	for i := range t.sub.Nodes {
+		n := &t.sub.Nodes[i]
+		if n.Kind != graph.Sink {
+			continue
+		}
+		s := stampedSink{topic: graph.RepartitionTopic(t.o.ApplicationID, n.Topics[0]), rows: n.Order.Rows && !n.Order.Records, time: watermark.None}
+		if t.o.Wait && n.Order.Group > 0 {
+			s.group = t.group(n.Order.Group)
+		}
+		if s.group != nil || t.o.Timeline.Feeds(s.topic) {
+			t.orders.sinks = append(t.orders.sinks, s)
+		}
+	}
+}
+
+// stamp gives a record what the reader of its topic needs.
+func (t *Task) stamp(out *host.Outgoing) {
+	for i := range t.orders.sinks {
+		switch s := &t.orders.sinks[i]; {
+		case s.topic != out.Topic:
+		case s.group == nil:
+			if out.OrderTime > out.Timestamp {
+				t.orders.stamper.Stamp(out, out.OrderTime, nil)
+			}
+		case s.rows && t.sendsRows(): // like those of a snapshot, these rows have existed before
+			t.orders.stamper.Stamp(out, watermark.None, nil)
+		default:
+			t.orders.origin = sorter.AppendIndex(append(t.orders.origin[:0], s.group.origin...), s.group.sent)
+			s.group.sent++
+			s.advance(s.groupTime(), t.orders.origin)
+			t.orders.stamper.Stamp(out, s.time, s.origin)
+		}
+	}
+}
+
+func (s *stampedSink) groupTime() int64 {
+	if s.rows {
+		return max(s.group.rowTime, s.group.dueTime)
+	}
+	return max(s.group.time, s.group.dueTime)
+}
+
+// advance moves the sink to a position, unless it is beyond that. Its positions must never go back, even for a record that was
+// overtaken: the reader would swap two changes of a row.
+func (s *stampedSink) advance(time int64, origin []byte) {
+	if time > s.time || time == s.time && bytes.Compare(origin, s.origin) > 0 {
+		s.time, s.origin = time, append(s.origin[:0], origin...)
+	}
+}
+
+// lastOrigin returns [watermark.Order.Origin].
+func (t *Task) lastOrigin(g *group) string {
+	var last []byte
+	for i := range t.orders.sinks {
+		if s := &t.orders.sinks[i]; s.group == g && s.time >= g.rowTime && s.time <= g.time && bytes.Compare(s.origin, last) > 0 {
+			last = s.origin
+		}
+	}
+	return string(last)
+}
+
+func (t *Task) resumeSinks(g *group, o watermark.Order) {
+	for i := range t.orders.sinks {
+		if s := &t.orders.sinks[i]; s.group == g {
+			s.advance(s.groupTime(), []byte(o.Origin))
+		}
+	}
+}
+
+// orderTime returns [Host.OrderTime] for the head of a queue.
+func (t *Task) orderTime(q *queue) int64 {
+	switch m := q.first(); {
+	case q.input == nil, m.Offset < q.resumeAt: // the time of a partition that a fill reads again is that of its end
+		return 0
+	case q.internal:
+		return q.orderTimes[q.head]
+	case q.input.Fed(): // several tasks may write the partition, so its earlier records say nothing about this one
+		return 0
+	case t.o.OnError != nil: // the record does not count yet
+		return max(0, q.input.TimeWith(m.Timestamp))
+	default:
+		return max(0, q.input.Time())
+	}
+}
+
+// OrderTime implements host.Task.
+func (h Host) OrderTime() int64 {
+	if h.t.work.current == nil {
+		return 0
+	}
+	return h.t.orders.time
+}
+
+// PlaceResult implements host.Task.
+func (h Host) PlaceResult(r *host.DueResult) (end func()) {
+	g, at, end := h.t.group(r.Group), r.Due-1, func() {}
+	switch o := &h.t.orders; {
+	case r.Batched: // the group has gone on meanwhile, and the reader has waited for [watermark.Order.Due]
+		g.place, o.aside = place{time: at, rowTime: at, origin: o.aside.origin}, g.place
+		end = func() { g.place, o.aside = o.aside, g.place }
+	case at < max(g.rowTime, g.dueTime): // it was due when it was set, so it follows its cause
+		return end
+	}
+	g.dueTime, g.origin, g.sent = at, sorter.AppendDueOrigin(g.origin[:0], r), 0
+	return end
+}
+
+// countMisplaced counts a record that is processed, but not at its place in the order.
+func (t *Task) countMisplaced(q *queue, m *processor.Message, why op.Reason) {
+	if reason, advice := why.Explain(); t.counter(Series{Misses, q.source, reason}).Add(1) == 1 {
+		t.log.Warn("record is out of order; more of this kind are only counted", Example(t.sub, q.source, reason, advice, m)...)
+	}
+}

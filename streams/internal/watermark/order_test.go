@@ -1,0 +1,92 @@
+package watermark
+
+import (
+	"testing"
+	"time"
+)
+
+// newSorted is [newShuffled] with a reader that sorts, and with the time of today.
+func newSorted() (s *shuffled, now int64) {
+	s = newShuffled(0)
+	for i, source := range s.plan.sources {
+		source.node.Order.Group = i + 1
+	}
+	s.plan.findOrder()
+	s.now = time.UnixMilli(1e12)
+	return s, s.now.UnixMilli()
+}
+
+// write appends a record to a partition, and commits it.
+func (s *shuffled) write(tp TopicPartition, at int64) *Progress {
+	p := s.commit(tp, s.ends[tp]+1, s.ends[tp]+1, at)
+	p.Committed, p.Waiting, p.Order = p.Sent, Max, Order{Known: true, Time: at, Due: Max}
+	return p
+}
+
+// order returns the order frontier of the repartition topic.
+func (s *shuffled) order() Frontier {
+	f, _ := s.partitions[shuffle].orders.reached(9)
+	return f
+}
+
+func (s *shuffled) round(after time.Duration) {
+	s.now = s.now.Add(after)
+	r := s.Begin(s.now)
+	r.Ends, r.Commits = s.ends, s.commits
+	s.Finish(r)
+}
+
+func TestProducerThatIsALittleBehindIsNotOvertaken(t *testing.T) {
+	s, _ := newSorted()
+	for i := range 400 {
+		now := s.now.UnixMilli()
+		if s.write(in0, now); i%4 == 0 {
+			if passed := s.order().order; passed > now-300 {
+				t.Fatalf("the order has passed a record by %d ms", passed-now+300)
+			}
+			s.write(in1, now-300)
+		}
+		s.round(20 * time.Millisecond)
+	}
+	last := s.commits[in0].Progress.Order.Time
+	if got := s.settle(); got.time != last || s.order().order != last {
+		t.Errorf("silent partitions hold time at %d and the order at %d, want %d", got.time, s.order().order, last)
+	}
+}
+
+func TestSlowClockHoldsTimeOnlyIfTimeCanFollowIt(t *testing.T) {
+	const day = 24 * 3600_000
+	for name, start := range map[string]int{"from the beginning": 0, "switched on later": 40} {
+		s, _ := newSorted()
+		var got bound
+		for i := range 100 {
+			if s.write(in0, s.now.UnixMilli()); i >= start {
+				s.write(in1, s.now.UnixMilli()-day)
+			}
+			got = s.settle()
+		}
+		want := s.now.UnixMilli()
+		if start == 0 {
+			want -= day
+		}
+		if got.time < want-2*maxHold.Milliseconds() || got.time > want {
+			t.Errorf("%s: time is %d ms behind the wall clock", name, s.now.UnixMilli()-got.time)
+		}
+	}
+}
+
+func TestOrderWaitsForAResultOnlyOnceItIsDue(t *testing.T) {
+	for after, waits := range map[int64]bool{-5: true, 0: true, 1: false} {
+		s, now := newSorted()
+		s.write(in0, now)
+		s.write(in1, now-100).Order.Due = now + after
+		s.settle()
+		want := now
+		if waits {
+			want += after - 1
+		}
+		if f := s.order(); f.order != want || (f.round == 0) != waits || s.Settled(s.commits, nil) == waits {
+			t.Errorf("due after %d ms: got %+v, want the time %d", after, f, want)
+		}
+	}
+}
