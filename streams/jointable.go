@@ -118,13 +118,17 @@ func partitionedLike(st *build.Step, s *stream, t *table) *stream {
 // of the other, as with two joins of one table, that source would wait for itself. It then gets a repartition topic for this join.
 func orderable(st *build.Step, s *stream, t *table) (*stream, *table) {
 	g := st.Builder.Graph
-	if g.CanOrder(s.out.Name, t.out.Name, false, false) || !g.CanRepartition(s.out.Name) || !g.CanRepartition(t.out.Name) {
+	sides := []string{s.out.Name, t.out.Name}
+	if g.CanOrder(sides) || !g.CanRepartition(s.out.Name) || !g.CanRepartition(t.out.Name) {
 		return s, t
 	}
 	streamMoves := build.IsLossless(st.Builder, st.Options.Key, s.key) && build.IsLossless(st.Builder, st.Options.Value, s.value)
 	tableMoves := build.IsLossless(st.Builder, nil, t.key) && build.IsLossless(st.Builder, nil, t.value) && !g.HasWindows(t.out.Name)
-	for _, move := range []struct{ stream, table bool }{{true, false}, {false, true}, {true, true}} {
-		if move.stream && !streamMoves || move.table && !tableMoves || !g.CanOrder(s.out.Name, t.out.Name, move.stream, move.table) {
+	for _, move := range []struct {
+		stream, table bool
+		nodes         []string
+	}{{true, false, sides[:1]}, {false, true, sides[1:]}, {true, true, sides}} {
+		if move.stream && !streamMoves || move.table && !tableMoves || !g.CanOrder(sides, move.nodes...) {
 			continue
 		}
 		name := unusedJoinName(st.Builder, t.view.materialize(st)[0])

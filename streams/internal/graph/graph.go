@@ -42,6 +42,7 @@ type Node struct {
 	Role     Role
 	Rows     string // the store that has the rows of the node's table, if there is one
 	Order    Order
+	Groups   []int     // of the sources of a sorted repartition topic's sink; each writes it in its own order
 	Grouping *Grouping // the GroupByKey between its parent and it, or nil
 
 	KeepsKeys   bool // a table with the keys of its parent, which is a table too

@@ -10,7 +10,7 @@ import (
 
 // Order is the part that a source, or the sink of a repartition topic, has in that. Other nodes have only Read.
 type Order struct {
-	Group   int  // from 1. That of a sink is the group of its sources.
+	Group   int  // from 1. That of a sink is the group of its first source.
 	Rows    bool // its records change a table that is looked up
 	Records bool // its records are joined with a table, or deduplicated
 	Oldest  History
@@ -101,21 +101,22 @@ func (b *Builder) KeepOldest(source string, h History) string {
 	return b.nodes[source].Topics[0]
 }
 
-// CanOrder reports whether a stream and a table can be merged in order, if either may first go through a new repartition topic. They
-// cannot if a source would wait for records that it has yet to cause itself.
-func (b *Builder) CanOrder(stream, table string, moveStream, moveTable bool) bool {
+// CanOrder reports whether the records of some nodes can be merged in order, if those of moved first go through new repartition topics.
+// They cannot if a source would wait for records that it has yet to cause itself.
+func (b *Builder) CanOrder(nodes []string, moved ...string) bool {
+	if len(b.repartitions) == 0 {
+		return true
+	}
 	g := b.newGroups()
 	before := len(g.cyclic())
 	var sources []string
-	for _, side := range []struct {
-		name, node string
-		moved      bool
-	}{{" stream", stream, moveStream}, {" table", table, moveTable}} {
-		if side.moved {
-			g.feeds[side.name], sources = b.upstream(side.node), append(sources, side.name)
-		} else {
-			sources = append(sources, b.upstream(side.node)...)
+	for _, node := range nodes {
+		if !slices.Contains(moved, node) {
+			sources = append(sources, b.upstream(node)...)
+			continue
 		}
+		reader := " " + node
+		g.feeds[reader], g.apart[reader], sources = b.upstream(node), b.IsStateless(node), append(sources, reader)
 	}
 	g.merge(sources)
 	return len(g.cyclic()) == before
@@ -140,13 +141,14 @@ type groups struct {
 	union
 
 	feeds map[string][]string // the sources that write the repartition topic of a source
+	apart map[string]bool     // no operator sees their order before that topic, so its reader merges them
 }
 
 func (b *Builder) newGroups() *groups {
-	g := &groups{union{}, map[string][]string{}}
+	g := &groups{union{}, map[string][]string{}, map[string]bool{}}
 	for _, n := range b.nodes {
 		if reader := b.readerOf(n); reader != "" {
-			g.feeds[reader] = b.upstream(n.Name)
+			g.feeds[reader], g.apart[reader] = b.upstream(n.Name), len(n.Parents) == 1 && b.IsStateless(n.Parents[0])
 		}
 	}
 	for _, in := range b.ordered {
@@ -186,7 +188,12 @@ func (g *groups) merge(sources []string) {
 	for _, s := range sources {
 		if g.union[s] == "" {
 			g.union[s] = s
-			g.merge(g.feeds[s])
+			for _, feed := range g.feeds[s] {
+				g.merge([]string{feed})
+			}
+			if !g.apart[s] {
+				g.merge(g.feeds[s])
+			}
 		}
 		g.join(sources[0], s)
 	}
@@ -257,6 +264,12 @@ func (b *Builder) setSinkOrders(g *groups) {
 		if reader := b.readerOf(n); reader != "" && b.nodes[reader].Order.Group > 0 {
 			read := b.nodes[reader].Order
 			n.Order = Order{Group: b.nodes[g.feeds[reader][0]].Order.Group, Rows: read.Rows, Records: read.Records}
+			if n.Groups = []int{n.Order.Group}; g.apart[reader] {
+				for _, feed := range g.feeds[reader] {
+					n.Groups = append(n.Groups, b.nodes[feed].Order.Group)
+				}
+				n.Groups = slices.Compact(slices.Sorted(slices.Values(n.Groups)))
+			}
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestGroupsReachUpstream(t *testing.T) {
 func TestSourceDoesNotWaitForItself(t *testing.T) {
 	b := joined(t)
 	addJoin(t, b, "in", "rows")
-	if b.CanOrder("moved", "rows", false, false) || b.CanOrder("moved", "rows", true, false) || !b.CanOrder("moved", "rows", false, true) {
+	if sides := []string{"moved", "rows"}; b.CanOrder(sides) || b.CanOrder(sides, "moved") || !b.CanOrder(sides, "rows") {
 		t.Error("a second join of the table does not need exactly a copy of it")
 	}
 	addJoin(t, b, "moved", "rows")

@@ -34,9 +34,10 @@ type stamping struct {
 
 // stampedSink is a repartition topic whose reader depends on time.
 type stampedSink struct {
-	topic string
-	group *group // nil unless the reader sorts it
-	rows  bool   // its records only change a table
+	topic  string
+	group  *group // nil unless the reader sorts it
+	rows   bool   // its records only change a table
+	shared bool   // other groups write it too, each with the records that it processes
 
 	time   int64 // of the last record
 	origin []byte
@@ -49,10 +50,14 @@ func (t *Task) findStampedSinks() {
 			continue
 		}
 		s := stampedSink{topic: graph.RepartitionTopic(t.o.ApplicationID, n.Topics[0]), rows: n.Order.Rows && !n.Order.Records, time: watermark.None}
-		if t.o.Wait && n.Order.Group > 0 {
-			s.group = t.group(n.Order.Group)
+		if !t.o.Wait || len(n.Groups) == 0 {
+			if t.o.Timeline.Feeds(s.topic) {
+				t.orders.sinks = append(t.orders.sinks, s)
+			}
+			continue
 		}
-		if s.group != nil || t.o.Timeline.Feeds(s.topic) {
+		for _, id := range n.Groups {
+			s.group, s.shared = t.group(id), len(n.Groups) > 1
 			t.orders.sinks = append(t.orders.sinks, s)
 		}
 	}
@@ -62,7 +67,7 @@ func (t *Task) findStampedSinks() {
 func (t *Task) stamp(out *host.Outgoing) {
 	for i := range t.orders.sinks {
 		switch s := &t.orders.sinks[i]; {
-		case s.topic != out.Topic:
+		case s.topic != out.Topic, s.shared && (t.orders.current == nil || t.orders.current.group != s.group):
 		case s.group == nil:
 			if out.OrderTime > out.Timestamp {
 				t.orders.stamper.Stamp(out, out.OrderTime, nil)
