@@ -21,7 +21,7 @@ type (
 	wordCtx    = streams.Context[string, string]
 )
 
-// The keys a, b and c are in the partitions 0, 0 and 2; d is in 1, and e in 2.
+// startDriver runs a topology that reads the topic "in". The keys a, c and d are in different partitions.
 func startDriver(t *testing.T, build func(b *streams.Builder, in *words), opts ...streamstest.Option) *streamstest.Driver {
 	t.Helper()
 	b := streams.NewBuilder()
@@ -228,6 +228,26 @@ func TestStoresHaveTheRowsOfAllPartitions(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
+	}
+}
+
+func TestStoreErrorsReachTheCaller(t *testing.T) {
+	d := startDriver(t, func(_ *streams.Builder, in *words) { in.ToTable(streams.Store("rows")) })
+	pipeAll(t, d, "in", "a=x@1 c=y@2")
+	if _, err := streamstest.KeyValue(d, "missing", serde.String(), serde.String()); err == nil {
+		t.Error("a missing store was opened")
+	}
+	rows, err := streamstest.KeyValue(d, "rows", serde.String(), serde.Int64())
+	check(t, err)
+	if _, _, err := rows.Get("c"); err == nil {
+		t.Error("Get has read a text as a number")
+	}
+	var errs []error
+	for _, err := range rows.All(statestore.Ascending) {
+		errs = append(errs, err)
+	}
+	if len(errs) != 1 || errs[0] == nil {
+		t.Errorf("All has yielded %v, want one error", errs)
 	}
 }
 

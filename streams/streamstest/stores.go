@@ -100,7 +100,10 @@ func (p *parts[K, V, S]) owner(key K) (none S, _ error) {
 	}
 	var holders []int
 	for i, s := range p.stores {
-		for range p.rowsOf(s, key) { // also a row that cannot be decoded; the caller's read reports that
+		for _, err := range p.rowsOf(s, key) {
+			if err != nil {
+				return none, err
+			}
 			holders = append(holders, i)
 			break
 		}
