@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -14,12 +15,23 @@ import (
 )
 
 // TestConformance runs the cases in the driver. They describe one task of Kafka Streams.
-func TestConformance(t *testing.T) {
-	for _, c := range loadCases(t) {
+func TestConformance(t *testing.T) { replayCases(t, loadCases(t), streamstest.Partitions(1)) }
+
+// A test that was written for one partition passes on four, except where it depends on there being one task.
+func TestConformanceOnSeveralPartitions(t *testing.T) {
+	needOneTask := []string{
+		"SU-03", // the limit of a suppression is that of each task
+	}
+	replayCases(t, slices.DeleteFunc(loadCases(t), func(c testCase) bool { return slices.Contains(needOneTask, c.id) }))
+}
+
+func replayCases(t *testing.T, cases []testCase, opts ...streamstest.Option) {
+	t.Helper()
+	for _, c := range cases {
 		t.Run(c.id, func(t *testing.T) {
 			r := c.rig(t)
 			drive := func(topology *streams.Topology) (target, error) {
-				d, err := streamstest.New(topology, streamstest.Partitions(1))
+				d, err := streamstest.New(topology, opts...)
 				return driverTarget{d}, err
 			}
 			if r.cached {

@@ -3,6 +3,7 @@ package streamstest
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/host"
@@ -14,16 +15,30 @@ import (
 type output struct {
 	processor.Message
 
-	due       int64 // its place among the output of the other tasks
+	place     place
 	delivery  int32 // its partition, if the topology reads its topic
 	read      bool
 	changelog bool
 }
 
+// place is where a record belongs among the output of the other tasks.
+type place struct {
+	time  int64
+	start int64 // see [host.DueResult]; highest for a record that is not a due result, so that it follows those of its time
+	key   []byte
+}
+
+func placeOf(o *host.Outgoing) place {
+	if r := o.Due; r != nil {
+		return place{r.Due, r.Start, slices.Clone(r.Key)}
+	}
+	return place{max(o.Timestamp, o.OrderTime), math.MaxInt64, nil}
+}
+
 // Send implements task.Collector.
 func (r *runner) Send(o *host.Outgoing) error {
 	d := r.d
-	out := output{due: o.Timestamp, Message: processor.Message{
+	out := output{place: placeOf(o), Message: processor.Message{
 		Topic: o.Topic, Key: slices.Clone(o.Key), Value: slices.Clone(o.Value),
 		Timestamp: o.Timestamp, Headers: slices.Clone(o.Headers), Partition: max(0, o.Partition),
 	}}
@@ -72,7 +87,8 @@ func (o *output) precedes(other *output) bool {
 	if o.changelog || other.changelog {
 		return !other.changelog
 	}
-	return cmp.Or(cmp.Compare(o.due, other.due), bytes.Compare(o.Key, other.Key)) < 0
+	a, b := &o.place, &other.place
+	return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.start, b.start), bytes.Compare(a.key, b.key), bytes.Compare(o.Key, other.Key)) < 0
 }
 
 // write appends a record to its topic, and queues it for the source that reads that, if there is one.

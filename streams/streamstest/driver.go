@@ -6,8 +6,9 @@
 // Each piped record is fully processed before Pipe returns: repartition topics are fed back internally, and caches are
 // flushed and committed after every record, so a test sees every update.
 //
-// The tasks of a sub-topology share one clock: a record closes the windows, and fires the timers, of all partitions. Event time
-// advances with the records and with [Driver.AdvanceWatermark], and the wall clock only with [Driver.AdvanceWallClock].
+// The tasks share one clock: a record closes the windows, and fires the timers, of all partitions. Their results come before its own, by
+// due time and key. Event time advances with the records and with [Driver.AdvanceWatermark], and the wall clock only with
+// [Driver.AdvanceWallClock].
 //
 // For serdes that need a schema registry, [github.com/weirstream/weir/registry/registrytest] has one in memory.
 package streamstest
@@ -100,6 +101,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	g := d.topology.Graph()
 	g.LogWarnings(slog.Default())
 	d.time.plan, d.time.lastInput, d.time.watermark = watermark.NewPlan(d.app, g), d.now, watermark.None
+	d.time.inputs, d.time.limits = map[task.TopicPartition]*watermark.Input{}, map[string]int64{}
 	tasks, err := d.partitions.plan(d.app, g)
 	if err != nil {
 		return nil, err

@@ -361,3 +361,24 @@ func TestRetryHoldsTheRecordsOfOtherPartitions(t *testing.T) {
 	check(t, d.AdvanceWallClock(time.Second))
 	wantOutput(t, d, "a=1 c=1")
 }
+
+func TestDueResultsComeBeforeTheRecord(t *testing.T) {
+	d := startDriver(t, alarms)
+	pipeAll(t, d, "in", "c=10@1 d=10@2 a=now@10")
+	wantOutput(t, d, "c=10 d=10 a=now")
+
+	d = startDriver(t, func(_ *streams.Builder, in *words) { finalCounts(in) })
+	pipeAll(t, d, "in", "d=x@1 c=x@2 a=x@3 b=x@10")
+	wantOutput(t, d, "a=1 c=1 d=1")
+}
+
+func TestRecordAdvancesTheTimeOfTasksThatItDoesNotReach(t *testing.T) {
+	d := startDriver(t, func(b *streams.Builder, in *words) {
+		alarms(b, in.Filter(func(_, value string) bool { return value != "skip" }).Repartition())
+		toOut(streams.From(b, "other", serde.String(), serde.String()))
+	})
+	pipeAll(t, d, "in", "c=10@1")
+	pipeAll(t, d, "other", "a=unrelated@20")
+	pipeAll(t, d, "in", "a=skip@10")
+	wantOutput(t, d, "a=unrelated c=10")
+}

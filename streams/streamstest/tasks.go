@@ -126,7 +126,7 @@ func (r *runner) run(first func(*task.Task) error) {
 			err = r.commit()
 		}
 		if err == nil {
-			committed = len(r.outbox)
+			committed, more = len(r.outbox), more || r.task.HasResultsNow()
 		}
 	}
 	if !errors.Is(err, task.ErrRetry) {

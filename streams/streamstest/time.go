@@ -11,6 +11,7 @@ import (
 // eventTime is the driver's part in the watermarks. It knows all queues, so it needs no tracker.
 type eventTime struct {
 	plan      *watermark.Plan
+	inputs    map[task.TopicPartition]*watermark.Input
 	wallClock bool // see [LimitToWallClock]
 	idle      time.Duration
 	lastInput time.Time
@@ -69,9 +70,6 @@ func (d *Driver) settle() error {
 func (d *Driver) reach(in *watermark.Input, tp task.TopicPartition, _ int64) {
 	limit, floor := d.limit(tp.Topic), d.time.watermark
 	if old, ok := d.time.limits[tp.Topic]; !ok || old != limit {
-		if d.time.limits == nil {
-			d.time.limits = map[string]int64{}
-		}
 		d.time.limits[tp.Topic], d.time.changed = limit, true
 	}
 	switch {
@@ -80,7 +78,9 @@ func (d *Driver) reach(in *watermark.Input, tp task.TopicPartition, _ int64) {
 	case d.time.idle > 0 && !d.time.lastInput.IsZero() && d.now.Sub(d.time.lastInput) >= d.time.idle:
 		floor = max(floor, d.now.UnixMilli())
 	}
+	d.time.inputs[tp] = in
 	in.Assume(limit, floor)
+	in.AssumeTops(d.time.inputs)
 }
 
 // limit returns the lowest timestamp that is on its way to the reader of a repartition topic, or watermark.Max.

@@ -101,7 +101,8 @@ type Outgoing struct {
 	Key, Value   []byte
 	Timestamp    int64 // milliseconds since the epoch
 	Headers      []processor.Header
-	OrderTime    int64 // see [Task.OrderTime]
+	OrderTime    int64      // see [Task.OrderTime]
+	Due          *DueResult // the result that has caused it, or nil
 }
 
 // DueResult is the place of a result that an operator emits because its time has come.

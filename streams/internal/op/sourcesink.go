@@ -99,7 +99,7 @@ type sink struct {
 func (s *sink) send(r Record) (err error) {
 	s.e.Enter(s.name)
 	o := host.Outgoing{
-		Topic: s.topic, Partition: host.AnyPartition, Timestamp: r.Timestamp, Headers: r.Headers, OrderTime: s.e.OrderTime(),
+		Topic: s.topic, Partition: host.AnyPartition, Timestamp: r.Timestamp, Headers: r.Headers, OrderTime: s.e.OrderTime(), Due: s.e.dueResult(),
 	}
 	if !r.NullKey {
 		if s.kbuf, err = s.key.Append(s.kbuf[:0], r.Key); err != nil {

@@ -142,7 +142,18 @@ func (in *Input) Assume(limit, idle int64) {
 		in.frontier.bounds = make([]bound, len(in.timeline.plan.scopes))
 	}
 	for i := range in.frontier.bounds {
-		in.frontier.bounds[i] = bound{time: limit, idle: idle}
+		in.frontier.bounds[i] = bound{time: limit, top: None, idle: idle}
+	}
+}
+
+// AssumeTops follows Assume. It takes the highest timestamp of each scope from the inputs of all tasks.
+func (in *Input) AssumeTops(all map[TopicPartition]*Input) {
+	for _, other := range all {
+		for i, roots := range in.timeline.plan.scopes {
+			if b := &in.frontier.bounds[i]; slices.Contains(roots, other.source) {
+				b.top = max(b.top, other.Time())
+			}
+		}
 	}
 }
 

@@ -129,10 +129,11 @@ func (u *unmatched) due() int64 {
 // place gives an unmatched record its place among the due results. A key that cannot be encoded fails when it is emitted.
 func (u *unmatched) place(r *op.Result, w unmatchedKey) {
 	side, due := sideOf(w.left), u.closesAt(w.at, u.span[sideOf(w.left)])
+	u.buf = append(u.buf[:0], side)
 	if _, sorted := u.clock.Gate.Place(due); sorted && !w.bad.Failed() {
-		u.buf, _ = u.keys.Append(append(u.buf[:0], side), w.key)
-		r.Place(u.clock.Gate, due, w.at, u.buf)
+		u.buf, _ = u.keys.Append(u.buf, w.key)
 	}
+	r.Place(u.clock.Gate, due, w.at, u.buf)
 }
 
 // tick emits what has closed. It also finds the oldest record again, so that one that was matched holds nothing back.

@@ -1,5 +1,7 @@
 package task
 
+import "github.com/weirstream/weir/streams/internal/watermark"
+
 // The test driver has one clock for all tasks of a sub-topology. An application has none of this: there, time crosses partitions
 // only through frontiers, and punctuations run in every task.
 
@@ -27,6 +29,9 @@ func (t *Task) PunctuateStreamTime() error {
 	_, err := t.schedules.stream.run(t.time, &t.schedules.seq)
 	return err
 }
+
+// HasResultsNow reports whether the last tick has left results that the next one emits. That tick may have been the one of a commit.
+func (t *Task) HasResultsNow() bool { return t.ticker.due == watermark.DueNow && !t.paused() }
 
 // SkipsPunctuations implements host.Task.
 func (h Host) SkipsPunctuations() bool { return h.t.o.Unused != nil && h.t.o.Unused() }
