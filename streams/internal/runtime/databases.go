@@ -80,12 +80,16 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 		o.KeepOpen, o.App = w.o.Time.o.KeepOpen, w.o.Time.o.App
 	}
 	o.SortBytes, o.TempFile = max(minSortBytes, w.o.RestoreBytes/max(1, len(w.order))), w.o.TempFile
+	o.AheadBytes = maxAheadBytes
 	s.task, err = task.New(w.o.Program, s.id, o)
 	return err
 }
 
 // minSortBytes is the least memory for the records that wait in the sorter of one partition.
 const minSortBytes = 1 << 20
+
+// maxAheadBytes is [task.Options.AheadBytes]. Up to there, sorting on disk costs less than making a writer wait.
+const maxAheadBytes = 256 << 20
 
 // emitInterval is the least time between two scans of a store for results that are due.
 const emitInterval = 250 * time.Millisecond

@@ -74,6 +74,10 @@ func (w *Worker) longWaitOf(s *slot, now time.Time) (text string, by watermark.C
 	if mark := s.task.Status().Watermark; mark != nil && isLong(s.waits.heldSince(mark.Time, mark.Holder.Reason != "", now)) {
 		text, by = "its watermark cannot advance: "+mark.Holder.String(), mark.Holder
 	}
+	if tp, since := s.task.HeldBackBy(); isLong(since) && tp.Topic != "" {
+		by = watermark.Cause{TopicPartition: tp, Subtopology: s.id.Subtopology, Reason: watermark.Unread}
+		return "its output is too far ahead of another task's to be sorted: " + by.String(), by
+	}
 	if tp, since := s.task.AwaitedInput(); isLong(since) { // the watermark then only waits for the records that the task holds
 		text = fmt.Sprintf("its records wait until no earlier one can arrive in %s/%d", tp.Topic, tp.Partition)
 		if by = w.o.Time.holder(tp); by.Reason == "" {

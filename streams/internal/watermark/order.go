@@ -13,6 +13,7 @@ type Arrived struct {
 	First     int64 // the lowest order time in the user's topics upstream, or None
 	NextRound int64 // the first round that has not begun
 	Shuffle   Shuffle
+	Slowest   Slowest // of its group
 }
 
 // Shuffle is the set of ways in which other applications have changed the order of a topic's records.
@@ -42,7 +43,7 @@ func (t *Tracker) advanceOrder(in *Input, p *partition) {
 	if f, ok := p.orders.reached(in.fetched); ok {
 		a.Time, a.Round, a.Final = f.order, f.round, f.final && f.end == in.fetched
 	}
-	a.First, a.NextRound = t.topics[in.source].first, t.rounds+1
+	a.First, a.NextRound, a.Slowest = t.topics[in.source].first, t.rounds+1, t.slowest[in.source.node.Order.Group]
 }
 
 // passedOrder returns what all writers of a repartition topic have passed.

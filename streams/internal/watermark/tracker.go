@@ -26,6 +26,7 @@ type Tracker struct {
 	order      map[*source]int64 // by [source.clock], the highest order time that has been committed
 	topics     map[*source]topicState
 	newest     map[*source]int64 // the highest timestamp in each repartition topic
+	slowest    map[int]Slowest   // by group
 	history    []Moment
 	gap        time.Duration // between the last two rounds
 	last       time.Time     // when the last round began
@@ -158,6 +159,7 @@ func (t *Tracker) Finish(r *Round) (changed bool) {
 		}
 	}
 	t.noteCommits(r)
+	t.slowest = t.findSlowest()
 	for _, s := range t.plan.sources {
 		if !s.isRepartition() || !s.needed {
 			continue

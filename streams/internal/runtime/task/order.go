@@ -22,6 +22,8 @@ type group struct {
 	waits  bool      // its earliest record waits for a round
 	since  time.Time // when that began
 	place            // of what it sends
+
+	holdBack holdBack
 }
 
 // orders is a task's part in the order of records.
@@ -254,6 +256,10 @@ func (g *group) earliest() (best *queue, time int64) {
 // nextOf returns the queue with a group's earliest record, or nil if there is none or it has to wait.
 func (t *Task) nextOf(g *group) *queue {
 	best, at := g.earliest()
+	if best != nil && t.holdsBack(g) {
+		g.waits = false
+		return nil
+	}
 	waited := g.waits
 	if g.waits = best != nil && !t.allows(g, best, at); !g.waits {
 		return best
@@ -301,7 +307,7 @@ func (t *Task) isOld(at int64) bool { return at < t.orders.wall-watermark.OldAft
 
 // AwaitsOrder reports whether a record waits for a round.
 func (t *Task) AwaitsOrder() bool {
-	return slices.ContainsFunc(t.orders.groups, func(g *group) bool { return g.waits })
+	return slices.ContainsFunc(t.orders.groups, func(g *group) bool { return g.waits }) || t.isFarAhead()
 }
 
 // FeedsSorter reports whether the task writes a topic whose reader sorts it.

@@ -79,6 +79,7 @@ func (t *Task) stamp(out *host.Outgoing) {
 			s.group.sent++
 			s.advance(s.groupTime(), t.orders.origin)
 			t.orders.stamper.Stamp(out, s.time, s.origin)
+			t.countSent(s.group, out)
 		}
 	}
 }

@@ -58,6 +58,8 @@ type Options struct {
 	// SortBytes is how much memory the records of one partition may take while they wait for their turn. More go to a TempFile, unless that is nil.
 	SortBytes int
 	TempFile  func() (sorter.File, error)
+	// AheadBytes is how much the task may send to sorted topics beyond the order time of their slowest writer. 0 means no limit.
+	AheadBytes int
 	// Reach tells an input what follows after a position in its partition. It may be nil.
 	Reach func(in *watermark.Input, tp TopicPartition, position int64)
 

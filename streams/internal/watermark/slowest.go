@@ -1,0 +1,30 @@
+package watermark
+
+// Slowest is the task that is furthest behind among those of a group, which write the same sorted topics.
+type Slowest struct {
+	TopicPartition       // one of its inputs; zero before the first round
+	Time           int64 // the order time that it has passed, and that the readers therefore wait at
+}
+
+// findSlowest returns the slowest task of each group, as of the last commits.
+func (t *Tracker) findSlowest() map[int]Slowest {
+	groups := map[int]Slowest{}
+	for _, s := range t.plan.sources {
+		if !s.ordered() {
+			continue
+		}
+		for _, p := range t.bySource[s] {
+			own := Slowest{p.TopicPartition, None}
+			if f, ok := p.orders.reached(p.position()); ok { // a partition that is read to its end keeps up with the others
+				own.Time = f.order
+			}
+			if progress := p.commit.Progress; progress != nil && progress.Order.Known {
+				own.Time = max(own.Time, progress.Order.Time)
+			}
+			if other, ok := groups[s.node.Order.Group]; !ok || own.Time < other.Time {
+				groups[s.node.Order.Group] = own
+			}
+		}
+	}
+	return groups
+}
