@@ -201,7 +201,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	}
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
-		workers[i] = a.worker(ctx, i, h, holdings, setup, globals) //nolint:contextcheck // spans start from the headers of records
+		workers[i] = a.worker(ctx, i, h, holdings, setup, globals)
 	}
 	a.mu.Lock()
 	a.setup, a.admin, a.workers = setup, admin, workers
@@ -368,7 +368,7 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 		CacheBytes: max(1, c.CacheBytes/c.Workers), FirstFlushBytes: minCacheBytes / c.Workers, RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop || c.StopAtEnd, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
-		Counters: a.metrics.counter, Flows: a.newFlows(), Trace: c.traceFunc(), TempFile: h.createTemp,
+		Counters: a.metrics.counter, Flows: a.newFlows(), Trace: c.traceFunc(), TempFile: h.createTemp, //nolint:contextcheck // spans start from the headers of records
 		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { env.Notify(a.changed) }, Logger: a.log,
 	})
 }

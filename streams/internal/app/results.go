@@ -30,6 +30,7 @@ type resultAdmin interface {
 	Topics(ctx context.Context, names []string) (map[string]runtime.Topic, error)
 	ConfigsAndOverrides(ctx context.Context, topic string) (configs map[string]string, overrides []string, _ error)
 	SetConfig(ctx context.Context, topic, key, value string) error
+	CreatesTopics() bool
 	FirstAt(ctx context.Context, times map[TopicPartition]int64) (map[TopicPartition]int64, error)
 }
 
@@ -47,7 +48,8 @@ type resultKeeper struct {
 type output struct {
 	readAt    time.Time
 	limit     time.Duration
-	setting   string // its retention.ms; empty if the user may not read that
+	setting   string // its retention.ms; empty if that is unknown
+	isDenied  bool   // the user may not read its configs
 	isDefault bool   // the topic has no retention.ms of its own
 
 	partitions int32
@@ -98,18 +100,19 @@ func (k *resultKeeper) inspect(ctx context.Context, r *client.Result, before *ou
 		return nil, retriable(err)
 	}
 	o := &output{readAt: time.Now(), limit: defaultRetention, partitions: topics[r.Topic].Partitions}
-	if o.partitions == 0 { // the write fails, or creates the topic
-		o.limit, o.setting = r.Age+configTTL, "unknown"
-	} else if before == nil || before.setting != "" { // each denial is a line in the broker's log
+	switch o.isDenied = before != nil && before.isDenied; {
+	case o.partitions == 0 && !k.admin.CreatesTopics(): // the write fails with a better error
+		o.limit = r.Age + configTTL
+	case o.partitions > 0 && !o.isDenied: // each denial is a line in the broker's log
 		configs, overrides, err := k.admin.ConfigsAndOverrides(limited, r.Topic)
 		if err != nil && (errors.Is(err, runtime.ErrRetry) || limited.Err() != nil) {
 			return nil, retriable(err)
 		}
-		if o.setting, o.isDefault = configs["retention.ms"], err == nil && !slices.Contains(overrides, "retention.ms"); err == nil {
-			o.limit = retentionOf(configs)
+		if o.isDenied = err != nil; err == nil {
+			o.limit, o.setting, o.isDefault = retentionOf(configs), configs["retention.ms"], !slices.Contains(overrides, "retention.ms")
 		}
 	}
-	if r.Age < o.limit {
+	if r.Age < o.limit || o.partitions == 0 {
 		return o, nil
 	}
 	if err := r.Flush(); err != nil { // the earlier results may be the records that have not expired
@@ -139,8 +142,10 @@ func retentionOf(configs map[string]string) time.Duration {
 // It sets no limit, rather than a higher one: instances that raise a limit at the same time could leave the lowest of their values.
 func (k *resultKeeper) remedy(ctx context.Context, r *client.Result, o *output) error {
 	limit := "its retention.ms is " + o.setting
-	if o.setting == "" {
+	if o.isDenied {
 		limit = "its retention.ms is assumed to be the default of 7 days, since the app's user lacks DescribeConfigs on it"
+	} else if o.partitions == 0 {
+		limit = "the broker would create it with its default retention.ms, which is assumed to be 7 days"
 	}
 	h := harm{
 		code: appreport.ResultsExpire, topic: r.Topic, event: o.setting,

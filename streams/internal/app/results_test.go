@@ -34,6 +34,8 @@ func (c *outputCluster) SetConfig(context.Context, string, string, string) error
 	return c.request("set")
 }
 
+func (*outputCluster) CreatesTopics() bool { return false }
+
 func (c *outputCluster) FirstAt(context.Context, map[TopicPartition]int64) (map[TopicPartition]int64, error) {
 	return map[TopicPartition]int64{{Topic: "out"}: 0}, c.request("offsets")
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
@@ -163,6 +164,14 @@ func TestExpiredResultBehindARecentOneIsKept(t *testing.T) {
 	c.putAt(time.UnixMilli(1), "in", "b=2")
 	wantWarnings(t, c.run(copying), "")
 	c.wantOutput("a=1 b=2")
+}
+
+func TestExpiredResultInAMissingTopic(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.putAt(time.UnixMilli(1), "in", "a=1")
+	copyingToNew := func(b *streams.Builder) { streams.From(b, "in", text, text).To("new", text, text) }
+	c.refused(copyingToNew, "the broker would create it", func(config *streams.Config) { config.ClientOptions = []kgo.Opt{kgo.AllowAutoTopicCreation()} })
 }
 
 func TestSavedWarningOfResultsStaysAWarning(t *testing.T) {

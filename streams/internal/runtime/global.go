@@ -78,7 +78,7 @@ func ReadGlobals(ctx context.Context, t *global.Tables, kafka TopicReader, setup
 		err := r.read(ctx, ready)
 		switch {
 		case ctx.Err() != nil:
-			return nil //nolint:nilerr // cancellation is a normal stop
+			return nil // cancellation is a normal stop
 		case errors.Is(err, errGlobalsChanged):
 			failures = -1
 			continue
