@@ -31,11 +31,15 @@ func lateTo(topic string) streams.Option {
 func TestOnLate(t *testing.T) {
 	t.Parallel()
 	for name, build := range map[string]func(b *builder, late streams.Option){
-		"tumbling": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Count(late) },
+		"tumbling": func(b *builder, late streams.Option) {
+			single(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Count(late)
+		},
 		"hopping": func(b *builder, late streams.Option) {
 			single(b).WindowedBy(streams.Hopping(ms(10), ms(5)).Grace(0)).Count(late)
 		},
-		"sliding": func(b *builder, late streams.Option) { single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(late) },
+		"sliding": func(b *builder, late streams.Option) {
+			single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(late)
+		},
 		"sessions": func(b *builder, late streams.Option) {
 			single(b).WindowedBySession(streams.Sessions(ms(10))).Count(late)
 		},

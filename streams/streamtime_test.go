@@ -81,7 +81,9 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 			map[string]string{"a[20,20)": "2", "b[200,200)": "1"},
 		},
 		"tumbling, late after a restart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{}) },
+			func(b *builder) {
+				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{})
+			},
 			"a@2 a@2 a@2 b@200 | a@2 b@300",
 			map[string]string{"a[0,60)": "3", "b[180,240)": "1", "b[300,360)": "1"},
 		},
@@ -93,7 +95,9 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 			map[string]string{"a[0,60)": "2", "b[150,210)": "1", "b[180,240)": "1"},
 		},
 		"sliding, late after a restart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
+			func(b *builder) {
+				showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{})
+			},
 			"a@20 a@20 b@200 | a@20",
 			map[string]string{"a[10,20)": "2", "b[190,200)": "1"},
 		},
@@ -138,7 +142,9 @@ func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 			map[string]string{"a[1000,1005)": "2", "b[1005,1005)": "1"},
 		},
 		"sliding windows of records their size apart": {
-			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
+			func(b *builder) {
+				showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{})
+			},
 			"a@20 b@29 b@30 a@30",
 			map[string]string{
 				"a[10,20)": "1", "a[20,30)": "2", "a[21,31)": "1", "b[19,29)": "1", "b[20,30)": "2", "b[30,40)": "1",
@@ -217,11 +223,15 @@ func legacyMetadata(t *testing.T, metadata string) string {
 // still do not overwrite windows.
 func TestLegacyCommitMetadata(t *testing.T) {
 	for name, build := range map[string]func(b *builder){
-		"tumbling": func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{}) },
+		"tumbling": func(b *builder) {
+			showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).Count(), digits{})
+		},
 		"on close": func(b *builder) {
 			showWindows(single(b).WindowedBy(streams.Tumbling(ms(60)).Grace(0)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
-		"sliding":  func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{}) },
+		"sliding": func(b *builder) {
+			showWindows(single(b).WindowedBy(streams.Sliding(ms(10)).Grace(0)).Count(), digits{})
+		},
 		"sessions": func(b *builder) { showWindows(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
 	} {
 		for _, wipe := range []bool{false, true} {

@@ -490,7 +490,7 @@ func TestTrialAfterTheGroupHasExpired(t *testing.T) {
 	a.expect(plainTill(), trial.Options{}, "purchases was created again")
 }
 
-func TestTrialNamesWhatDependsOnCommits(t *testing.T) {
+func TestTrialOfWindowsDoesNotDependOnCommits(t *testing.T) {
 	a, text := newTill(t), serde.String()
 	version := func(group func(purchases) purchases) *streams.Topology {
 		return till(func(in purchases) {
@@ -504,7 +504,7 @@ func TestTrialNamesWhatDependsOnCommits(t *testing.T) {
 	})
 	a.sell(3)
 	a.catchUp(direct)
-	a.expect(direct, trial.Options{}, "!dropped as late", "!all windows were closed", "the changes of a table are filtered")
+	a.expect(direct, trial.Options{}, "!dropped as late", "!all windows were closed", "!when commits fall")
 	a.cfg.IdleTime = time.Hour
-	a.expect(rekeyed, trial.Options{}, "dropped as late", "all windows were closed")
+	a.expect(rekeyed, trial.Options{}, "!dropped as late", "all windows were closed")
 }

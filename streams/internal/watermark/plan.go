@@ -85,6 +85,10 @@ func (s set) includes(other set) bool {
 	return !slices.ContainsFunc(other, func(x *source) bool { return !slices.Contains(s, x) })
 }
 
+func (s set) hasSeveralTopics() bool {
+	return len(s) > 1 || len(s[0].node.Topics) > 1 || s[0].node.Pattern != nil
+}
+
 func (s set) setCloses() {
 	for _, x := range s {
 		x.closes = true
@@ -221,7 +225,7 @@ func (p *Plan) addScopes(sub *graph.Subtopology) {
 		}
 	}
 	for _, group := range p.groups(sub) {
-		if sorts := slices.ContainsFunc(group, (*source).isRepartition); sorts || len(group) > 1 || len(group[0].node.Topics) > 1 || group[0].node.Pattern != nil {
+		if sorts := slices.ContainsFunc(group, (*source).isRepartition); sorts || group.hasSeveralTopics() {
 			add(group, sorts)
 		}
 	}

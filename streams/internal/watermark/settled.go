@@ -27,10 +27,8 @@ func (t *Tracker) Settled(commits map[TopicPartition]Commit, writers map[string]
 				held[s] = min(held[s], at)
 			}
 		}
-		if slices.ContainsFunc(bySource[s], func(progress *Progress) bool { return progress.Waiting < held[s] }) {
-			return false
-		}
-		if reached := min(held[s], reachedBy(s, bySource)); slices.ContainsFunc(bySource[s], func(p *Progress) bool { return p.Order.Known && p.Order.Due <= reached }) {
+		reached := min(held[s], reachedBy(s, bySource))
+		if slices.ContainsFunc(bySource[s], func(progress *Progress) bool { return progress.hasWork(held[s], reached) }) {
 			return false
 		}
 		if s.follows() && !t.o.closes() && !haveOneTime(bySource[s]) {
@@ -38,6 +36,11 @@ func (t *Tracker) Settled(commits map[TopicPartition]Commit, writers map[string]
 		}
 	}
 	return true
+}
+
+// hasWork reports whether the task has results to emit once its watermark is at a time, and the order at another.
+func (p *Progress) hasWork(watermark, order int64) bool {
+	return p.Waiting < watermark || p.Order.Known && p.Order.Due <= order
 }
 
 // reachedBy returns the order time that the user's sources upstream of s have reached.
