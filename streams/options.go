@@ -157,6 +157,8 @@ func Partitions(n int32) Option {
 
 // TimestampFrom sets the timestamp extractor of a source. f returns a record's time in milliseconds since the epoch. If it
 // returns a negative time or an error, the [OnInvalidTime] policy applies.
+//
+// A time that is ahead of the record's own timestamp, among others that are not, puts the record into its windows but closes none.
 func TimestampFrom(f func(m *processor.Message) (int64, error)) Option {
 	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.From = f }}
 }

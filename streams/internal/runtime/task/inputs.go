@@ -151,7 +151,8 @@ func (t *Task) addQueue(topic string) *queue {
 	if q.input = t.o.Timeline.AddInput(q.tp); q.input != nil {
 		q.reports.metadata = commit.Metadata{Time: watermark.None, Progress: new(q.input.Progress(nil))}
 	}
-	_, q.internal = t.sub.Input(t.o.ApplicationID, topic)
+	source, internal := t.sub.Input(t.o.ApplicationID, topic)
+	q.internal, q.clock.trusted = internal, source != nil && source.WallClock
 	t.joinGroup(q)
 	t.queues = append(t.queues, q)
 	return q

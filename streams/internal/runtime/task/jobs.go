@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/runtime/job"
-	"github.com/weirstream/weir/streams/processor"
 )
 
 // startJobs plans the work that precedes the records. See package job.
@@ -95,8 +94,8 @@ func (t *Task) rereadNext() (job.Status, error) {
 }
 
 // expireBefore lets a record advance the clock for TTLs, and reports whether a row had to expire before it is processed.
-func (t *Task) expireBefore(m *processor.Message) (bool, error) {
-	if t.expiry.Observe(m.Timestamp) {
+func (t *Task) expireBefore(at int64) (bool, error) {
+	if t.expiry.Observe(at) {
 		t.time = max(t.time, t.expiry.Time())
 	}
 	if !t.expiry.Advance() {

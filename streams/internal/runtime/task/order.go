@@ -106,7 +106,7 @@ func (t *Task) orderProgress(q *queue) watermark.Order {
 
 // headOrder returns the time at which the head of a queue is processed, and that at which it belongs.
 func (t *Task) headOrder(q *queue) (at, own int64) {
-	if at = q.first().Timestamp; len(q.popped) > 0 && q.internal {
+	if at = q.headAt(); len(q.popped) > 0 && q.internal {
 		return q.popped[0].cursor.Time, q.popped[0].time
 	}
 	if len(q.popped) > 0 { // they differ for a row of a snapshot, and for a tombstone
@@ -211,10 +211,10 @@ func (q *queue) headPosition() (p sorter.Position, ok bool) {
 		return p, false
 	case q.snapshot || q.internal && q.order.Rows: // rows that cannot be sorted go first
 		p.Time = watermark.None
-	case q.fast:
+	case q.fast && q.clock.excess == 0:
 		p.Time = max(q.input.Time(), 0)
 	default:
-		p.Time = q.first().Timestamp
+		p.Time = q.headAt()
 	}
 	p.Origin = cmp.Or(p.Origin, q.origin)
 	return p, true

@@ -72,7 +72,7 @@ func (t *Task) processNext() (bool, error) {
 		}
 	}
 	if t.expiry != nil {
-		if more, err := t.expireBefore(m); more || err != nil {
+		if more, err := t.expireBefore(q.headAt()); more || err != nil {
 			return more, err
 		}
 	}
@@ -176,7 +176,7 @@ func (t *Task) awaitsOtherQueues() bool {
 
 // earlier returns the queue whose head has the smaller timestamp. Either may be nil, and b may be empty.
 func earlier(a, b *queue) *queue {
-	if b != nil && b.len > 0 && (a == nil || b.first().Timestamp < a.first().Timestamp) {
+	if b != nil && b.len > 0 && (a == nil || b.headAt() < a.headAt()) {
 		return b
 	}
 	return a
@@ -194,6 +194,9 @@ func (t *Task) extractTimestamp(q *queue) (pending bool, _ error) {
 		m := q.first()
 		t.work.current = m
 		at, err := t.timestamp(q)
+		if err == nil {
+			t.capHead(q, at)
+		}
 		if err == nil && q.group != nil && q.sorter == nil {
 			err = t.classifyHead(q, at)
 		}
@@ -201,7 +204,7 @@ func (t *Task) extractTimestamp(q *queue) (pending bool, _ error) {
 		if err == nil {
 			q.originalTime, m.Timestamp, q.stamped = m.Timestamp, at, true
 			if q.input != nil && len(t.queues) > 1 {
-				q.input.Queued(at)
+				q.input.Queued(q.headAt())
 			}
 			return false, nil
 		}

@@ -78,7 +78,7 @@ func (q *queue) pop() {
 	q.ring[q.head] = processor.Message{}
 	q.head = (q.head + 1) & (len(q.ring) - 1)
 	q.len--
-	q.stamped, q.snapshot, q.fast = false, false, false
+	q.stamped, q.snapshot, q.fast, q.clock.excess = false, false, false, 0
 	if len(q.popped) > 0 {
 		q.finishSorted()
 	}

@@ -128,7 +128,7 @@ func (t *Task) orderTime(q *queue) int64 {
 	case q.input.Fed(): // several tasks may write the partition, so its earlier records say nothing about this one
 		return 0
 	case t.o.OnError != nil: // the record does not count yet
-		return max(0, q.input.TimeWith(m.Timestamp))
+		return max(0, q.input.TimeWith(q.headAt()))
 	default:
 		return max(0, q.input.Time())
 	}

@@ -28,7 +28,7 @@ func (t *Task) stepBefore(q *queue) (more bool, _ error) {
 			other.input.Order(at, passed)
 		}
 	} else if next == 0 {
-		next = q.input.TimeWith(q.first().Timestamp)
+		next = q.input.TimeWith(q.headAt())
 	}
 	q.input.Next(next)
 	return t.step()

@@ -34,6 +34,7 @@ type eventTime struct {
 	worst   Mover // the one that a later record was furthest behind
 	stop    int64 // the offset at which a bounded run stops; watermark.None for none
 	reports reports
+	clock   valueClock
 }
 
 // Mover is a record that has advanced a partition's time.
@@ -113,6 +114,7 @@ func (t *Task) reach(q *queue) (staged bool, err error) {
 		q.input.End()
 	}
 	if q.len == 0 && q.position() >= q.end {
+		t.countLast(q)
 		q.input.Mature()
 	}
 	if t.advanceInput(q); q.group != nil {
@@ -148,7 +150,7 @@ func (t *Task) beginRecord(q *queue, m *processor.Message) {
 	q.begun, q.before = true, q.input.Checkpoint()
 	q.input.Read(m.Timestamp)
 	if t.o.OnError == nil {
-		q.input.Count(m.Timestamp)
+		q.input.Count(q.headAt())
 	}
 }
 
@@ -164,7 +166,10 @@ func (t *Task) endRecord(q *queue, m *processor.Message, failed bool) {
 		q.input.Undo(q.before)
 		return
 	case t.o.OnError != nil:
-		q.input.Count(m.Timestamp)
+		q.input.Count(q.headAt())
+	}
+	if q.clock.last = 0; q.clock.excess > 0 {
+		q.clock.last = m.Timestamp
 	}
 	if m.Timestamp > q.mover.Time && m.Timestamp == q.input.Time() {
 		q.mover = Mover{Offset: m.Offset, Time: m.Timestamp}
