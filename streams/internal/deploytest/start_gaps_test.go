@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
 )
 
 func newCompactingCluster(t *testing.T) *cluster {
@@ -83,6 +84,34 @@ func TestRecordAfterAGapJoinsTheOldestVersion(t *testing.T) {
 		c.run(joining)
 		c.wantOutput("a=20:40 c=21:60 b=45:50 a=46:40 c=55:60 a=296:295 a=299:295")
 	}
+}
+
+// lowerCase is a key serde with many encodings, like that of a connector's keys. Its tables are repartitioned.
+type lowerCase struct{ serde.Serde[string] }
+
+func (lowerCase) Decode(_ string, b []byte) (string, error) { return strings.ToLower(string(b)), nil }
+func (lowerCase) ManyEncodings() bool                       { return true }
+
+func TestGapInATableThatIsRepartitioned(t *testing.T) {
+	t.Parallel()
+	c := newCompactingCluster(t)
+	c.putHistory("in", "K=1 A=10 K2=11")
+	c.putAt(timeOf("12"), "in", "D=")
+	c.putFiller("30")
+	c.putHistory("in", "A=40")
+	c.compact("A=10")
+	c.putHistory("in", "D=295")
+	program := func(b *streams.Builder) {
+		joinEvents(b, streams.TableFrom(b, "in", lowerCase{text}, text, streams.Store("rows")))
+	}
+	c.putHistory("events", "a=20 d=21 x=22 a=41")
+	c.run(program, smallQueues)
+	c.wantOutput("a=20:40 a=41:40")
+
+	c.putHistory("in", "F=298") // the history is complete again
+	c.putHistory("events", "f=297 a=299")
+	c.run(program)
+	c.wantOutput("a=20:40 a=41:40 a=299:40")
 }
 
 // The first run stops behind the gap, so the second does not fetch that.

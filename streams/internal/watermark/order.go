@@ -10,7 +10,7 @@ type Arrived struct {
 
 	Final bool // all that its writer's bounded run has written
 
-	First     int64 // the lowest order time in the user's topics upstream, or None
+	First     int64 // the order time from which the user's topics upstream have their whole history, or None
 	NextRound int64 // the first round that has not begun
 	Shuffle   Shuffle
 	Slowest   Slowest // of its group
@@ -74,15 +74,18 @@ func (t *Tracker) passedOrder(s *source) Frontier {
 	return all
 }
 
-// firstOrder returns the lowest order time that has been committed upstream of a source, or None.
+// firstOrder returns [Arrived.First] for a source: the lowest order time that has been committed upstream, unless history is lost after that.
 func (t *Tracker) firstOrder(s *source) int64 {
-	first := None
+	first, lost := None, None
 	for _, root := range s.roots {
 		for _, p := range t.bySource[root] {
 			if c := p.commit.Progress; c != nil && c.Order.Known && c.Order.First != None && (first == None || c.Order.First < first) {
 				first = c.Order.First
 			}
+			if c := p.commit.Progress; c != nil && c.Order.Lost > 0 {
+				lost = max(lost, c.Order.Lost)
+			}
 		}
 	}
-	return first
+	return max(first, lost)
 }

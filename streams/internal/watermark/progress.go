@@ -32,6 +32,7 @@ type Order struct {
 	Sorted bool  // no record from here on was written without an order time
 	Time   int64 // no record that the task sends from now on has a lower order time
 	First  int64 // the first order time in the partition, or None
+	Lost   int64 // before this order time, compaction may have removed the first version of a row; Max until that is known, and 0 for none
 
 	Due    int64  // when the task's next result is due, or Max. It is sent with the time before that, whatever Time is.
 	Origin string // no record that the task sends from now on has Time and a lower origin
@@ -103,7 +104,10 @@ func (p *Progress) Append(b []byte) []byte {
 	for _, n := range fields {
 		b = binary.AppendVarint(b, n)
 	}
-	return append(b, p.Order.Origin...)
+	if b = append(b, p.Order.Origin...); p.Order.Known {
+		b = binary.AppendVarint(b, p.Order.Lost)
+	}
+	return b
 }
 
 // DecodeProgress is the inverse of [Progress.Append]. It returns nil for any other input.
@@ -133,6 +137,7 @@ func DecodeProgress(b []byte) *Progress {
 	if ok && len(b) > 0 && p.Order.Known {
 		if size := next(); size >= 0 && size <= int64(len(b)) {
 			p.Order.Origin = string(b[:size])
+			p.Order.Lost, _ = binary.Varint(b[size:]) // an earlier release has none
 		}
 	}
 	if !ok {

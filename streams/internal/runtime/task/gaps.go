@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -15,6 +16,7 @@ import (
 // lostHistory is that range of a queue.
 type lostHistory struct {
 	from, to int64 // the first missing offset, and that end
+	until    int64 // the order time of its last record, for a table behind a repartition topic
 	deleted  map[string]bool
 }
 
@@ -26,27 +28,40 @@ func (q *queue) lacksHistory() bool {
 // WatchesGaps reports whether the task needs to know of a gap in a partition below an offset.
 func (t *Task) WatchesGaps(tp TopicPartition, below int64) bool {
 	q := t.queue(tp)
-	return q != nil && q.order.Oldest == graph.BeforeLogStart && below > q.lost.to
+	return q != nil && q.order.Rows && q.order.Keyed && !q.internal && below > q.lost.to
 }
 
 // SetGap records that compaction has removed an offset of a partition that ends at end.
 func (t *Task) SetGap(tp TopicPartition, offset, end int64) {
 	q := t.queue(tp)
 	if q.position() >= q.lost.to {
-		q.lost = lostHistory{from: offset}
+		q.lost.from = offset
 	}
 	q.lost.to = end
 }
 
-// noteDeletion is called for each record that leaves a queue.
-func (q *queue) noteDeletion(m *processor.Message) {
-	if m.Value != nil || m.Offset >= q.lost.to {
-		return
+// noteChange is called for each record that leaves a queue.
+func (q *queue) noteChange(m *processor.Message) {
+	l := &q.lost
+	if m.Offset < l.to && m.Offset > l.from {
+		l.until = q.lastAt
 	}
-	if q.lost.deleted == nil {
-		q.lost.deleted = map[string]bool{}
+	switch isLost := m.Offset < l.to || q.order.Oldest == graph.BeforeAllRows && q.lastAt < q.input.Arrived().First; {
+	case !isLost:
+		l.deleted = nil
+	case m.Value == nil && l.deleted == nil:
+		l.deleted = map[string]bool{string(m.Key): true}
+	case m.Value == nil:
+		l.deleted[string(m.Key)] = true
 	}
-	q.lost.deleted[string(m.Key)] = true
+}
+
+// lostUntil returns [watermark.Order.Lost].
+func (q *queue) lostUntil() int64 {
+	if q.lacksHistory() {
+		return watermark.Max
+	}
+	return q.lost.until
 }
 
 // gapMark names the mark with the end of the range. A commit has it while the task would not fetch the gap again.
@@ -58,7 +73,7 @@ func (t *Task) saveGaps() {
 			t.commit.Marks[gapMark(q.tp.Topic)] = q.lost.to
 		} else if q.lost.to > 0 && q.position() >= q.lost.to {
 			delete(t.commit.Marks, gapMark(q.tp.Topic))
-			q.lost = lostHistory{}
+			q.lost.to = 0
 		}
 	}
 }

@@ -109,7 +109,7 @@ func (t *Task) finish(q *queue) {
 		rs := t.o.History[messageKey(m)]
 		t.commit.Requested = t.commit.Requested || rs != nil && (rs.commitFirst || rs.skip != nil)
 	}
-	q.noteDeletion(m)
+	q.noteChange(m)
 	q.pop()
 }
 

@@ -39,7 +39,7 @@ func (t *Task) precedesRows(q *queue, at int64) bool {
 
 // readAhead reports whether the head of a queue, which is next in its group, waits until the changes that it may look up are fetched.
 // The queue may be nil.
-func (t *Task) readAhead(next *queue) (waits bool, err error) {
+func (t *Task) readAhead(next *queue) (waits bool, _ error) {
 	if next == nil || !next.order.Records {
 		return false, nil
 	}
@@ -50,20 +50,28 @@ func (t *Task) readAhead(next *queue) (waits bool, err error) {
 		if at, _ := next.headPosition(); !t.precedesRows(q, at.Time) {
 			continue
 		}
-		if q.lacksHistory() {
-			q.readTo = q.lost.to
-		} else if q.overflow == nil {
-			q.readTo = q.end
-		}
-		if q.overflow == nil && (q.len > maxPopped || q.next < min(q.readTo, q.end)) {
-			q.overflow = sorter.New(sorter.Cursor{}, t.o.SortBytes, t.o.TempFile)
-			for i := 0; i < q.len && err == nil; i++ {
-				err = t.addOverflow(q, q.at(i))
-			}
+		if err := t.startOverflow(q); err != nil {
+			return false, err
 		}
 		waits = waits || q.readsAhead()
 	}
-	return waits, err
+	return waits, nil
+}
+
+// startOverflow makes a queue read ahead, unless its ring has all changes, and few enough to search.
+func (t *Task) startOverflow(q *queue) (err error) {
+	if q.lacksHistory() {
+		q.readTo = q.lost.to
+	} else if q.overflow == nil {
+		q.readTo = q.end
+	}
+	if q.overflow == nil && (q.len > maxPopped || q.next < min(q.readTo, q.end)) {
+		q.overflow = sorter.New(sorter.Cursor{}, t.o.SortBytes, t.o.TempFile)
+		for i := 0; i < q.len && err == nil; i++ {
+			err = t.addOverflow(q, q.at(i))
+		}
+	}
+	return err
 }
 
 func (q *queue) readsAhead() bool { return q.overflow != nil && q.next < min(q.readTo, q.end) }
@@ -121,7 +129,7 @@ func (h Host) PrecedesRows(topic string) bool {
 func (h Host) OldestRow(topic string, key []byte) (*processor.Message, error) {
 	q, changes := h.t.waitingChanges(topic)
 	m, err := q.firstChange(changes, key)
-	if m != nil && q.lacksHistory() && (m.Offset < q.position() || m.Offset >= q.lost.to || q.lost.deleted[string(key)]) {
+	if m != nil && (q.lost.deleted[string(key)] || q.lacksHistory() && (m.Offset < q.position() || m.Offset >= q.lost.to)) {
 		m = nil
 	}
 	return m, h.t.fail(err)

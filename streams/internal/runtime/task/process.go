@@ -47,7 +47,7 @@ func (t *Task) ProcessNext() (bool, error) {
 
 func (t *Task) processNext() (bool, error) {
 	q, err := t.next()
-	if q == nil || err != nil || t.awaitsGlobal(q) {
+	if q == nil || err != nil {
 		return false, err
 	}
 	if err := t.refill(q); err != nil {
@@ -118,7 +118,7 @@ func (t *Task) next() (*queue, error) {
 		t.prepareAhead()
 	}
 	q, err := t.choose()
-	if q != nil && t.operators.async && t.awaitsCalls(q) {
+	if q != nil && (t.operators.async && t.awaitsCalls(q) || t.awaitsGlobal(q)) {
 		return nil, nil
 	}
 	return q, err
