@@ -172,14 +172,7 @@ func (k storeKind) table(b *build.Builder, o *build.Options, out *flow, state *o
 // the grouping, or after the store if the grouping has no name.
 func (g *grouped) partitioned(st *build.Step, store string) *stream {
 	g.noteCall()
-	switch {
-	case !g.s.rekeyed:
-		return g.s
-	case g.name != "":
-		return repartition(st, g.s, g.name)
-	default:
-		return repartition(st, g.s, store)
-	}
+	return g.s.partitionedBy(st, g.s.placement(), cmp.Or(g.name, store))
 }
 
 // plainKind keeps a row for each key.

@@ -146,6 +146,23 @@ func (t *cogroupedSessions) aggregate(initial op.Func0, merge op.Func3, value *u
 	return t.c.aggregate(initial, value, t.sessions.kind(aggregate.MergeFromInitial(initial, merge)), opts)
 }
 
+// partitioned returns the streams of the members with the placement of the first. A member first gets its own, because other
+// aggregations may share its repartition topic.
+func (c *cogrouped) partitioned(st *build.Step, store string) (all []*stream) {
+	for i, m := range c.members {
+		name := store
+		if taken, ok := c.b.Repartitions[store+"-repartition"].(shared); ok && taken.from != m.g.s.out {
+			name = store + "-" + strconv.Itoa(i)
+		}
+		in := m.g.partitioned(st, name)
+		if i > 0 && !st.Failed {
+			in = in.partitionedBy(st, all[0].placement(), store+"-"+strconv.Itoa(i))
+		}
+		all = append(all, in)
+	}
+	return all
+}
+
 // aggregate adds an aggregation of several streams. Names are generated in Kafka Streams' order: store, repartition
 // topics, one operator per stream, and the merge operator.
 func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKind, opts []Option) *table {
@@ -165,10 +182,9 @@ func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKin
 	state.Value, err = build.PickValue(b, o.Value, value)
 	st.Check(err)
 	parents := make([]string, len(c.members))
-	for i, m := range c.members {
-		st.Require(m.add != nil, "the function is nil")
-		in := m.g.partitioned(st, store)
-		if in.failed() {
+	for i, in := range c.partitioned(st, store) {
+		m := c.members[i]
+		if st.Require(m.add != nil, "the function is nil"); in.failed() {
 			continue
 		}
 		if parents[i] = in.out.Name; i == 0 {

@@ -105,6 +105,8 @@ func aggregateCombined(
 	if x.store.Combined = g.s.rekeyed; g.s.rekeyed {
 		partials = repartition(x.Step, partials, x.store.Name+build.CombinedSuffix)
 		x.Builder.Graph.SetContent(x.store.Name+build.CombinedSuffix+"-repartition", x.partialContent(), bounds)
+	} else {
+		partials = partials.partitionedBy(x.Step, partials.placement(), x.store.Name+build.CombinedSuffix)
 	}
 	merging := &aggregation{Step: x.Step, store: x.store, groups: x.groups}
 	return connect(merging, partials, k, value, stepper(f.Merge))

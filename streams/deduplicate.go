@@ -46,11 +46,10 @@ func (s *stream) deduplicate(id op.Func2, ids *untyped.Serde, within time.Durati
 	in, keys := s.withSerdes(st), graph.Keys{}
 	if o.Has(build.PerKey) {
 		d.Key, keys = in.key, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(in.key.Typed)}
-		if st.UseSerdes(in.key); in.rekeyed {
-			in = repartition(st, in, store)
-		}
+		st.UseSerdes(in.key)
+		in = in.partitionedBy(st, in.placement(), store)
 	} else {
-		in = repartitionBy(st, in, store, func(e *op.Env) func(op.Record) ([]byte, error) { return d.Encoder(e, s.nulls(e)) })
+		in = repartitionBy(st, in, store, nil, func(e *op.Env) func(op.Record) ([]byte, error) { return d.Encoder(e, s.nulls(e)) })
 		b.Graph.SetContent(store+"-repartition", "by id", nil)
 	}
 	if in.failed() {

@@ -11,9 +11,9 @@ import (
 )
 
 // CountDistinct counts the distinct results of member among the records of each key, like COUNT(DISTINCT) in SQL. Two results are the same
-// if the default serde for their type writes the same bytes; see [KeySerde]. A nil pointer does not count. Tombstones and records
-// with a null key are dropped. A second store, "<store>-members", has one row for each key and member. Options: [Named], [Store],
-// [NoCache], [InMemory], [NoChangelog], [TopicConfig], [Combine].
+// if the default serde for their type writes the same bytes, apart from time zones and the sign of zero; see [KeySerde].
+// A nil pointer does not count. Tombstones and records with a null key are dropped. A second store, "<store>-members", has one row for
+// each key and member. Options: [Named], [Store], [NoCache], [InMemory], [NoChangelog], [TopicConfig], [Combine].
 //
 //	in             --(a,x)--(a,y)--(a,x)-->
 //	CountDistinct  --a:1----a:2----a:2---->

@@ -3,49 +3,26 @@ package streams
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/build"
-	"github.com/weirstream/weir/streams/internal/capability"
 	"github.com/weirstream/weir/streams/internal/untyped"
 )
 
-// The two sides of a join meet only if they are partitioned by the same bytes. With ordinary key serdes, the user sees to that.
-// With a [serde.ManyEncodings], the library has chosen the partitions of one side, so it must also bring the other side there.
-
-// needsAligning reports whether a side with the key serde from must be repartitioned to meet a side with the key serde to.
-func needsAligning(from, to *untyped.Serde) bool {
-	return to.Known() && (from.ManyEncodings || to.ManyEncodings) && !samePartitions(from.Typed, to.Typed)
-}
-
-// samePartitions reports whether two key serdes are known to send equal keys to the same partition.
-func samePartitions(a, b any) bool {
-	if reflect.TypeOf(a) != reflect.TypeOf(b) { // a serde that embeds another may have its methods and write other bytes
-		return false
-	}
-	if reflect.ValueOf(a).Comparable() && a == b {
-		return true
-	}
-	if x, ok := a.(capability.Wrapping); ok {
-		y, _ := b.(capability.Wrapping)
-		return samePartitions(x.PartitionSerde(), y.PartitionSerde())
-	}
-	s, ok := a.(capability.Comparing)
-	return ok && s.SameEncoding(b)
-}
+// A serde with [serde.ManyEncodings] cannot be tried with an example, as the rule in placement.go needs. So both sides of a join get
+// that serde for their keys, unless they are known to have the same.
 
 // pickKey sets the key serde of s: from the options, else its own, else the default for the type. Later joins take the serde
 // to describe the partitions, so a stream for which that is not true is marked for a repartition.
 func (s *stream) pickKey(st *build.Step) {
 	key, err := build.PickKey(st.Options.Key, s.key)
 	st.Check(err)
-	s.key, s.rekeyed = key, s.rekeyed || st.Options.Key != nil && needsAligning(s.key, key)
+	s.key, s.rekeyed = key, s.rekeyed || st.Options.Key != nil && build.NeedsAligning(s.key, key)
 }
 
 // alignTables returns the tables of a join. If their partitions may differ, one whose key has many encodings is repartitioned.
 func alignTables(left *table, right *table, join *build.Options) (*table, *table) {
 	switch {
-	case left.failed() || right.failed() || !left.key.Known() || !needsAligning(left.key, right.key):
+	case left.failed() || right.failed() || !left.key.Known() || !build.NeedsAligning(left.key, right.key):
 		return left, right
 	case right.key.ManyEncodings:
 		return left, alignTable(right, left.key, join)
@@ -56,7 +33,7 @@ func alignTables(left *table, right *table, join *build.Options) (*table, *table
 
 // alignGroup returns a member of a cogroup, marked for a repartition if it would not meet a member with the given key serde.
 func alignGroup(g *grouped, key *untyped.Serde, member int) *grouped {
-	if !needsAligning(g.s.key, key) {
+	if !build.NeedsAligning(g.s.key, key) {
 		return g
 	}
 	s := *g.s

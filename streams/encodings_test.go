@@ -119,8 +119,10 @@ func TestRepartitionsForEncodings(t *testing.T) {
 		want    int
 		declare func(*streams.Builder)
 	}{
-		"plain":           {0, joinTopics(text, serde.JSON[string]())},
-		"plain windows":   {0, joinTopics(hours(text), serde.SessionWindowed(serde.JSON[string]()))},
+		"same bytes":      {0, joinTopics[string](text, struct{ serde.Serde[string] }{text})},
+		"same windows":    {0, joinTopics(hours(text), serde.SessionWindowed(text))},
+		"plain":           {1, joinTopics(text, serde.JSON[string]())},
+		"plain windows":   {1, joinTopics(hours(text), serde.SessionWindowed(serde.JSON[string]()))},
 		"windows":         {2, joinTopics(hours(row()), hours(row()))},
 		"sessions":        {3, joinTopics(serde.SessionWindowed(row()), serde.SessionWindowed(row(id)))},
 		"registry":        {2, joinTopics[string](registered, registered)},

@@ -110,8 +110,8 @@ func (j *streamJoin) resolveSerdes() {
 	}
 	key, err := build.PickKey(j.Options.Key, known)
 	j.Check(err)
-	j.l.rekeyed = j.l.rekeyed || needsAligning(j.l.key, key)
-	j.r.rekeyed = j.r.rekeyed || needsAligning(j.r.key, key)
+	j.l.rekeyed = j.l.rekeyed || build.NeedsAligning(j.l.key, key)
+	j.r.rekeyed = j.r.rekeyed || build.NeedsAligning(j.r.key, key)
 	j.l.key, j.r.key = key, key
 	j.l.value, err = build.PickValue(j.Builder, j.Options.Value, j.l.value)
 	j.Check(err)
@@ -120,20 +120,21 @@ func (j *streamJoin) resolveSerdes() {
 	j.UseSerdes(key, j.l.value, j.r.value)
 }
 
-// copartition repartitions each side whose key was changed.
+// copartition brings both sides to the same partitions.
 func (j *streamJoin) copartition() {
 	if j.Failed {
 		return
 	}
-	rekeyed := j.r.rekeyed
+	to := j.l.placement()
 	if j.l.rekeyed {
-		j.l = repartition(j.Step, j.l, j.Suffixed("-left", j.l.out.Name))
+		to = j.r.placement()
 	}
+	j.l = j.l.partitionedBy(j.Step, to, j.Suffixed("-left", j.l.out.Name))
 	switch {
-	case rekeyed && j.self:
+	case !j.self:
+		j.r = j.r.partitionedBy(j.Step, to, j.Suffixed("-right", j.r.out.Name))
+	case j.r.rekeyed:
 		j.Builder.Index += 3 // Kafka Streams generates names for two topics, but creates only one
-	case rekeyed:
-		j.r = repartition(j.Step, j.r, j.Suffixed("-right", j.r.out.Name))
 	}
 }
 

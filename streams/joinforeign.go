@@ -141,7 +141,7 @@ func (j *foreignJoin) wire() *flow {
 	j.node(n.subscribe, j.left.out.Name)
 	received := build.Through(st, subscribed, build.Hop{
 		Topic: n.registration, Sink: n.subscribeSink, Source: n.subscribeSource, Parents: []string{n.subscribe},
-		Key: j.config.Foreign, Value: joins.SubscriptionSerde(j.config.Key), Partition: j.partitioner,
+		Key: j.config.Foreign, Value: joins.SubscriptionSerde(j.config.Key), Partition: j.partitioner, Placement: j.right.placement(),
 	})
 	st.AddStore((&build.Options{Set: build.NoCache}).KeyValue(n.store))
 	if st.Failed {
@@ -160,6 +160,7 @@ func (j *foreignJoin) wire() *flow {
 		return nil
 	}
 	b.Graph.SetKeys(n.store, graph.Keys{Layout: graph.SubscriptionKeys, Key: graph.EncodingOf(j.config.Foreign.Typed), Responses: n.response})
+	b.Sources[n.response].PlaceBy(j.left.placement()) // a response returns to the partition of its row
 	b.Graph.SetRole(n.subscribe, graph.Subscription)
 	b.Graph.SetRole(n.resolve, graph.Resolution)
 	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)

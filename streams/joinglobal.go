@@ -64,7 +64,8 @@ func (b *Builder) globalTableFrom(topic string, key, value *untyped.Serde, opts 
 		return &globalTable{}
 	}
 	return &globalTable{b: b.inner, store: store, topic: topic, rows: &view{open: func(a *assembly) (op.Lookup, error) {
-		return op.OpenGlobalRows(a.Env, store, topic, key, value)
+		rows, err := op.OpenGlobalRows(a.Env, store, topic, key, value)
+		return op.OrEqualKey(a.Env, key.Type, rows), err
 	}}}
 }
 

@@ -1,8 +1,6 @@
 package streams
 
 import (
-	"fmt"
-
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -53,10 +51,7 @@ func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 	st.Require(s.b == t.b, "stream and table belong to different builders")
 	st.Require(f.call != nil, "the function is nil")
 	st.CheckGrace(t.view.versioned, t.view.history)
-	in := partitionedLike(st, s, t)
-	if !st.Failed {
-		in, t = orderable(st, in, t)
-	}
+	in, t := joinSides(st, s, t)
 	if st.Failed || t.failed() {
 		return failedStream()
 	}
@@ -98,20 +93,31 @@ func (s *stream) joinTable(t *table, f joiner, opts []Option) *stream {
 	})
 }
 
+// joinSides returns a stream and a table in the same partitions, and so that a task can merge them.
+func joinSides(st *build.Step, s *stream, t *table) (*stream, *table) {
+	if s = partitionedLike(st, s, t); !st.Failed {
+		s, t = orderable(st, s, t)
+	}
+	if st.Failed || t.failed() {
+		return s, t
+	}
+	return s.partitionedBy(st, t.placement(), st.Suffixed("", s.out.Name)), t // the table may have moved
+}
+
 // partitionedLike returns the stream of a join with t, repartitioned if it has to be.
 func partitionedLike(st *build.Step, s *stream, t *table) *stream {
 	given := st.Options.Key
 	switch {
-	case needsAligning(s.key, t.key) || given != nil && given.Type == s.key.Type && needsAligning(given, t.key):
+	case build.NeedsAligning(s.key, t.key) || given != nil && given.Type == s.key.Type && build.NeedsAligning(given, t.key):
 		aligned := s.withSerdes(st)
 		aligned.key = t.key
 		return repartition(st, aligned, st.Suffixed("", s.out.Name+"-"+t.out.Name)) // another table may need other partitions
-	case s.rekeyed:
-		return repartition(st, s.withSerdes(st), st.Suffixed("", s.out.Name))
-	case st.Options.Has(build.Grace):
-		return s.withSerdes(st)
+	case st.Failed:
+		return s
+	case s.rekeyed, st.Options.Has(build.Grace), st.Options.Has(build.ValueSerde) && s.b.IsMisplaced(s.out.Name, s.key.Default(true), t.placement()):
+		s = s.withSerdes(st)
 	}
-	return s
+	return s.partitionedBy(st, t.placement(), st.Suffixed("", s.out.Name))
 }
 
 // orderable returns the sides of a join so that a task can merge them in the order of time. If one side's source also causes the records
@@ -131,10 +137,10 @@ func orderable(st *build.Step, s *stream, t *table) (*stream, *table) {
 		if move.stream && !streamMoves || move.table && !tableMoves || !g.CanOrder(sides, move.nodes...) {
 			continue
 		}
-		name := unusedJoinName(st.Builder, t.view.materialize(st)[0])
+		name := st.Builder.UnusedName(t.view.materialize(st)[0] + "-join") // without a generated number, which a deploy could change
 		st.Builder.KeepingNames(func() {
 			if move.stream {
-				s = repartition(st, s.withSerdes(st), name)
+				s = repartitionTo(st, s.withSerdes(st), name, t.placement())
 			}
 			if move.table {
 				t = alignTable(t, t.key.Default(true), &build.Options{Set: build.Named, Name: name})
@@ -143,15 +149,6 @@ func orderable(st *build.Step, s *stream, t *table) (*stream, *table) {
 		break
 	}
 	return s, t
-}
-
-// unusedJoinName returns the name for the repartition topics of a join with a store. It has no generated number, which a deploy could change.
-func unusedJoinName(b *build.Builder, store string) string {
-	name := store + "-join"
-	for n := 2; b.Repartitions[name+"-repartition"] != nil || b.Repartitions[name+"-aligned-repartition"] != nil; n++ {
-		name = fmt.Sprint(store, "-join", n)
-	}
-	return name
 }
 
 // addLookupJoin adds a table lookup join downstream of s. withBuffer may insert a grace buffer before it.

@@ -64,6 +64,10 @@ func joinTables(left, right *table, f joiner, opts []Option) *table {
 	}
 	state := optionalState(st, left.key, f.result, 0)
 	if !st.Failed {
+		right = right.partitionedBy(st, left.placement())
+		st.Failed = st.Failed || right.failed()
+	}
+	if !st.Failed {
 		this.AddProcessor(left.out.Name)
 		other.AddProcessor(right.out.Name)
 		st.Failed = this.Failed || other.Failed

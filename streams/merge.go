@@ -43,6 +43,6 @@ func (s *stream) merge(other *stream, opts []Option) *stream {
 			return next, nil
 		}))
 	}
-	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
+	rekeyed := s.rekeyed || other.rekeyed || build.NeedsAligning(other.key, s.key)
 	return &stream{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed, mapped: mapped}
 }

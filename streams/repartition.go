@@ -4,6 +4,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -43,12 +44,12 @@ type shared struct {
 
 // repartition adds a repartition topic downstream of s, or reuses the one with the same name.
 func repartition(st *build.Step, s *stream, base string) *stream {
-	return repartitionBy(st, s, base, nil)
+	return repartitionBy(st, s, base, nil, nil)
 }
 
-// repartitionBy is repartition with other bytes than those of the key to choose the partition, unless hashed is nil. See
-// [op.Partitioner.Hashed].
-func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) func(op.Record) ([]byte, error)) *stream {
+// repartitionBy is repartition with other bytes than those of the key to choose the partition: those that the serde to writes for the key,
+// or else those from hashed. Both may be nil. See [op.Partitioner.Hashed].
+func repartitionBy(st *build.Step, s *stream, base string, to *untyped.Serde, hashed func(*op.Env) func(op.Record) ([]byte, error)) *stream {
 	b, r := s.b, s.b.RepartitionNames(base)
 	if old, ok := b.Repartitions[r.Topic].(shared); ok && old.from == s.out {
 		return old.out
@@ -61,14 +62,16 @@ func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) 
 	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next, error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		by := partitioner
-		if hashed != nil {
+		if to != nil {
+			by = &op.Partitioner{Hashed: op.HashedBy(a.Env, to, topic)}
+		} else if hashed != nil {
 			by = &op.Partitioner{Hashed: hashed(a.Env)}
 		}
 		value := s.value
 		if out.IgnoresValues() { // values that are only counted lose nothing
 			value = value.Unchecked()
 		}
-		write := op.Sink(a.Env, r.Sink, topic, s.key, value, by)
+		write := op.EqualKeys(a.Env, s.key.Type, op.Sink(a.Env, r.Sink, topic, s.key, value, by))
 		if s.forTable {
 			write = s.nulls(a.Env).Resolve(write) // the serde may be unable to write a nil pointer
 		} else {
@@ -80,6 +83,9 @@ func repartitionBy(st *build.Step, s *stream, base string, hashed func(*op.Env) 
 		return op.DropNullKeys(a.Env, r.Filter, write), nil
 	})
 	wiring.Feed(b.Sources[r.Topic], out, s.key, s.value)
+	if to != nil || partitioner != nil {
+		b.Sources[r.Topic].PlaceBy(to)
+	}
 	build.UseRepartitionSerdes(st, s.key, s.value, out)
 	stream := &stream{b: b, out: out, key: s.key, value: s.value, mapped: s.mapped, rekeyed: hashed != nil}
 	b.Repartitions[r.Topic] = shared{from: s.out, out: stream}

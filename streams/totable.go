@@ -30,10 +30,8 @@ func (s *stream) ToTable(opts ...Option) *table {
 		st.Check(o.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde))
 	}
 	in := s.withSerdes(st)
-	if in.rekeyed {
-		in.forTable = true
-		in = repartition(st, in, st.Name)
-	}
+	in.forTable = true
+	in = in.partitionedBy(st, in.placement(), st.Name)
 	if st.Failed {
 		return &table{}
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/placement"
 	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -40,6 +41,7 @@ type Driver struct {
 	hasStart      bool // StartAt was given
 	time          eventTime
 	partitions    partitions
+	keys          *placement.Checker
 	topology      *wiring.Topology
 	onError       task.ErrorHandler
 	subtopologies []*subtopology
@@ -102,6 +104,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	g.LogWarnings(slog.Default())
 	d.time.plan, d.time.lastInput, d.time.watermark = watermark.NewPlan(d.app, g), d.now, watermark.None
 	d.time.inputs, d.time.limits = map[task.TopicPartition]*watermark.Input{}, map[string]int64{}
+	d.keys = placement.New(placement.Options{})
 	tasks, err := d.partitions.plan(d.app, g)
 	if err != nil {
 		return nil, err

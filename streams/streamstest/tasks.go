@@ -63,6 +63,8 @@ func (r *runner) start() (err error) {
 		OwnState:      true,
 		AllowFuture:   !d.hasStart,
 		Globals:       d.global,
+		Keys:          d.keys,
+		Partitions:    d.partitions.counts,
 		Collector:     r,
 		Now:           func() time.Time { return d.now },
 		ErrorPolicy:   task.ErrorPolicy{OnError: d.onError, Retries: 10, Backoff: 100 * time.Millisecond, DeadLetters: d.deadLetterTopic(), Delay: time.Minute},

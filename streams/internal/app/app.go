@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/client"
+	"github.com/weirstream/weir/streams/internal/placement"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/internal/runtime/global"
@@ -87,6 +88,7 @@ type App struct {
 	admin        *client.Admin
 	workers      []*runtime.Worker
 	time         *runtime.Timekeeper // set with setup
+	keys         *placement.Checker  // set before the workers are created
 	logs         *runtime.LogWatch   // set before the workers are created
 
 	plan *watermark.Plan
@@ -199,6 +201,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	a.keys = a.newKeyChecker(ctx)
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
 		workers[i] = a.worker(ctx, i, h, holdings, setup, globals)
@@ -353,7 +356,7 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 		},
 		BeforeOpen: a.guard.BeforeOpen, Plan: a.guard.Plan, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		RanAtLeastOnce: a.guard.RanAtLeastOnce, OnCut: a.losses.onCut, OnGap: a.losses.onGap,
-		OnMerged: func(topic string) error { return a.losses.onMerged(ctx, topic) }, Logs: a.logs,
+		OnMerged: func(topic string) error { return a.losses.onMerged(ctx, topic) }, Logs: a.logs, Keys: a.keys,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,

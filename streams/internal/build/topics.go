@@ -66,7 +66,8 @@ type Hop struct {
 	Key                 *untyped.Serde
 	Value               *untyped.Serde
 	Partition           *op.Partitioner
-	Row                 reflect.Type // see [graph.Repartition.Value]
+	Placement           *untyped.Serde // chooses the partitions in place of Key, unless it is nil or there is a partitioner
+	Row                 reflect.Type   // see [graph.Repartition.Value]
 }
 
 // Through sends a flow through an internal topic.
@@ -87,13 +88,22 @@ func Through(st *Step, from *wiring.Flow, h Hop) *wiring.Flow {
 			return nil
 		}
 	}
+	if h.Partition != nil || !op.OtherPartitions(h.Key, h.Placement) {
+		h.Placement = nil
+	}
 	from.ThenNode(h.Sink, func(a *wiring.Assembly) (op.Next, error) {
-		name := graph.RepartitionTopic(a.Env.ApplicationID(), h.Topic)
-		return op.Sink(a.Env, h.Sink, name, h.Key, h.Value, h.Partition), nil
+		name, by := graph.RepartitionTopic(a.Env.ApplicationID(), h.Topic), h.Partition
+		if h.Placement != nil {
+			by = &op.Partitioner{Hashed: op.HashedBy(a.Env, h.Placement, name)}
+		}
+		return op.EqualKeys(a.Env, h.Key.Type, op.Sink(a.Env, h.Sink, name, h.Key, h.Value, by)), nil
 	})
 	b.Sources[h.Topic] = &wiring.Source{Name: h.Source, Topics: []string{h.Topic}, Internal: true}
 	out := &wiring.Flow{Name: h.Source}
 	wiring.Feed(b.Sources[h.Topic], out, h.Key, h.Value)
+	if h.Placement != nil || h.Partition != nil {
+		b.Sources[h.Topic].PlaceBy(h.Placement)
+	}
 	return out
 }
 

@@ -386,7 +386,7 @@ func TestAnInterruptedResetOrFill(t *testing.T) {
 	c.check(err)
 	for p, want := range []string{"map[mine:9 moved:0]", "map[moved:0]", "map[mine:9 moved:0]", "map[moved:0]"} {
 		marks := commit.Decode(offsets["in"][int32(p)].Metadata).Marks
-		delete(marks, commit.ReplayMark)
+		maps.DeleteFunc(marks, func(name string, _ int64) bool { return name == commit.ReplayMark || strings.HasPrefix(name, "k:") })
 		if got := fmt.Sprint(marks); got != want {
 			t.Errorf("partition %d has the marks %s, want %s", p, got, want)
 		}

@@ -55,7 +55,7 @@ func TestAppThatRanAtLeastOnceContinuesExactlyOnce(t *testing.T) {
 			if wantWarnings(t, c.run(declare), ""); !c.wantOutput("a=1 a=2") {
 				t.Error("the app used no transaction")
 			}
-			c.wantRules(saved.NewRules &^ saved.MarksReplays)
+			c.wantRules(saved.NewRules &^ saved.MarksReplays &^ saved.EqualKeys)
 		})
 	}
 }
@@ -83,7 +83,7 @@ func TestChangelogsShowWhetherAnAppWithoutRulesMayReplay(t *testing.T) {
 		c.run(counting, guarantee)
 		c.forget(saved.RulesKey)
 		c.run(counting)
-		c.wantRules(want)
+		c.wantRules(want &^ saved.EqualKeys)
 	}
 }
 

@@ -13,6 +13,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/taskdb"
 )
 
+// Databases opens the databases of tasks. It may be used from any goroutine.
+type Databases interface {
+	// Open opens a task's database, creating it if necessary. It returns statestore.ErrInUse if it is open elsewhere.
+	Open(id TaskID) (statestore.DB, error)
+	// Wipe deletes a task's database, which must be closed.
+	Wipe(id TaskID) error
+}
+
 // openTask opens a task's databases and stores. A store that does not match the cluster is emptied so that it is
 // restored. A corrupt database is wiped, unless it holds a store that has no changelog.
 func (w *Worker) openTask(s *slot, b bounds) error {
@@ -79,6 +87,7 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 	if w.o.Time != nil {
 		o.KeepOpen, o.App = w.o.Time.o.KeepOpen, w.o.Time.o.App
 	}
+	o.Keys, o.Partitions = w.o.Keys, w.o.Setup.Partitions
 	o.SortBytes, o.TempFile = max(minSortBytes, w.o.RestoreBytes/max(1, len(w.order))), w.o.TempFile
 	o.AheadBytes = maxAheadBytes
 	s.task, err = task.New(w.o.Program, s.id, o)

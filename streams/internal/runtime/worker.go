@@ -15,19 +15,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime/global"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
 )
-
-// Databases opens the databases of tasks. It may be used from any goroutine.
-type Databases interface {
-	// Open opens a task's database, creating it if necessary. It returns statestore.ErrInUse if it is open elsewhere.
-	Open(id TaskID) (statestore.DB, error)
-	// Wipe deletes a task's database, which must be closed.
-	Wipe(id TaskID) error
-}
 
 // WorkerOptions configures a worker. All fields are required except OnRestore, OnStandby, Counters, the ErrorPolicy and
 // those marked as optional.
@@ -51,6 +44,7 @@ type WorkerOptions struct {
 	// RanAtLeastOnce reports whether a task's last run may have had no transactions, given its offsets and the ends of its changelogs.
 	// It may be nil.
 	RanAtLeastOnce func(ctx context.Context, committed []Offset, ends map[TopicPartition]int64) (bool, error)
+	Keys           host.Keys                              // see [task.Options]
 	OnMerged       func(topic string) error               // see [task.Options]
 	OnCut          func(ctx context.Context, c Cut) error // an error keeps the task closed; may be nil
 	OnGap          func(g Gap)                            // must not block; may be nil

@@ -25,12 +25,15 @@ func (g *Guard) SaveRules(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if g.rules = rules | saved.NewRules&^saved.MarksReplays; g.rules == inTopic { // only that one is about the past
+		if g.rules = rules | saved.NewRules&^(saved.MarksReplays|saved.EqualKeys); g.rules == inTopic { // only those are about the past
 			return nil
 		}
 		return g.Put(ctx, map[string]any{saved.RulesKey: g.rules})
 	})
 }
+
+// Rules returns the result of [Guard.SaveRules].
+func (g *Guard) Rules() saved.Rules { return g.rules }
 
 // decideRules returns the rules of the application, and those that the topology topic has.
 func (g *Guard) decideRules(ctx context.Context) (rules, inTopic saved.Rules, err error) {

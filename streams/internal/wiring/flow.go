@@ -104,6 +104,7 @@ type Source struct {
 	Timestamps Timestamps
 	Key        graph.Encoding // set by [Feed]
 
+	placed    []*untyped.Serde // the key serdes of its feeds, unless [Source.PlaceBy] has replaced them
 	feeds     []func(*Assembly) (op.SourceFunc, error)
 	valueTime func(*Assembly) func(*processor.Message) (int64, error) // instantiates Timestamps.FromValue; nil without it
 	snapshots func(*Assembly) func(*processor.Message) (bool, error)  // nil unless its values are change events
@@ -111,7 +112,7 @@ type Source struct {
 
 // Feed connects a source to a flow, with the serdes that deserialize its messages.
 func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
-	src.Key = graph.EncodingOf(key.Typed)
+	src.Key, src.placed = graph.EncodingOf(key.Typed), append(src.placed, key)
 	values := func(a *Assembly) *op.Decoder {
 		d, _ := op.Once(a.Env, &value, func() (*op.Decoder, error) { return op.NewDecoder(a.Env.Values, value), nil })
 		return d
@@ -137,10 +138,12 @@ func Feed(src *Source, out *Flow, key, value *untyped.Serde) {
 		keys := op.NewDecoder(a.Env.Values, key.ForKeys())
 		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
 		// A value that was decoded for its timestamp must be taken from the decoder, or it could be used for the next message.
-		if !out.valuesRead && src.valueTime == nil && src.snapshots == nil && (src.Internal || value.Typed == any(serde.String())) {
-			return op.Source(src.Name, keys, nil, next), nil
-		}
-		return op.Source(src.Name, keys, values(a), next), nil
+		return checkKeys(a, src, key, next, func(next op.Next) op.SourceFunc {
+			if !out.valuesRead && src.valueTime == nil && src.snapshots == nil && (src.Internal || value.Typed == any(serde.String())) {
+				return op.Source(src.Name, keys, nil, next)
+			}
+			return op.Source(src.Name, keys, values(a), next)
+		}), nil
 	})
 }
 
@@ -156,6 +159,7 @@ type Assembly struct {
 	lifecycles []lifecycle
 	counted    map[string]bool // the nodes that have a counter
 	ahead      ahead
+	keyGroups  map[string]*keyGroup // by source node
 }
 
 // lifecycle holds the Init and Close functions of a node's user code.

@@ -20,7 +20,7 @@ func (t *Topology) NewTask(id int, h host.Task) (host.Operators, error) {
 	sub := &t.graph.Subtopologies[id]
 	tk := &task{env: op.NewEnv(h), sources: map[string]*taskSource{}}
 	a := &Assembly{Env: tk.env, counted: map[string]bool{}, ahead: findAhead(sub, tk.env)}
-	tk.preparer = a.ahead.preparer
+	tk.preparer, a.keyGroups = a.ahead.preparer, t.findKeyGroups(sub, tk.env)
 	for _, n := range sub.Nodes {
 		if n.Kind != graph.Source {
 			continue

@@ -138,7 +138,7 @@ func (p *plan) apply(ctx context.Context, app *saved.App) error {
 			return fmt.Errorf("%w\n%s", err, repeat)
 		}
 	}
-	if err := p.commit(ctx, app, p.rules.Metadata()); err != nil {
+	if err := p.commit(ctx, app, p.rules.AfterReset().Metadata()); err != nil {
 		return fmt.Errorf("%w\n%s", err, repeat)
 	}
 	return nil

@@ -19,10 +19,12 @@ const (
 	Transactions Rules = 1
 	// MarksReplays says that each task which has run without transactions has noted that in its commits.
 	MarksReplays Rules = 4
+	// EqualKeys says that no key in the application's state has a negative zero, and no member or id that or a time zone.
+	EqualKeys Rules = 16
 
 	// NewRules are those of a new application. An instance of the last release that shares its group needs the other two bits to
 	// close windows and to refuse joins as this one does.
-	NewRules = Transactions | MarksReplays | 2 | 8
+	NewRules = Transactions | MarksReplays | EqualKeys | 2 | 8
 )
 
 // rulesMark names the mark with the rules in commits that were made without a topology topic.
@@ -33,6 +35,14 @@ const resetPrefix = "weir streams rules "
 
 // Has reports whether r includes all of rules.
 func (r Rules) Has(rules Rules) bool { return r&rules == rules }
+
+// AfterReset returns the rules of an application that has had r, once its state is deleted.
+func (r Rules) AfterReset() Rules {
+	if r == 0 {
+		return 0
+	}
+	return r | EqualKeys
+}
 
 // Metadata returns the offset metadata with which the rules survive a reset.
 func (r Rules) Metadata() string {

@@ -28,6 +28,7 @@ type Deduplication struct {
 // Encoder returns a function that returns the store key for a record, or nil for a tombstone. That is valid until the next call.
 func (d *Deduplication) Encoder(e *op.Env, in op.Nulls) func(op.Record) ([]byte, error) {
 	buf, ids, keys := []byte{}, e.StoreCodec(d.IDSerde, d.Store), e.StoreCodec(d.Key, d.Store)
+	id := e.Compared(d.ID, d.IDSerde.Type)
 	return func(r op.Record) (_ []byte, err error) {
 		if in.IsTombstone(&r) {
 			return nil, nil
@@ -37,7 +38,7 @@ func (d *Deduplication) Encoder(e *op.Env, in op.Nulls) func(op.Record) ([]byte,
 			buf, err = op.AppendGroupKey(buf, keys, r.Key)
 		}
 		if err == nil {
-			buf, err = ids.Append(buf, d.ID(e.Values, r.Key, r.Value))
+			buf, err = ids.Append(buf, id(e.Values, r.Key, r.Value))
 		}
 		return buf, op.Fail(d.Operator, processor.Serialize, err)
 	}

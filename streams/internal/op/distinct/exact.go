@@ -38,10 +38,10 @@ func isNull(member, null []byte) bool { return null != nil && bytes.Equal(member
 
 // encoder returns a function that returns the bytes of a record's member. They are valid until the next call.
 func (m Members) encoder(e *op.Env, store string) func(key, value op.Value) ([]byte, error) {
-	codec := e.StoreCodec(m.Serde, store)
+	codec, of := e.StoreCodec(m.Serde, store), e.Compared(m.Of, m.Serde.Type)
 	var member []byte
 	return func(key, value op.Value) (_ []byte, err error) {
-		member, err = codec.Append(member[:0], m.Of(e.Values, key, value))
+		member, err = codec.Append(member[:0], of(e.Values, key, value))
 		return member, err
 	}
 }

@@ -40,6 +40,12 @@ func (h Host) Store(name string) (statestore.Store, error) {
 // OwnState implements host.Task.
 func (h Host) OwnState() bool { return h.t.o.OwnState }
 
+// Keys implements host.Task.
+func (h Host) Keys() host.Keys { return h.t.o.Keys }
+
+// PartitionCount implements host.Task.
+func (h Host) PartitionCount(topic string) int32 { return h.t.o.Partitions[topic] }
+
 // Global implements host.Task.
 func (h Host) Global(store string) (host.GlobalRows, error) { return h.t.o.Globals.Rows(store) }
 

@@ -49,6 +49,9 @@ type Options struct {
 	Transactional   bool              // the records of a commit take effect together
 	AllowFuture     bool              // timestamps that are ahead of the wall clock expire rows like any others
 
+	Keys       host.Keys        // nil checks no keys
+	Partitions map[string]int32 // the counts of the source topics, for Keys
+
 	Plan *fill.Plan // nil if no operator can lack rows
 
 	Timeline *watermark.Timeline // the task's own; nil if no watermark depends on it

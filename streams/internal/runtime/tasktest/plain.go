@@ -15,6 +15,7 @@ func Host() host.Task { return plainHost{} }
 type plainHost struct{ host.Task }
 
 func (plainHost) Timeline() *watermark.Timeline                            { return nil }
+func (plainHost) Keys() host.Keys                                          { return nil }
 func (plainHost) Waker() func()                                            { return nil }
 func (plainHost) RecordLimit(string) int                                   { return math.MaxInt }
 func (plainHost) MayFit(string, []byte) bool                               { return true }

@@ -1,0 +1,32 @@
+package host
+
+import "github.com/weirstream/weir/streams/internal/graph"
+
+// Keys checks that equal keys meet. The tasks of an instance share it; see package placement.
+type Keys interface {
+	// KeepsForms reports whether the application's state may have -0 in its keys, and that or time zones in its members and ids.
+	KeepsForms() bool
+	// Open returns the check for one group of a task's sources.
+	Open(g *graph.KeyGroup, t KeyTask) KeyCheck
+}
+
+// KeyTask is the part of a [Task] that a [KeyCheck] uses.
+type KeyTask interface {
+	// PartitionCount returns that of a topic which the application reads, or 0 if it is unknown.
+	PartitionCount(topic string) int32
+	// Remember includes n in all future commits, under a name that must be unique within the task.
+	Remember(name string, n int64)
+	// Remembered returns the value stored by Remember; after a task starts, that is the last committed value. If the task's
+	// partitions were committed with different values, it returns the largest.
+	Remembered(name string) (n int64, ok bool)
+}
+
+// KeyCheck checks the keys of one [graph.KeyGroup] in one task. All sources of the group must encode their keys alike for it.
+type KeyCheck interface {
+	// ChecksPartitions reports whether Partition has to be called for the records of a source node.
+	ChecksPartitions(source string) bool
+	// Partition returns an error if a key does not meet its equals. hashed is the part of it by which the application would partition it.
+	Partition(topic string, partition int32, key, hashed []byte) error
+	// Form returns an error if a key has been encoded as other bytes before. canonical has the bytes that all of its forms share.
+	Form(topic string, key, canonical []byte) error
+}

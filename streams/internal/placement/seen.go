@@ -1,0 +1,55 @@
+package placement
+
+import (
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+)
+
+// group has the keys that the tasks of an instance have recently seen in one [graph.KeyGroup].
+type group struct {
+	partitions func() *table // of the keys
+	forms      func() *table // hashes of the bytes that the keys have come in, by their canonical bytes
+
+	reading sync.Mutex // guards the following, which describe the recent keys of all partitions
+	hasRead bool
+	verdict error
+}
+
+func (k *Checker) group(name string) *group {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.groups[name] == nil {
+		k.groups[name] = &group{partitions: sync.OnceValue(newTable), forms: sync.OnceValue(newTable)}
+	}
+	return k.groups[name]
+}
+
+// TableKeys is the number of keys that an instance remembers for each group, at most.
+const TableKeys = 1 << 16
+
+// table maps keys to small numbers, in 512 KiB. A key takes the slot of any earlier one, so the table can miss a conflict.
+//
+// A slot has the number, the key's murmur2 hash, and 17 bits of the other hash that has chosen the slot. Two keys are thus confused by a
+// chance of 2^-48, and with the Java client's partitioner even those are in the same partition.
+type table struct {
+	seed  maphash.Seed
+	slots [TableKeys]atomic.Uint64
+}
+
+func newTable() *table { return &table{seed: maphash.MakeSeed()} }
+
+// put sets the number of a key, unless the key has another one, which it then returns.
+func (t *table) put(key []byte, murmur2 uint32, n uint16) (other uint16, conflicts bool) {
+	hash := maphash.Bytes(t.seed, key)
+	slot, entry := &t.slots[hash%TableKeys], hash>>47<<47|uint64(murmur2)<<16|uint64(n)
+	for {
+		old := slot.Load()
+		if old>>16 == entry>>16 {
+			return uint16(old), old != entry
+		}
+		if slot.CompareAndSwap(old, entry) {
+			return 0, false
+		}
+	}
+}
