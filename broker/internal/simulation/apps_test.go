@@ -18,14 +18,24 @@ import (
 
 var appOptions = apporacle.Flags()
 
-// seedsForAllSteps is the number of seeds that together must have every step of the oracle.
+// seedsForAllSteps is the number of seeds that together must have every step of an oracle.
 const seedsForAllSteps = 50
 
 // TestAppsEqualSQL runs chains of stream apps with their default settings, on brokers with their default retentions.
 func TestAppsEqualSQL(t *testing.T) {
+	runOracle(t, apporacle.Run, apporacle.Expected(), func(seed uint64) bool { return seed%8 == 3 })
+}
+
+// TestAppsEqualOneThread runs random programs on three brokers, and compares them with one thread that reads the merged input.
+func TestAppsEqualOneThread(t *testing.T) {
+	runOracle(t, apporacle.RunModel, apporacle.ExpectedOfModel(), func(uint64) bool { return true })
+}
+
+func runOracle(t *testing.T, run func(*testing.T, apporacle.World, uint64, apporacle.Options), expected []string, isReplicated func(seed uint64) bool) {
+	t.Helper()
 	var counts map[string]int
 	t.Cleanup(func() {
-		for _, name := range apporacle.Expected() {
+		for _, name := range expected {
 			if counts != nil && counts[name] == 0 && *seedsFlag >= seedsForAllSteps && *seedFlag == 0 && *appOptions == (apporacle.Options{}) {
 				t.Errorf("no seed has had %q", name)
 			}
@@ -34,9 +44,9 @@ func TestAppsEqualSQL(t *testing.T) {
 	dir := testkit.MemDir(t)
 	counts = runSeeds(t, *seedsFlag, func(w *world) {
 		defer w.close()
-		w.startForApps()
+		w.startForApps(isReplicated(w.seed))
 		network := w.net.Host("client", env.RealClock())
-		apporacle.Run(w.t, apporacle.World{
+		run(w.t, apporacle.World{
 			Brokers: []string{w.nodes[0].host() + ":9092"},
 			Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 				time.Sleep(time.Millisecond) // see slowConn
@@ -53,10 +63,10 @@ func TestAppsEqualSQL(t *testing.T) {
 // appsRoll is the age at which a segment is rolled. With the default of a week, tombstones would not expire before offsets.
 const appsRoll = time.Hour
 
-// startForApps starts one broker, or three for some seeds. They look for expired data more often than by default.
-func (w *world) startForApps() {
+// startForApps starts one broker, or three. They look for expired data more often than by default.
+func (w *world) startForApps(isReplicated bool) {
 	brokers, replicas, inSync := 1, "1", "1"
-	if w.seed%8 == 3 {
+	if isReplicated {
 		brokers, replicas, inSync = 3, "3", "2"
 	}
 	w.joined = true

@@ -32,6 +32,9 @@ type app struct {
 	hasTwins  bool // two directories have the same process id
 	mayRefuse bool // its offsets expired after a kill
 
+	isMisplaced bool  // its input has keys that another partitioner has placed
+	refusal     error // with which it has stopped for that reason
+
 	lostOffsets kadm.Offsets // those offsets, until they are set again
 
 	pace   atomic.Int64 // the time for one record, in nanoseconds
@@ -229,7 +232,9 @@ func (r *run) watch() {
 		switch {
 		case p.err == nil && p.bounded:
 		case r.isPredicted(i, p.err):
-			r.start(i)
+			if i.refusal == nil {
+				r.start(i)
+			}
 		default:
 			r.fail("app-failed: %s has ended with: %v", i.name, p.err)
 		}
@@ -249,6 +254,10 @@ func (r *run) isPredicted(i *instance, err error) bool {
 	}
 	if i.mayRefuse && errors.Is(err, streams.ErrIncompatibleTopology) && strings.Contains(err.Error(), "weir group reset") {
 		r.resetOffsets(i.app)
+		return true
+	}
+	if i.isMisplaced && err != nil && strings.Contains(err.Error(), "@key-partitions") {
+		i.refusal = err
 		return true
 	}
 	return false

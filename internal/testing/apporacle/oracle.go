@@ -186,11 +186,11 @@ func (r *run) runChain(steps []step, seed uint64) {
 	if r.isRead(customers) {
 		r.loadSnapshot()
 	}
-	backlog := r.rng.IntN(3) > 0
-	if backlog {
+	hasBacklog := r.rng.IntN(3) > 0
+	if hasBacklog {
 		r.load(60)
 	}
-	if r.startApps(r.apps...); !backlog && needs&oldInput == 0 {
+	if r.startApps(r.apps...); !hasBacklog && needs&oldInput == 0 {
 		r.steadyTraffic()
 	}
 	if slices.ContainsFunc(r.queries, func(q query) bool { return q.kind == records && q.topics != "" }) {

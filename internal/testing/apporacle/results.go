@@ -22,7 +22,10 @@ type result struct {
 	rows     answer
 	repeated map[string]bool // the keys with more than one record
 	next     map[int32]int64
+	timed    bool // the rows have their timestamps
 }
+
+func timed(value string, at int64) string { return fmt.Sprint(value, " at ", at) }
 
 // follow reads the committed records with a new client, until stop is called.
 func (r *run) follow() (stop func()) {
@@ -62,6 +65,8 @@ func (all *results) add(record *kgo.Record) {
 	}
 	if r.rows[key] = string(record.Value); record.Value == nil {
 		delete(r.rows, key)
+	} else if r.timed {
+		r.rows[key] = timed(r.rows[key], record.Timestamp.UnixMilli())
 	}
 }
 

@@ -1,0 +1,376 @@
+package apporacle
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// The conditions under which a seed runs its programs.
+const (
+	backlog      = "backlog"
+	liveInput    = "live"
+	transactions = "transactions"
+	ties         = "ties"
+	skew         = "skew"
+	disorder     = "disorder"
+	compaction   = "compaction"
+	kills        = "kills"
+	serdes       = "serdes"
+	partitioners = "partitioners"
+)
+
+func allConditions() []string {
+	return []string{backlog, liveInput, transactions, ties, skew, disorder, compaction, kills, serdes, partitioners}
+}
+
+// ExpectedOfModel is [Expected] for [RunModel].
+func ExpectedOfModel() []string {
+	names := []string{"transactions, aborted: true", "transactions, aborted: false", "a start with an open transaction"}
+	for _, name := range allConditions() {
+		names = append(names, "condition: "+name)
+	}
+	for _, o := range allOperators() {
+		names = append(names, "operator: "+o.name)
+	}
+	return names
+}
+
+// modelRun is an app with random programs, and its input.
+type modelRun struct {
+	producers
+
+	chains [][]operator
+	about  string // the programs and conditions
+}
+
+// RunModel runs one seed of random programs, and fails the test at the first difference from one thread that reads the merged input. The
+// steps of the options are the conditions to keep, and the queries replace the programs, as in "rekey,list/timers". All its goroutines
+// have ended when it returns.
+func RunModel(t *testing.T, world World, seed uint64, options Options) {
+	t.Helper()
+	rng := rand.New(rand.NewPCG(seed, 108)) //nolint:gosec // a seed must repeat
+	newRun(t, world, options, fmt.Sprint("model", seed), rng).do(func(r *run) {
+		m := &modelRun{producers: producers{run: r, has: map[string]bool{}, crc32: map[string]int{}, topics: []string{mainTopic}}}
+		m.choosePrograms(seed)
+		m.chooseConditions()
+		defer func() {
+			if t.Failed() {
+				t.Logf("seed %d has %s", seed, m.about)
+			}
+		}()
+		m.createTopics()
+		m.transactional = r.newClient(kgo.TransactionalID(r.topic("producer")), kgo.TransactionTimeout(patience))
+		defer m.transactional.Close()
+		m.play()
+		if needsBoundedRun(m.chains) {
+			m.closeAll()
+		}
+		m.check()
+	})
+}
+
+// anyChain returns up to four operators, of which one is given, with new keys between them.
+func (m *modelRun) anyChain(given operator) []operator {
+	all := allOperators()
+	for {
+		var chain []operator
+		length := 1 + m.rng.IntN(4)
+		for place := m.rng.IntN(length); length > 0; length, place = length-1, place-1 {
+			if m.rng.IntN(2) == 0 {
+				chain = append(chain, all[0])
+			}
+			if chain = append(chain, all[1+m.rng.IntN(len(all)-1)]); place == 0 {
+				chain[len(chain)-1] = given
+			}
+		}
+		if isDefined(chain) {
+			return chain
+		}
+	}
+}
+
+// isDefined reports whether the rule gives a chain one result. It does not say when windows close that wait for lagging results, so those
+// can only be last. A stream is read once, so that the ids of the records are unique.
+func isDefined(chain []operator) bool {
+	for i, o := range chain {
+		for _, before := range chain[:i] {
+			if before.lags && (o.lags || o.window != nil) && (o.window == nil || i < len(chain)-1) ||
+				o.topic == before.topic && (o.topic == mergedTopic || o.topic == partnerTopic) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (m *modelRun) choosePrograms(seed uint64) {
+	all := allOperators()
+	m.chains = [][]operator{m.anyChain(all[1+seed%uint64(len(all)-1)])} // so that consecutive seeds have them all
+	if m.rng.IntN(2) == 0 {
+		m.chains = append(m.chains, m.anyChain(all[slices.IndexFunc(all, func(o operator) bool { return o.topic == tableTopic })]))
+	}
+	if m.options.Queries != "" {
+		m.chains = nil
+		for names := range strings.SplitSeq(m.options.Queries, "/") {
+			var chain []operator
+			for name := range strings.SplitSeq(names, ",") {
+				i := slices.IndexFunc(all, func(o operator) bool { return o.name == name })
+				if i < 0 {
+					m.fail("there is no operator %q", name)
+				}
+				chain = append(chain, all[i])
+			}
+			m.chains = append(m.chains, chain)
+		}
+	}
+	var programs []string
+	for _, chain := range m.chains {
+		var names []string
+		for _, o := range chain {
+			names = append(names, o.name)
+			m.world.Count("operator: "+o.name, 1)
+			if o.topic != "" && !slices.Contains(m.topics, o.topic) {
+				m.topics = append(m.topics, o.topic)
+			}
+		}
+		programs = append(programs, strings.Join(names, ","))
+	}
+	m.about = "-queries " + strings.Join(programs, "/")
+}
+
+func (m *modelRun) chooseConditions() {
+	for _, name := range allConditions() {
+		odds := map[string]int{kills: 3, serdes: 4, partitioners: 6}[name]
+		m.has[name] = m.rng.IntN(max(odds, 2)) == 0 && allows(m.options.Steps, name)
+	}
+	m.has[liveInput] = m.has[liveInput] || !allows(m.options.Steps, backlog)
+	m.has[backlog] = m.has[backlog] || !m.has[liveInput]
+	// Compaction must be over before the app reads, or the input would depend on the moment.
+	m.has[compaction] = m.has[compaction] && !m.has[liveInput] && slices.Contains(m.topics, tableTopic)
+	conditions := slices.DeleteFunc(allConditions(), func(name string) bool { return !m.has[name] })
+	for _, name := range conditions {
+		m.world.Count("condition: "+name, 1)
+	}
+	if m.partitions, m.step = []int32{1, 2, 3, 3, 4, 5}[m.rng.IntN(6)], 1; m.rng.IntN(2) == 0 && m.has[ties] {
+		m.step = 100 // records then also tie with timers and the ends of windows
+	}
+	keys, declare := m.chooseKeys()
+	m.main = m.addApp("main", mainTopic, func(p *program) { declare(p, m.chains) })
+	if m.rng.IntN(3) == 0 {
+		m.main.instances = append(m.main.instances, &instance{app: m.main, name: "main/2", dir: m.newDir()})
+	}
+	for _, topic := range m.topics {
+		if share := []int{0, 2, 2, 2, 1}[m.rng.IntN(5)]; m.has[partitioners] && share > 0 {
+			m.crc32[topic], m.main.isMisplaced = share, true
+		}
+	}
+	m.about += fmt.Sprintf(" -steps %s; %d partitions, %d instances, timestamps in steps of %d, halves placed by CRC32: %v, keys: %s",
+		strings.Join(conditions, ","), m.partitions, len(m.main.instances), m.step, m.crc32, keys)
+	m.note("%s", m.about)
+}
+
+func (m *modelRun) createTopics() {
+	client, names := m.newClient(), slices.Clone(m.topics)
+	defer client.Close()
+	for n := range m.chains {
+		names = append(names, outputOf(n))
+		m.addOutput(outputOf(n))
+		m.results.topics[m.topic(outputOf(n))].timed = true
+	}
+	for _, name := range names {
+		configs := map[string]*string{"segment.ms": new("604800000"), "delete.retention.ms": new("86400000")} // the defaults
+		if name == tableTopic {
+			if configs["cleanup.policy"] = new("compact"); m.has[compaction] {
+				configs["segment.ms"] = new(fmt.Sprint(compactedSegment))
+			}
+		}
+		_, err := kafka.EnsureTopic(m.t.Context(), client, kafka.Topic{Name: m.topic(name), Partitions: m.partitions, Replicas: -1, Configs: configs})
+		m.must(err)
+	}
+	m.connect()
+}
+
+// compactedSegment is longer than a backlog, in milliseconds. The last records are later, and so roll the segments.
+const compactedSegment = 5 * updatesGrace
+
+// play writes the input, and runs the app.
+func (m *modelRun) play() {
+	var delay int64
+	for _, o := range slices.Concat(m.chains...) {
+		delay += o.delay
+	}
+	if m.has[backlog] {
+		m.writeBacklog(200)
+	}
+	if !m.has[liveInput] {
+		m.writeEnd(m.clock + 2*compactedSegment)
+	}
+	if m.has[compaction] {
+		m.awaitCompaction()
+	}
+	m.startApps(m.main)
+	if m.open {
+		m.world.Count("a start with an open transaction", 1)
+	}
+	if m.open || m.has[liveInput] {
+		m.awaitRunning(m.main)
+		m.sleep(m.upTo(2 * time.Second))
+		m.endTransaction()
+	}
+	if !m.has[liveInput] {
+		m.maybeKill(20 + m.rng.Int64N(50))
+		return
+	}
+	for _, i := range m.main.instances {
+		if i.process != nil {
+			i.process.link.latency.Store(int64(m.upTo(10 * time.Millisecond)))
+		}
+	}
+	m.writeLive(60)
+	m.maybeKill(0)
+	m.writeLive(40)
+	m.endTransaction()
+	m.writeEnd(m.awaitTime(m.clock + delay + 1))
+}
+
+// closeAll replaces the instances by a bounded run, once no timer is in the future.
+func (m *modelRun) closeAll() {
+	m.sleep(5 * time.Second)
+	m.checkNoComplaints()
+	m.stop(m.main.instances...)
+	m.main.mode = stopAtEnd
+	m.startApps(m.main)
+	m.await(func() string {
+		if m.main.refusal == nil && slices.ContainsFunc(m.main.instances, func(i *instance) bool { return i.process != nil }) {
+			return "hung: the bounded run does not end"
+		}
+		return ""
+	})
+}
+
+// maybeKill kills an instance once the app has processed some records, and starts it again, at times without its state.
+func (m *modelRun) maybeKill(worked int64) {
+	if !m.has[kills] {
+		return
+	}
+	if !m.live {
+		defer m.slowDown(m.main)()
+	}
+	m.await(func() string {
+		if m.main.worked.Load() < worked && m.main.refusal == nil {
+			return "hung: the app does not process its backlog"
+		}
+		return ""
+	})
+	m.checkNoComplaints()
+	i := m.anyInstance(m.main)
+	if m.kill(i); m.rng.IntN(3) == 0 {
+		m.deleteState(i)
+	}
+	m.start(i)
+}
+
+// complaints returns the warnings of the instances, and their counts of overtaken records.
+func (m *modelRun) complaints() (all []string) {
+	overtaken := regexp.MustCompile(`(?m)^\S*overtaken\S* [1-9].*`)
+	for _, i := range m.main.instances {
+		if i.process != nil {
+			metrics := httptest.NewRecorder()
+			i.process.app.Handler().ServeHTTP(metrics, httptest.NewRequestWithContext(m.t.Context(), http.MethodGet, "/", http.NoBody))
+			all = append(all, overtaken.FindAllString(metrics.Body.String(), -1)...)
+			for _, w := range i.process.app.Warnings() {
+				all = append(all, w.Code+": "+w.Message)
+			}
+		}
+	}
+	return all
+}
+
+// checkNoComplaints fails the run if there are complaints, for which the input gives no reason.
+func (m *modelRun) checkNoComplaints() {
+	if all := m.complaints(); len(all) > 0 {
+		m.fail("false-warning: %s", strings.Join(all, "\n"))
+	}
+}
+
+// answers returns the model's output for each chain. With everyVersion, a table's row may have any value that it ever had.
+func (m *modelRun) answers(everyVersion bool) (all []answer) {
+	input := newModel(m.committed, m.has[compaction])
+	if input.bounded = needsBoundedRun(m.chains); input.bounded {
+		input.end = math.MaxInt64
+	}
+	for _, chain := range m.chains {
+		facts, last, out := input.topics[mainTopic], chain[len(chain)-1], answer{}
+		for _, o := range chain {
+			facts = o.model(input, facts)
+		}
+		for _, f := range facts {
+			key, value := last.outputKey(f.key, f.item), timed(outputValue(f.key, f.item), f.at)
+			if before, exists := out[key]; exists && !last.table {
+				m.fail("the model has the id %s twice", key)
+			} else if exists && everyVersion {
+				value += alternative + before
+			}
+			out[key] = value
+		}
+		all = append(all, out)
+	}
+	return all
+}
+
+// compare compares the outputs with the answers. Rows may be missing if the app has refused its input.
+func (m *modelRun) compare(answers []answer, refused bool) (c comparison) {
+	m.results.mu.Lock()
+	defer m.results.mu.Unlock()
+	for n, chain := range m.chains {
+		kind := records
+		if chain[len(chain)-1].table {
+			kind = updates
+		}
+		c.add(outputOf(n), kind, m.results.topics[m.topic(outputOf(n))], answers[n], func(string) bool { return refused })
+	}
+	return c
+}
+
+// settling is the time after which an app that has committed all its input has also written all its results.
+const settling = 20 * time.Second
+
+// check waits until the outputs equal the model's, or the app has refused misplaced keys before it has written a wrong result.
+func (m *modelRun) check() {
+	answers, busy := m.answers(false), time.Now()
+	m.await(func() string {
+		if m.main.refusal != nil {
+			return ""
+		}
+		c, undrained := m.compare(answers, false), m.undrained(m.main)
+		if undrained != "" {
+			busy = time.Now()
+		}
+		if len(c.lasting) > 0 || len(c.lines) > 0 && time.Since(busy) > settling {
+			m.fail("wrong-result: %s", strings.Join(slices.Concat(c.lasting, c.lines, m.complaints()), "\n"))
+		}
+		return strings.Join(c.lines, "\n") + undrained
+	})
+	m.checkNoComplaints()
+	m.stop(m.main.instances...)
+	m.sleep(time.Second) // for the results of the last commits
+	refused := m.main.refusal != nil
+	if c := m.compare(m.answers(refused), refused); len(c.lines) > 0 {
+		m.fail("wrong-result: after the end (refusal: %v), %s", m.main.refusal, strings.Join(c.lines, "\n"))
+	}
+	if refused {
+		m.world.Count("refused: another partitioner", 1)
+	}
+}
