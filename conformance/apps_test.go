@@ -16,14 +16,20 @@ import (
 )
 
 var (
-	appSeeds     = flag.Int("app-seeds", 10, "the number of seeds of TestAppsEqualSQLOnKafka")
+	appSeeds     = flag.Int("app-seeds", 10, "the number of seeds of the oracles of apps on Kafka")
 	firstAppSeed = flag.Uint64("first-app-seed", 1, "the first of those seeds")
 	appOptions   = apporacle.Flags()
 )
 
 // TestAppsEqualSQLOnKafka runs the oracle of the simulated cluster on Apache Kafka, where seconds stand for days. The seeds mostly
 // wait for timeouts, so all run at the same time.
-func TestAppsEqualSQLOnKafka(t *testing.T) {
+func TestAppsEqualSQLOnKafka(t *testing.T) { runOracleOnKafka(t, apporacle.Run) }
+
+// TestAppsEqualOneThreadOnKafka does the same for the random programs and their model.
+func TestAppsEqualOneThreadOnKafka(t *testing.T) { runOracleOnKafka(t, apporacle.RunModel) }
+
+func runOracleOnKafka(t *testing.T, run func(*testing.T, apporacle.World, uint64, apporacle.Options)) {
+	t.Helper()
 	addr := newKafka(t, "log.roll.ms=5000", "log.cleaner.delete.retention.ms=10000", "offsets.retention.minutes=1",
 		"log.cleaner.min.cleanable.ratio=0.01", "log.cleaner.backoff.ms=1000", "log.retention.check.interval.ms=1000",
 		"log.initial.task.delay.ms=1000", "offsets.retention.check.interval.ms=1000", "log.index.size.max.bytes=65536")
@@ -45,7 +51,7 @@ func TestAppsEqualSQLOnKafka(t *testing.T) {
 						t.Logf("the events were:\n%s", strings.Join(events, "\n"))
 					}
 				}()
-				apporacle.Run(t, apporacle.World{
+				run(t, apporacle.World{
 					Brokers: []string{addr}, Dial: new(net.Dialer).DialContext,
 					Roll: 5 * time.Second, TombstoneRetention: 10 * time.Second, OffsetRetention: time.Minute, CleanupDelay: 5 * time.Second,
 					Dir: testkit.MemDir(t), Log: log, Count: count,

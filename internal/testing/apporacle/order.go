@@ -56,8 +56,8 @@ type modelRun struct {
 }
 
 // RunModel runs one seed of random programs, and fails the test at the first difference from one thread that reads the merged input. The
-// steps of the options are the conditions to keep, and the queries replace the programs, as in "rekey,list/timers". All its goroutines
-// have ended when it returns.
+// steps of the options replace the conditions, and the queries the programs, as in "rekey,list/timers". All its goroutines have ended
+// when it returns.
 func RunModel(t *testing.T, world World, seed uint64, options Options) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 108)) //nolint:gosec // a seed must repeat
@@ -153,9 +153,10 @@ func (m *modelRun) choosePrograms(seed uint64) {
 func (m *modelRun) chooseConditions() {
 	for _, name := range allConditions() {
 		odds := map[string]int{kills: 3, serdes: 4, partitioners: 6}[name]
-		m.has[name] = m.rng.IntN(max(odds, 2)) == 0 && allows(m.options.Steps, name)
+		if m.has[name] = m.rng.IntN(max(odds, 2)) == 0; m.options.Steps != "" {
+			m.has[name] = allows(m.options.Steps, name)
+		}
 	}
-	m.has[liveInput] = m.has[liveInput] || !allows(m.options.Steps, backlog)
 	m.has[backlog] = m.has[backlog] || !m.has[liveInput]
 	// Compaction must be over before the app reads, or the input would depend on the moment.
 	m.has[compaction] = m.has[compaction] && !m.has[liveInput] && slices.Contains(m.topics, tableTopic)

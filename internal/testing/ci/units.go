@@ -219,10 +219,15 @@ func simulationUnits() (units []unit) {
 	add("others", "'TestClustersGrowAndShrink|TestClusterIsSecuredByRollingRestarts|TestMovedLeadersMisleadNobody'", "-seeds 100", true)
 	add("tiered", "'TestTieredStorageSurvivesFaults|TestUploadsSurviveUncleanElections'", "-seeds 50", true)
 	add("recoveries", "TestHistorySurvivesRecoveries", "-seeds 50", true)
-	for first := 1; first <= 200; first += 50 {
-		add(fmt.Sprintf("apps/%d-%d", first, first+49), "TestAppsEqualSQL", fmt.Sprint("-seeds 50 -first-seed ", first), first == 1)
-		units[len(units)-1].builds = "internal/testing/apporacle" // a build tag hides the import
+	addOracle := func(name, test string, seeds, each int) {
+		for first := 1; first <= seeds; first += each {
+			add(fmt.Sprintf("%s/%d-%d", name, first, first+each-1), test, fmt.Sprint("-seeds ", each, " -first-seed ", first), first == 1)
+			units[len(units)-1].builds = "internal/testing/apporacle" // a build tag hides the import
+		}
 	}
+	addOracle("apps", "TestAppsEqualSQL", 200, 50)
+	addOracle("model", "TestAppsEqualOneThread", 300, 150)
+	units[len(units)-2].gate += " -seeds 12 -first-seed 10" // they have timers, compaction and kills
 	return units
 }
 
