@@ -40,11 +40,11 @@ func (t *Task) precedesRows(q *queue, at int64) bool {
 // readAhead reports whether the head of a queue, which is next in its group, waits until the changes that it may look up are fetched.
 // The queue may be nil.
 func (t *Task) readAhead(next *queue) (waits bool, _ error) {
-	if next == nil || !next.order.Records {
+	if next == nil || next.group == nil {
 		return false, nil
 	}
 	for _, q := range next.group.queues {
-		if q == next || q.order.Oldest != graph.BeforeLogStart || !q.needsOldest() || q.sorter != nil || q.len == 0 {
+		if !t.mayLookUp(next, q) || q.order.Oldest != graph.BeforeLogStart || !q.needsOldest() || q.sorter != nil || q.len == 0 {
 			continue
 		}
 		if at, _ := next.headPosition(); !t.precedesRows(q, at.Time) {
@@ -56,6 +56,12 @@ func (t *Task) readAhead(next *queue) (waits bool, _ error) {
 		waits = waits || q.readsAhead()
 	}
 	return waits, nil
+}
+
+// mayLookUp reports whether the turn of a queue's head can include a lookup in the changes of rows. The results of timers and windows
+// can come before any head, also that of the table itself.
+func (t *Task) mayLookUp(next, rows *queue) bool {
+	return next.order.Records && rows != next || rows.lacksHistory() && t.o.Timeline.HasSteps()
 }
 
 // startOverflow makes a queue read ahead, unless its ring has all changes, and few enough to search.
@@ -118,8 +124,11 @@ func (t *Task) waitingChanges(topic string) (*queue, *sorter.Sorter) {
 // PrecedesRows implements host.Task.
 func (h Host) PrecedesRows(topic string) bool {
 	rows, changes := h.t.waitingChanges(topic)
-	if h.t.orders.current == nil || h.t.work.current == nil || changes == nil && (rows == nil || rows.internal || rows.len == 0) {
+	if changes == nil && (rows == nil || rows.internal || rows.len == 0) {
 		return false
+	}
+	if h.t.orders.current == nil || h.t.work.current == nil { // the result of a timer or a window
+		return rows.lacksHistory()
 	}
 	at, _ := h.t.orders.current.headPosition()
 	return h.t.precedesRows(rows, at.Time)
