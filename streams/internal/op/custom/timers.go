@@ -34,6 +34,8 @@ type timers struct {
 	hold       *watermark.Hold // at the earliest timer in event time, since its results may have that timestamp
 	// again is set while a detached timer fires. It is what the function has set for that key, which may have a newer timer by now.
 	again *timerqueue.Timer
+	// past is the last timer that was due when it was set. It follows the record that set it, and is as late for a window as that record.
+	past struct{ at, orderTime int64 }
 }
 
 // open returns the task's instance, which all its processors share.
@@ -95,6 +97,9 @@ func (h *Timers) Set(key, value op.Value, at time.Time) (err error) {
 	}
 	if t.value, err = t.values.Append(t.value[:0], value); err != nil {
 		return fmt.Errorf("timers %s: encode value: %w", t.Store, err)
+	}
+	if now := t.e.OrderTime(); !t.WallClock && op.AddTime(due, t.Grace) <= now {
+		t.past.at, t.past.orderTime = due, now
 	}
 	if t.hold.Lower(due); t.isFiringLate() {
 		t.again.Value, t.again.At = slices.Clone(t.value), due
@@ -243,6 +248,9 @@ func (r *firing) fireFirst() (err error) {
 	}
 	if r.clock != nil {
 		r.result.Place(r.clock.Gate, op.AddTime(r.next, r.Grace), 0, r.first.Key)
+	}
+	if r.result.OrderTime = 0; r.past.at == r.next {
+		r.result.OrderTime = r.past.orderTime
 	}
 	if r.result.Record = timer; r.first.End != timerqueue.Never {
 		r.again = &timerqueue.Timer{Key: r.first.Key, At: timerqueue.Never, End: r.first.End}
