@@ -17,6 +17,7 @@ type Gate struct {
 	holds     []*Hold
 	alone     bool // its only input is a partition of the user's, in which nothing is reordered
 	restamped bool // a processor before it may give records other timestamps than those of the inputs
+	final     bool // see [Results.Final]
 
 	steps *stepping // nil unless its results take their turns among the records
 }
@@ -114,7 +115,7 @@ func (g *Gate) Floor() int64 {
 	}
 	floor, follows := Max, !g.restamped
 	for _, in := range g.inputs {
-		floor, follows = min(floor, in.floor(g.scope)), follows && in.follows
+		floor, follows = min(floor, in.floor(g.scope)), follows && (in.follows || g.final)
 	}
 	if floor = max(floor, g.orderTime()); follows {
 		return max(floor, g.Top())

@@ -19,6 +19,9 @@ type Results struct {
 
 	Timers bool // the operator follows the time of its sources, whatever timestamps its own records have
 	Always bool // the operator itself sees whether they come before a record
+	// Final is set for the results of closing windows. All records of the sources close them, also those that do not reach the operator.
+	// Otherwise the last windows behind a filter would close in some tasks and stay open in others.
+	Final bool
 	// Batched is set if finding them takes a scan. They are then emitted some time after their turn, and only their positions are exact.
 	Batched bool
 }
@@ -41,6 +44,7 @@ func (g *Gate) Step(r Results) {
 		return
 	}
 	n := t.plan.nodes[r.Operator]
+	g.final = r.Final
 	sources := sourcesOf(g.nodes)
 	ordered := len(sources) > 0 && !slices.ContainsFunc(sources, func(s *source) bool {
 		return !s.needed || s.delayed || !s.ordered() || s.node.Order.Group != sources[0].node.Order.Group

@@ -14,7 +14,7 @@ type turns struct {
 
 func (c *closeEmitter) takeTurns(w *closing, clock *op.Clock) {
 	c.turns = turns{gate: clock.Gate, lag: w.lag, oldest: -1}
-	clock.Gate.Step(watermark.Results{Operator: c.operator, Batched: w.batched, Next: func() int64 {
+	clock.Gate.Step(watermark.Results{Operator: c.operator, Final: true, Batched: w.batched, Next: func() int64 {
 		first := max(0, w.firstOpen(c.emitted))
 		if c.oldest < first {
 			c.oldest = c.store.Earliest(first)

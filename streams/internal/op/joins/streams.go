@@ -67,7 +67,7 @@ func (j Streams) Open(e *op.Env, next op.Next) (left op.Next, right op.Next, err
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
 		e.WatchWindow(j.Left.Join, p.clock, true, p.due)
-		p.clock.Gate.Step(watermark.Results{Operator: j.Left.Join, Next: p.due, Always: true})
+		p.clock.Gate.Step(watermark.Results{Operator: j.Left.Join, Next: p.due, Always: true, Final: true})
 		e.OnTick(j.Left.Join, p.tick)
 	}
 	return l.process, r.process, nil
