@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"testing"
@@ -84,7 +85,7 @@ func (f *streamsFixture) produce(records ...*kgo.Record) {
 
 func event(partition int32, minute int64) *kgo.Record {
 	at := time.UnixMilli(minute * 60_000)
-	return &kgo.Record{Topic: "in", Partition: partition, Key: []byte(secret), Value: []byte(secret), Timestamp: at}
+	return &kgo.Record{Topic: "in", Partition: partition, Key: fmt.Append(nil, secret, partition), Value: []byte(secret), Timestamp: at}
 }
 
 func TestWhyFindsTheQuietPartition(t *testing.T) {
