@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/streamstest"
 )
 
 // newTimedTask returns a task with a watermark, which emits what is due between records.
@@ -191,5 +193,22 @@ func TestLargeSuppressionIsOnDisk(t *testing.T) {
 		if !slices.Equal(want, rt.out) {
 			t.Errorf("wipe=%v: %d results, want %d in order", wipe, len(rt.out), len(want))
 		}
+	}
+}
+
+func TestDriverFinishesResultsThatACommitMakesDue(t *testing.T) {
+	t.Parallel()
+	const keys = 10 * op.EmitChunk
+	b, results := streams.NewBuilder(), 0
+	counts := countOnClose(b, streams.Tumbling(time.Second))
+	streams.MapTableValues(counts, func(_ streams.Windowed[string], n int64) int64 { return n }, store("copy"), streams.ValueSerde(digits{})).
+		Suppress(streams.UntilWindowCloses(streams.Unbounded())).ToStream().ForEach(func(streams.Windowed[string], int64) { results++ })
+	d := mustValue(streamstest.New(mustValue(b.Build()), streamstest.Partitions(1)))
+	var err error
+	for i, in := 0, streamstest.Input(d, "in", str, str); i < keys && err == nil; i++ {
+		err = in.Pipe(fmt.Sprint(i), "v", 1)
+	}
+	if err := errors.Join(err, d.Finish(), d.Close()); err != nil || results != keys {
+		t.Errorf("%d of %d results: %v", results, keys, err)
 	}
 }
