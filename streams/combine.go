@@ -94,7 +94,8 @@ func aggregateCombined(
 			windows = new(k.windows.millis(k.closes.Default))
 		}
 		local, nodes := !g.s.rekeyed, x.Builder.Graph
-		how := aggregate.Combining{Windows: windows, Local: local, Off: nodes.NeedsEveryChange(x.Name) || local && nodes.IsLookedUp(x.Name)}
+		how := aggregate.Combining{Windows: windows, Local: local, Final: x.store.Held && !nodes.IsLookedUp(x.Name)}
+		how.Off = nodes.NeedsEveryChange(x.Name) && !how.Final || local && nodes.IsLookedUp(x.Name)
 		process := f.Combiner(a.Env, whole, how, next)
 		if windows == nil {
 			process = op.DropNullValues(a.Env, x.Name, process)

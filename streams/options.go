@@ -117,6 +117,11 @@ func NoCache() Option { return option{build.NoCache, func(*build.Options) {}} }
 // look the table up with [JoinTable]. The tables upstream get no caches, and their input is processed in the order of event time.
 func EveryVersion() Option { return option{build.EveryVersion, func(*build.Options) {}} }
 
+// LatestRows lets [Table.ToStream] skip the versions of a row that a later one replaces, although a filter, a processor or an aggregation
+// follows. The tables upstream keep their caches, and nothing is sorted for those operators. Which versions they get depends on when commits
+// fall, so use it only if the last one decides their result.
+func LatestRows() Option { return option{build.LatestRows, func(*build.Options) {}} }
+
 // InMemory keeps a store in memory; its changelog still restores it.
 func InMemory() Option { return option{build.InMemory, func(*build.Options) {}} }
 

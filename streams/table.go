@@ -78,7 +78,9 @@ func (t *table) builder() *build.Builder {
 }
 
 // ToStream returns the table's changelog stream: a record with the new value for each update, and a tombstone (null
-// value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named], [EveryVersion].
+// value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named], [EveryVersion], [LatestRows].
+//
+// If a filter, a processor or an aggregation reads the stream, it has every update. Otherwise a cache may merge those of one commit.
 //
 //	table     --a:1----b:5----a:2----a gone-->
 //	ToStream  --(a,1)--(b,5)--(a,2)--(a,~)--->
@@ -91,11 +93,15 @@ func (t *table) ToStream(opts ...Option) *stream {
 	if t.failed() {
 		return failedStream()
 	}
-	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named|build.EveryVersion)
+	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named|build.EveryVersion|build.LatestRows)
+	st.Require(!st.Options.Has(build.EveryVersion) || !st.Options.Has(build.LatestRows), "%w: EveryVersion excludes LatestRows", ErrOption)
 	st.AddProcessor(t.out.Name)
 	st.SetRole(graph.Changes)
 	if st.Failed {
 		return failedStream()
+	}
+	if st.Options.Has(build.LatestRows) {
+		t.b.Graph.MayMerge(st.Name)
 	}
 	if st.Options.Has(build.EveryVersion) {
 		t.b.Graph.Picks(st.Name)

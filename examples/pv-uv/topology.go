@@ -22,7 +22,7 @@ func topology(n names, o options) (*streams.Topology, error) {
 
 	// With one repartition topic for both counts, each update of a window has the views and the visitors of the same lines.
 	byPage, windows := views.Repartition(streams.Named("by-page")), streams.Tumbling(o.window).Grace(o.grace)
-	perWindow := countViews(byPage, windows, o.uv, "window").ToStream()
+	perWindow := countViews(byPage, windows, o.uv, "window").ToStream(streams.LatestRows())
 	streams.MapValues(perWindow, windowLine).To(n.output, windowKeys(o.window), lines)
 	// Queries select by page and time, which needs a window store. That of a join would be a key-value store, and never expire.
 	streams.GroupBy(perWindow, pageOf, text).WindowedBy(windows).Reduce(latest, streams.Store("pv-uv"))

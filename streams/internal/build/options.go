@@ -44,6 +44,7 @@ const (
 	CallTimeout
 	OnTimer
 	EveryVersion
+	LatestRows
 	// ForLate is the set of options for late records.
 	ForLate = OnLate | DeadLetterLate
 	// ForStorage is the set of options that say where a store is kept.
@@ -60,7 +61,7 @@ func (s Setting) String() string {
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
 		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate", "DeleteWhen", "Migrate",
-		"Combine", "DropLate", "PerKey", "MaxInFlight", "CallTimeout", "OnTimer", "EveryVersion",
+		"Combine", "DropLate", "PerKey", "MaxInFlight", "CallTimeout", "OnTimer", "EveryVersion", "LatestRows",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {

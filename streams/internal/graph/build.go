@@ -27,6 +27,7 @@ type Builder struct {
 	everyChange  map[string]bool   // see [Builder.SetNeedsEveryChange]
 	seesOrder    map[string]bool
 	selects      map[string]bool
+	mayMerge     map[string]bool
 	ordered      []orderedInput
 }
 
@@ -42,6 +43,7 @@ func NewBuilder() *Builder {
 		everyChange:  map[string]bool{},
 		seesOrder:    map[string]bool{},
 		selects:      map[string]bool{},
+		mayMerge:     map[string]bool{},
 		globals:      map[string]Global{},
 	}
 }

@@ -40,13 +40,31 @@ type orderedInput struct {
 
 // SeesOrder marks an operator whose results depend on the order of its records, and on that of the others that use its stores.
 func (b *Builder) SeesOrder(node string) {
-	b.seesOrder[node] = true
-	b.SetNeedsEveryChange(node)
+	if !b.getsMerged(node) {
+		b.seesOrder[node], b.everyChange[node] = true, true
+	}
+}
+
+// MayMerge marks the changes of a table of which the user needs only the last of each row.
+func (b *Builder) MayMerge(node string) { b.mayMerge[node] = true }
+
+// getsMerged reports whether all records of a node stem from such changes. They depend on when commits fall, so no order would help.
+func (b *Builder) getsMerged(node string) bool {
+	if len(b.mayMerge) == 0 || b.mayMerge[node] {
+		return b.mayMerge[node]
+	}
+	before := b.nodes[node].Parents
+	for _, n := range b.nodes {
+		if b.readerOf(n) == node {
+			before = n.Parents
+		}
+	}
+	return len(before) > 0 && !slices.ContainsFunc(before, func(parent string) bool { return !b.getsMerged(parent) })
 }
 
 // Picks is [Builder.SeesOrder] for an operator that picks among records or versions by their time, such as a deduplication.
 func (b *Builder) Picks(node string) {
-	b.SeesOrder(node)
+	b.seesOrder[node], b.everyChange[node] = true, true
 	b.ordered = append(b.ordered, orderedInput{stream: node})
 }
 
@@ -55,7 +73,7 @@ func (b *Builder) Selects(node string) { b.selects[node] = true }
 
 // LooksUp is [Builder.Picks] for a join that reads some stores of a table. It must be connected to them.
 func (b *Builder) LooksUp(join, table string) {
-	b.SeesOrder(join)
+	b.seesOrder[join], b.everyChange[join] = true, true
 	b.ordered = append(b.ordered, orderedInput{b.nodes[join].Parents[0], table})
 	lineage, _ := b.Lineage(table)
 	for _, name := range lineage {
@@ -78,7 +96,7 @@ func (b *Builder) FindTakenChanges() {
 	}
 	takes := func(child string) bool { return b.leadsTo(takers, child) }
 	for _, n := range b.nodes {
-		if n.Role != Changes || !slices.ContainsFunc(n.Children, takes) || b.isFinal(n) {
+		if n.Role != Changes || !slices.ContainsFunc(n.Children, takes) || b.isFinal(n) || b.getsMerged(n.Name) {
 			continue
 		}
 		if b.SetNeedsEveryChange(n.Name); !b.IsCopyOfTopic(n.Parents[0]) {

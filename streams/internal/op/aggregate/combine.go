@@ -67,6 +67,7 @@ const (
 type Combining struct {
 	Windows *Windows // nil for none
 	Local   bool     // the aggregation is in the same task
+	Final   bool     // only the results of closed windows can be seen
 	Off     bool     // each record is forwarded at once, because an operator downstream would notice a delay
 }
 
@@ -86,6 +87,7 @@ type combiner struct {
 	buf       []byte
 	latest    int64 // a later timestamp was not plausible when the clock was last read
 	scheduled bool
+	due       int64 // when the first window of the partial aggregates closes, if they are final
 	hold      *watermark.Hold
 	result    *op.Result
 	next      op.Next
@@ -106,7 +108,7 @@ func (f Aggregation) Combiner(e *op.Env, s op.State, how Combining, next op.Next
 	c := &combiner{
 		Combining: how, e: e, operator: s.Operator, collect: f.Collect(e, s), full: f.Full,
 		key: e.Codec(s.Key, result.Topic), copyKeys: !isInteger(s.Key.Type),
-		index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next,
+		index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next, due: op.NoEnd,
 	}
 	if c.limit = maxPartials; how.Windows != nil {
 		c.panes = &grid.Panes{Grid: how.Windows.Grid}
@@ -115,8 +117,22 @@ func (f Aggregation) Combiner(e *op.Env, s op.State, how Combining, next op.Next
 		// No commit interrupts a flush, which writes a row for each partial aggregate and window.
 		c.limit = int(max(1, maxPartials/max(1, w.Size/w.Advance)))
 	}
-	e.OnFlush(c.flush)
+	if e.OnFlush(c.flush); how.Final {
+		c.flushBeforeClose()
+	}
 	return op.DropNullKeys(e, s.Operator, c.process)
+}
+
+// flushBeforeClose makes the partial aggregates precede the close of their windows, if that has a place in the order.
+func (c *combiner) flushBeforeClose() {
+	gate := c.e.Timeline().Gate(c.operator)
+	gate.Step(watermark.Results{Operator: c.operator, Next: func() int64 { return c.due }})
+	c.e.OnTick(c.operator, func() (_ watermark.Due, err error) {
+		if gate.InStep() {
+			_, err = c.flush()
+		}
+		return watermark.NotDue, err
+	})
 }
 
 func (c *combiner) process(r op.Record) error {
@@ -146,7 +162,9 @@ func (c *combiner) add(r *op.Record, thenFlush bool) error {
 	}
 	c.e.NoteEffect()
 	if !p.OK { // the record that has added it may have failed
-		p.At, p.cause = r.Timestamp, 0
+		if p.At, p.cause = r.Timestamp, 0; c.Final {
+			c.due = min(c.due, op.AddTime(c.Windows.First(max(r.Timestamp, 0)).End, c.Windows.Grace))
+		}
 	}
 	p.cause = c.e.HoldCause(c.operator, p.cause)
 	p.Value, p.OK, p.At = untyped.Assign(p.Value, value), ok, max(p.At, r.Timestamp)
@@ -232,7 +250,7 @@ func (c *combiner) flush() (held bool, _ error) {
 		p.Value.Clear()
 	}
 	clear(c.index)
-	c.partials = c.partials[:0]
+	c.partials, c.due = c.partials[:0], op.NoEnd
 	c.hold.Set(watermark.Max)
 	return true, nil
 }
