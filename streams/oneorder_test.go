@@ -66,6 +66,7 @@ func TestPartialAggregatesPrecedeTheCloseOfTheirWindow(t *testing.T) {
 		}).To("out", str, str)
 	})
 	rt.pipe(t, "a@1 a@2 b@10 b@25")
+	rt.commit(t)
 	if want := []string{"a=v@1", "a=v@2", "a=2@2", "b=v@10", "b=1@10", "b=v@25"}; !slices.Equal(rt.out, want) {
 		t.Errorf("got %v, want %v", rt.out, want)
 	}

@@ -118,6 +118,16 @@ type GlobalRows interface {
 	Get(dst, key []byte) (value []byte, at int64, ok bool, err error)
 }
 
+// The reasons under which a task counts a record that it processes, but not at its place in the order.
+const (
+	Overtaken       = "overtaken"
+	OvertakenAdvice = "later records were processed while its partition was silent, or over 5 s behind, so a replay may give " +
+		"another result: check the producer's clock, and load history before the app starts"
+	NoTime       = "no_time"
+	NoTimeAdvice = "another app has written a record without an event time, such as a tombstone, so it is placed by its timestamp: " +
+		"compute the records in this app"
+)
+
 // Counters counts what becomes of records.
 type Counters interface {
 	// DropAt counts a record that an operator drops.

@@ -1,5 +1,7 @@
 package op
 
+import "github.com/weirstream/weir/streams/internal/host"
+
 // Reason is why a record is dropped or finds no match in a join.
 type Reason int
 
@@ -28,8 +30,8 @@ const (
 	NoMatchYet
 )
 
-// Explain returns the metric label of a reason, and advice for the user.
-func (r Reason) Explain() (label, advice string) {
+// explain returns the metric label of a reason, and advice for the user.
+func (r Reason) explain() (label, advice string) {
 	text := [...][2]string{
 		NullKey:        {"null_key", "the operator needs a key: produce the records with one, or set it with SelectKey or GroupBy"},
 		NullValue:      {"null_value", "the operator ignores null values: read the topic as a table if they mean deletions"},
@@ -46,10 +48,8 @@ func (r Reason) Explain() (label, advice string) {
 		NoMatch: {"no_partner", "the other stream had no record with the key in the window: check keys, timestamps and the window"},
 		NewerRow: {"newer_row", "the record came after a later change of its row, and was joined with that: make the table Versioned, or " +
 			"load a stream's history together with its table's"},
-		Overtaken: {"overtaken", "later records were processed while its partition was silent, or over 5 s behind, so a replay may give " +
-			"another result: check the producer's clock, and load history before the app starts"},
-		NoTime: {"no_time", "another app has written a record without an event time, such as a tombstone, so it is placed by its timestamp: " +
-			"compute the records in this app"},
+		Overtaken:  {host.Overtaken, host.OvertakenAdvice},
+		NoTime:     {host.NoTime, host.NoTimeAdvice},
 		NoRowYet:   {"no_row_yet", "the other table has no row for the key so far; the join is updated when it gets one"},
 		NoMatchYet: {"no_partner_yet", "the other stream has no record with the key in the window so far; one may still arrive"},
 	}[r]
@@ -61,7 +61,7 @@ func (e *Env) Drop(operator string, r Reason) {
 	if r == Late {
 		e.lateDrops++
 	}
-	label, advice := r.Explain()
+	label, advice := r.explain()
 	e.DropAt(operator, label, advice)
 }
 
@@ -77,14 +77,14 @@ func (e *Env) DropsNull(operator string, r *Record) bool {
 
 // Miss counts a record for which a join finds no match.
 func (e *Env) Miss(operator string, r Reason) {
-	label, advice := r.Explain()
+	label, advice := r.explain()
 	e.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
 }
 
 // Advice returns the advice for a metric label, and reports whether an operator of the DSL uses that label.
 func Advice(label string) (advice string, known bool) {
 	for r := NullKey; r <= NoMatchYet; r++ {
-		if own, advice := r.Explain(); own == label {
+		if own, advice := r.explain(); own == label {
 			return advice, true
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
@@ -138,7 +138,7 @@ func (t *Task) advanceOrder(q *queue) {
 	g := q.group
 	at, own := t.headOrder(q)
 	if g.isOvertaken(own) {
-		t.countMisplaced(q, q.first(), op.Overtaken)
+		t.countMisplaced(q, q.first(), host.Overtaken, host.OvertakenAdvice)
 	}
 	if g.sent = 0; len(q.popped) > 0 && q.internal {
 		g.origin = append(g.origin[:0], q.popped[0].cursor.Origin...)
@@ -262,7 +262,7 @@ func (t *Task) nextOf(g *group) *queue {
 		return nil
 	}
 	waited := g.waits
-	if g.waits = best != nil && !t.allows(g, best, at); !g.waits {
+	if g.waits = best != nil && (len(g.queues) > 1 || best.len == 0) && !t.allows(g, best, at); !g.waits {
 		return best
 	}
 	if !waited {
@@ -277,9 +277,6 @@ func (t *Task) nextOf(g *group) *queue {
 // The round is that of the oldest record in any queue, and not that of best. Otherwise a producer that is always behind the others
 // would keep their records waiting.
 func (t *Task) allows(g *group, best *queue, at int64) bool {
-	if len(g.queues) == 1 && best.len > 0 {
-		return true
-	}
 	if at == watermark.None && best.order.Rows && (!best.order.Records || best.len > 0 && len(best.popped) == 0) {
 		best.awaited = best.len == 0 && best.admitted() < best.cursor.Limit()
 		return !best.awaited

@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/streams/internal/host"
-	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -160,7 +159,7 @@ func (t *Task) canSort(q *queue, m *processor.Message, at int64, err error) bool
 		if !q.input.Arrived().Shuffle.Has(watermark.Interleaved) {
 			return false
 		}
-		t.countMisplaced(q, m, op.NoTime)
+		t.countMisplaced(q, m, host.NoTime, host.NoTimeAdvice)
 	}
 	// A late change must not move the earlier changes of its row.
 	return at != watermark.None && !q.sorter.HasPassed(at) || !q.sorter.Overtakes(m.Key, at)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
-	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -157,8 +156,8 @@ func (h Host) PlaceResult(r *host.DueResult) (end func()) {
 }
 
 // countMisplaced counts a record that is processed, but not at its place in the order.
-func (t *Task) countMisplaced(q *queue, m *processor.Message, why op.Reason) {
-	if reason, advice := why.Explain(); t.counter(Series{Misses, q.source, reason}).Add(1) == 1 {
+func (t *Task) countMisplaced(q *queue, m *processor.Message, reason, advice string) {
+	if t.counter(Series{Misses, q.source, reason}).Add(1) == 1 {
 		t.log.Warn("record is out of order; more of this kind are only counted", Example(t.sub, q.source, reason, advice, m)...)
 	}
 }
