@@ -182,7 +182,7 @@ func (c *cogrouped) aggregate(initial op.Func0, value *untyped.Serde, k storeKin
 	state.Value, err = build.PickValue(b, o.Value, value)
 	st.Check(err)
 	parents := make([]string, len(c.members))
-	for i, in := range c.partitioned(st, store) {
+	for i, in := range inOrder(st, store, c.partitioned(st, store)...) {
 		m := c.members[i]
 		if st.Require(m.add != nil, "the function is nil"); in.failed() {
 			continue

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -125,7 +126,7 @@ func (j *streamJoin) copartition() {
 	if j.Failed {
 		return
 	}
-	to := j.l.placement()
+	to, name := j.l.placement(), j.Suffixed("", j.l.out.Name)
 	if j.l.rekeyed {
 		to = j.r.placement()
 	}
@@ -133,6 +134,8 @@ func (j *streamJoin) copartition() {
 	switch {
 	case !j.self:
 		j.r = j.r.partitionedBy(j.Step, to, j.Suffixed("-right", j.r.out.Name))
+		sides := inOrder(j.Step, cmp.Or(j.Options.Store, name), j.l, j.r)
+		j.l, j.r = sides[0], sides[1]
 	case j.r.rekeyed:
 		j.Builder.Index += 3 // Kafka Streams generates names for two topics, but creates only one
 	}

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"slices"
+
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -123,31 +125,20 @@ func partitionedLike(st *build.Step, s *stream, t *table) *stream {
 // orderable returns the sides of a join so that a task can merge them in the order of time. If one side's source also causes the records
 // of the other, as with two joins of one table, that source would wait for itself. It then gets a repartition topic for this join.
 func orderable(st *build.Step, s *stream, t *table) (*stream, *table) {
-	g := st.Builder.Graph
-	sides := []string{s.out.Name, t.out.Name}
-	if g.CanOrder(sides) || !g.CanRepartition(s.out.Name) || !g.CanRepartition(t.out.Name) {
+	moved := st.Builder.MustMove(build.Input{Node: s.out.Name, Key: s.key, Value: s.value, GivenKey: st.Options.Key, GivenValue: st.Options.Value},
+		build.Input{Node: t.out.Name, Key: t.key, Value: t.value, Stays: st.Builder.Graph.HasWindows(t.out.Name)})
+	if len(moved) == 0 {
 		return s, t
 	}
-	streamMoves := build.IsLossless(st.Builder, st.Options.Key, s.key) && build.IsLossless(st.Builder, st.Options.Value, s.value)
-	tableMoves := build.IsLossless(st.Builder, nil, t.key) && build.IsLossless(st.Builder, nil, t.value) && !g.HasWindows(t.out.Name)
-	for _, move := range []struct {
-		stream, table bool
-		nodes         []string
-	}{{true, false, sides[:1]}, {false, true, sides[1:]}, {true, true, sides}} {
-		if move.stream && !streamMoves || move.table && !tableMoves || !g.CanOrder(sides, move.nodes...) {
-			continue
+	name := st.Builder.UnusedName(t.view.materialize(st)[0] + "-join") // without a generated number, which a deploy could change
+	st.Builder.KeepingNames(func() {
+		if slices.Contains(moved, 0) {
+			s = repartitionTo(st, s.withSerdes(st), name, t.placement())
 		}
-		name := st.Builder.UnusedName(t.view.materialize(st)[0] + "-join") // without a generated number, which a deploy could change
-		st.Builder.KeepingNames(func() {
-			if move.stream {
-				s = repartitionTo(st, s.withSerdes(st), name, t.placement())
-			}
-			if move.table {
-				t = alignTable(t, t.key.Default(true), &build.Options{Set: build.Named, Name: name})
-			}
-		})
-		break
-	}
+		if slices.Contains(moved, 1) {
+			t = alignTable(t, t.key.Default(true), &build.Options{Set: build.Named, Name: name})
+		}
+	})
 	return s, t
 }
 

@@ -56,6 +56,35 @@ func TestOnlyOperatorsThatSeeOrderCostSortingAndCaches(t *testing.T) {
 	}
 }
 
+func TestSourceThatWouldWaitForItselfGetsATopic(t *testing.T) {
+	t.Parallel()
+	last := func(_, v string) string { return v }
+	for name, test := range map[string]struct {
+		build  func(direct, moved *strs)
+		topics int
+	}{
+		"count":   {func(direct, moved *strs) { streams.GroupByKey(moved.Merge(direct)).Count() }, 1},
+		"new key": {func(direct, moved *strs) { streams.GroupBy(moved.Merge(direct), last, str).Reduce(last) }, 2},
+		"reduce":  {func(direct, moved *strs) { streams.GroupByKey(moved.Merge(direct)).Reduce(last) }, 2},
+		"table":   {func(direct, moved *strs) { moved.Merge(direct).ToTable() }, 2},
+		"join":    {func(direct, moved *strs) { streams.Join(direct, moved, list, streams.Within(time.Second)) }, 2},
+		"cogroup": {func(direct, moved *strs) {
+			streams.CogroupWith(streams.Cogroup(streams.GroupByKey(moved), countOne), streams.GroupByKey(direct), countOne).Aggregate(zero, digits{})
+		}, 2},
+	} {
+		b := streams.NewBuilder()
+		in := from(b, "in")
+		test.build(in, streams.SelectKey(in, last).Repartition())
+		g, topics := (*wiring.Topology)(mustValue(b.Build())).Graph(), 0
+		for _, sub := range g.Subtopologies {
+			topics += len(sub.Repartitions)
+		}
+		if topics != test.topics || len(g.Warnings) > 0 {
+			t.Errorf("%s: %d repartition topics, and the warnings %v", name, topics, g.Warnings)
+		}
+	}
+}
+
 func TestPartialAggregatesPrecedeTheCloseOfTheirWindow(t *testing.T) {
 	t.Parallel()
 	rt := newTimedTask(t, func(b *builder) {

@@ -31,7 +31,7 @@ func (s *stream) ToTable(opts ...Option) *table {
 	}
 	in := s.withSerdes(st)
 	in.forTable = true
-	in = in.partitionedBy(st, in.placement(), st.Name)
+	in = inOrder(st, st.Name, in.partitionedBy(st, in.placement(), st.Name))[0]
 	if st.Failed {
 		return &table{}
 	}
