@@ -12,7 +12,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
-	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -144,7 +143,7 @@ func rowTable(s *build.Step, source *flow, events *changeEvents, state *op.State
 			return nil, err
 		}
 		rows, err := op.OpenRows(a.Env, *state)
-		return eventsToRows(s.Name, store, func(r op.Record) (op.Value, bool, error) { return events.changedRow(a.Env.Values, &r, rows) }), err
+		return op.EventsToRows(s.Name, store, func(r op.Record) (op.Value, bool, error) { return events.changedRow(a.Env.Values, &r, rows) }), err
 	})
 	t := inputTable(s, out, state, generated)
 	t.view.materialize(s)
@@ -158,23 +157,6 @@ func (c *changeEvents) firstVersion(a *op.Arena, event op.Value) (op.Value, bool
 	}
 	row, ok, err := c.apply(a, event, op.Value{}, false)
 	return row, ok && err == nil // a bad event fails when it is processed
-}
-
-// eventsToRows replaces each change event with its row, or with a deletion, and passes that to store. rowOf gets only events with a key.
-// It reads the table, so it must be a part of the table's node: the nodes of a source also run for a fill, and ahead of time for a call.
-func eventsToRows(operator string, store op.Next, rowOf func(event op.Record) (op.Value, bool, error)) op.Next {
-	return func(r op.Record) error {
-		if r.NullKey || r.NullValue {
-			r.Value, r.NullValue = op.Value{}, true
-			return store(r)
-		}
-		row, ok, err := rowOf(r)
-		if err != nil {
-			return op.Fail(operator, processor.Process, err)
-		}
-		r.Value, r.NullValue = row, !ok
-		return store(r)
-	}
 }
 
 // changedRow returns the row after an event, if there is one.

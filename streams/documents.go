@@ -5,7 +5,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/untyped"
 	"github.com/weirstream/weir/streams/internal/wiring"
-	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -25,12 +24,12 @@ func documentTable(
 	}
 	out := &flow{Name: s.Name}
 	wiring.Connect(source, out, func(a *assembly, next op.Next) (op.Next, error) {
-		store, err := op.Table(a.Env, encoded(), decodeChanges(a.Env, *state, next))
+		store, err := op.Table(a.Env, encoded(), op.DecodeChanges(a.Env, *state, next))
 		if err != nil {
 			return nil, err
 		}
 		documents, err := op.OpenRows(a.Env, encoded())
-		return eventsToRows(s.Name, store, func(r op.Record) (op.Value, bool, error) {
+		return op.EventsToRows(s.Name, store, func(r op.Record) (op.Value, bool, error) {
 			old, _, _, err := documents(r.Key, op.Now)
 			if err != nil {
 				return op.Value{}, false, err
@@ -42,24 +41,4 @@ func documentTable(
 	t := inputTable(s, out, state, generated)
 	t.view.materialize(s)
 	return t
-}
-
-// decodeChanges decodes the new and the old row of each change with the serde of state.
-func decodeChanges(e *op.Env, state op.State, next op.Next) op.Next {
-	rows := e.StoreCodec(state.Value, state.Store)
-	decode := func(document op.Value, ok bool) (op.Value, error) {
-		if !ok {
-			return op.Value{}, nil
-		}
-		return rows.Decode(untyped.Get[[]byte](document))
-	}
-	return func(r op.Record) (err error) {
-		if r.Value, err = decode(r.Value, !r.NullValue); err == nil {
-			r.Old, err = decode(r.Old, r.HasOld)
-		}
-		if err != nil {
-			return op.Fail(state.Operator, processor.Deserialize, err)
-		}
-		return next(r)
-	}
 }
