@@ -330,3 +330,70 @@ func TestAFailoverKeepsTheOffsetsOfAMovedGroupThatTheSourceHadLostBeforeThePoint
 		t.Errorf("the group is at %d", target.committed("g"))
 	}
 }
+
+// The point lacks g. Only a schema is later than it when the failover begins, and a result may be by the time that the topics are sealed.
+func TestAGroupThatThePointLacksStopsAFailoverOnlyIfRecordsAreSetAside(t *testing.T) {
+	t.Parallel()
+	for _, grown := range []string{mirrorstate.SchemasTopic, "out"} {
+		t.Run(grown, func(t *testing.T) {
+			t.Parallel()
+			source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+			for _, topic := range []string{"t", grown, "stalled"} {
+				source.create(topic, 1)
+			}
+			source.produce("t", "a")
+			source.commit("g", "t", 1)
+			target.mirrorFrom(source, func(m *mirrorstate.Mirror) { m.ExcludeGroups = []string{"g"} })
+			target.run()
+			target.awaitPoint()
+			stall(t, source.Cluster, "stalled")
+			target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeGroups = nil }))
+			awaitMirror(t, "the offset", func() bool { return target.committed("g") == 1 })
+			grow := sync.OnceFunc(func() {
+				source.produce(grown, "later")
+				target.awaitEnd(grown, 1)
+			})
+			racing, o := *target, mirror.PromoteOptions{Failover: true, Topics: []string{"t", grown}}
+			if grown == "out" {
+				racing.Options = []kgo.Opt{kgo.WithHooks(afterRequest{kmsg.ListGroups, grow})}
+				_, err := racing.promote(o)
+				wantMirrorError(t, err, "would skip the records whose results are set aside: g;")
+				o.Until = mirror.UntilEnd
+			}
+			grow()
+			_, err := target.promote(o)
+			if target.must(err); fmt.Sprint(target.read(grown)) != "[0:later]" {
+				t.Error(target.read(grown))
+			}
+		})
+	}
+}
+
+// An earlier version has left idle and moved alone without storing their offsets, and has outdated those that were stored for stale.
+func TestAFailoverStopsIfAnEarlierRunnerHasNotStoredTheOffsetsOfAGroup(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorSite(t, nil), newMirrorSite(t, nil)
+	source.create("t", 1)
+	source.produce("t", "a", "b")
+	source.commit("stale", "t", 2)
+	target.mirrorFrom(source)
+	_, stop := target.run()
+	awaitMirror(t, "the offset", func() bool { return target.committed("stale") == 2 })
+	stop()
+	target.must(target.adm.CommitAllOffsets(t.Context(), "moved", kadm.Offsets{"t": {0: {Topic: "t", At: 1, LeaderEpoch: 0}}}))
+	store := valueOf(mirrorstate.Open(t.Context(), target.Cluster, false))
+	defer store.Close()
+	e, _ := store.Get("m")
+	stale := e.Groups["stale"].Clone()
+	stale.Members.Withheld.Offsets.Set("t", 0, mirrorstate.PointOffset{Offset: 1})
+	status := mirrorstate.Status{Groups: 1, GroupsSynced: time.Now(), LocalGroups: []string{"idle", "moved"}}
+	target.must(store.Write(t.Context(), append(e.Mirror.PutGroup("stale", e.Groups["stale"], stale), e.Mirror.PutPoint(nil), e.Mirror.PutStatus(status))...))
+
+	_, err := target.promote(mirror.PromoteOptions{Failover: true})
+	wantMirrorError(t, err, "which have had members on the target: idle, stale; nothing was promoted")
+	target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeGroups = []string{"idle", "stale"} }))
+	_, err = target.promote(mirror.PromoteOptions{Failover: true})
+	if target.must(err); target.committed("stale") != 2 {
+		t.Errorf("the group is at %d", target.committed("stale"))
+	}
+}

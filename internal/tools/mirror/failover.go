@@ -41,6 +41,9 @@ func (p *promoter) checkPoint(ctx context.Context, topics []*logcopy.Topic) erro
 	if point == nil && p.Until == UntilPoint {
 		return fmt.Errorf("the mirror has no point: %s; nothing was promoted; use --until end", p.whyNoPoint())
 	}
+	if err := p.checkMembersStored(ctx); err != nil {
+		return err
+	}
 	if point != nil && p.Until != UntilEnd {
 		if err := p.checkLosses(ctx, point, topics); err != nil {
 			return err
@@ -60,7 +63,8 @@ func (p *promoter) checkLosses(ctx context.Context, point *mirrorstate.Point, to
 		for i := range t.Leaders {
 			end, grown := lastGrowth(p.entry.Topics[t.Name], i, listed[t.Name][int32(i)].Offset)
 			at := point.Topics[t.Name].Partition(i)
-			copied[t.Name], goesBack = append(copied[t.Name], end), goesBack || end > at.Stable() && point.Covers(t.Name)
+			copied[t.Name] = append(copied[t.Name], end)
+			goesBack = goesBack || end > at.Stable() && point.Covers(t.Name) && t.Name != mirrorstate.SchemasTopic
 			if lag := grown.Sub(point.At); lag > maxPointLag && end > at.End && point.Covers(t.Name) && p.Until == "" {
 				return fmt.Errorf("the last point that splits no transaction is from %s, and the copy of %s-%d is up to %v newer; nothing was promoted; "+
 					"add --until point to set the later records aside, or --until end to keep them",
@@ -68,10 +72,8 @@ func (p *promoter) checkLosses(ctx context.Context, point *mirrorstate.Point, to
 			}
 		}
 	}
-	if ahead := p.groupsWithout(point, copied); goesBack && ahead != "" {
-		return fmt.Errorf("these groups or their topics were added to the mirror after its point, so they would skip the records whose results are set "+
-			"aside: %s; nothing was promoted; use --until end to keep all records, or add the groups to --exclude-groups with weir mirror alter, and "+
-			"set their offsets with weir group reset", ahead)
+	if err := p.checkAddedGroups(point, copied); goesBack && err != nil {
+		return fmt.Errorf("%w; nothing was promoted; use --until end to keep all records, or %s", err, excludeAndReset)
 	}
 	covered := maps.Clone(copied)
 	maps.DeleteFunc(covered, func(name string, _ []int64) bool { return !point.Covers(name) })
@@ -81,17 +83,24 @@ func (p *promoter) checkLosses(ctx context.Context, point *mirrorstate.Point, to
 	return p.awaitStored(ctx, p.pointGroups(point), rewound(point, topics, copied, covered))
 }
 
-// groupsWithout names the groups that have got offsets in some topics which a point cannot take back, because it did not select them.
-func (p *promoter) groupsWithout(point *mirrorstate.Point, topics ends) string {
+const excludeAndReset = "add the groups to --exclude-groups with weir mirror alter, and set their offsets with weir group reset"
+
+// checkAddedGroups returns an error if groups have got offsets in some topics which a point cannot take back, because it did not select them.
+func (p *promoter) checkAddedGroups(point *mirrorstate.Point, topics ends) error {
 	then, _ := point.Mirror.Selection() // both were validated when they were stored
 	now, _ := p.entry.Mirror.Selection()
-	return strings.Join(slices.DeleteFunc(sortedKeys(p.entry.Groups), func(name string) bool {
+	added := slices.DeleteFunc(sortedKeys(p.entry.Groups), func(name string) bool {
 		g := p.entry.Groups[name]
 		read := slices.Concat(sortedKeys(g.Committed), sortedKeys(g.Pending), sortedKeys(g.Members.Withheld.Offsets))
 		return !now.Group(name) || !slices.ContainsFunc(read, func(topic string) bool {
 			return topics[topic] != nil && (!then.Group(name) || !then.Topic(topic))
 		})
-	}), ", ")
+	})
+	if len(added) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these groups or their topics were added to the mirror after its point, so they would skip the records whose results are set "+
+		"aside: %s", strings.Join(added, ", "))
 }
 
 // listEnds returns those end offsets that the target can tell. A partition without a leader must not keep the others from their failover.
@@ -171,6 +180,9 @@ func (p *promoter) endAtPoint(ctx context.Context, copied ends) (atPoint ends, e
 	})
 	if err != nil {
 		return nil, err
+	}
+	if err := p.checkAddedGroups(p.point, copied); err != nil && len(later) > 0 && p.Until != UntilEnd { // a runner has gone on until the seal
+		return nil, fmt.Errorf("%w; add --until end to keep all records", err)
 	}
 	if err := p.copyAside(ctx, later); err != nil {
 		return nil, fmt.Errorf("save the records that are later than the point: %w; to keep them in their topics instead, add --until end", err)

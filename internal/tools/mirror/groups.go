@@ -25,6 +25,8 @@ type groupStatus struct {
 	count  int
 	synced time.Time
 	local  []string
+
+	lacksMembers bool // see [mirrorstate.Status.LacksMembers]
 }
 
 // snapshot has the source's groups as they were before a given time.

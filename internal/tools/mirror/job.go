@@ -124,7 +124,7 @@ func newJob(ctx context.Context, target kafka.Cluster, store *mirrorstate.Store,
 		limiter: logcopy.Limiter{Rate: e.Mirror.Rate}, topics: map[string]*topic{}, fetchers: map[int32]*fetcher{}, errors: map[string]string{},
 		refresh: make(chan struct{}, 1), reopen: make(chan struct{}, 1), audit: make(chan struct{}, 1),
 		commits: map[string]commitHistory{},
-		groups:  groupStatus{count: e.Status.Groups, synced: e.Status.GroupsSynced, local: e.Status.LocalGroups},
+		groups:  groupStatus{count: e.Status.Groups, synced: e.Status.GroupsSynced, local: e.Status.LocalGroups, lacksMembers: e.Status.LacksMembers()},
 	}
 	var err error
 	if j.selection, err = e.Mirror.Selection(); err != nil {

@@ -35,7 +35,7 @@ func (g groupSides) members(c copies) mirrorstate.Members {
 		case c.final:
 		case wanted && g.target.Active:
 			m.Withheld.Offsets.Set(tp.Topic, tp.Index, mirrorstate.PointOffset(want.Clamped(end)))
-		case !wanted && has && !g.target.Share && g.wasVisited():
+		case !wanted && has && g.keepsUnwanted(tp):
 			m.Kept.Set(tp.Topic, tp.Index, have.Offset)
 		}
 	}
@@ -69,6 +69,32 @@ func checkStranded(groups map[string]groupSides, c copies) error {
 	}
 	return fmt.Errorf("these groups have members on the target, which keep them from getting the source's offsets: %s; stop them there until the "+
 		"promotion, or add them to --exclude-groups with weir mirror alter", strings.Join(names, ", "))
+}
+
+// checkMembersStored returns an error if an earlier version has handled the offsets last, and a group may have missed some because of its
+// members. That version stores no such offsets, and outdates those that are stored. A group with a consumer's commit has moved, and needs none.
+func (p *promoter) checkMembersStored(ctx context.Context) error {
+	if !p.entry.Status.LacksMembers() {
+		return nil
+	}
+	selection, _ := p.entry.Mirror.Selection() // it was validated when it was stored
+	groups := map[string]*logcopy.Group{}
+	for _, name := range slices.Concat(p.entry.Status.LocalGroups, sortedKeys(p.entry.Groups)) {
+		if selection.Group(name) && (slices.Contains(p.entry.Status.LocalGroups, name) || len(p.entry.Groups[name].Members.Withheld.Offsets) > 0) {
+			groups[name] = new(logcopy.Group)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	logcopy.ReadOffsets(ctx, p.target.cl, groups)
+	unknown := slices.DeleteFunc(sortedKeys(groups), func(name string) bool {
+		return slices.ContainsFunc(sortedKeys(p.entry.Topics), func(topic string) bool { return groups[name].Consumed[topic] })
+	})
+	if len(unknown) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the last runner was of an earlier version, and has not stored the source's offsets of these groups, which have had members on the "+
+		"target: %s; nothing was promoted; %s unless they have moved", strings.Join(unknown, ", "), excludeAndReset)
 }
 
 // awaitMembers waits until no group is stranded. It does not wait for a target that fails, since [job.applyGroups] checks again.

@@ -82,7 +82,7 @@ func (g groupSides) plan(c copies, renew bool) offsetPlan {
 		case wanted:
 			plan.follow(tp, want, !has || have != want || g.commitsEqual(renew))
 		case has && g.keepsUnwanted(tp): // it stays the mirror's
-			plan.follow(tp, have, false)
+			plan.follow(tp, have, g.commitsEqual(false))
 		default:
 			plan.drop(tp, has)
 		}
@@ -111,8 +111,8 @@ func (g groupSides) deletes(plan offsetPlan, c copies) bool {
 // lose those that it got after the point of a failover, or it would skip records whose results are set aside.
 func (g groupSides) keepsUnwanted(tp logcopy.TopicPartition) bool {
 	if g.from == fromPoint {
-		_, kept := g.own.Members.Kept[tp.Topic][tp.Index]
-		return kept
+		offset, kept := g.own.Members.Kept[tp.Topic][tp.Index]
+		return kept && offset == g.target.Offsets[tp].Offset // an earlier version may have committed another since
 	}
 	return g.from == fromWithheld || g.target.Share || g.wasVisited()
 }

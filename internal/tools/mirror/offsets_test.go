@@ -58,6 +58,10 @@ func TestThePlanOfAGroup(t *testing.T) {
 			target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, members: mirrorstate.Members{Kept: mirrorstate.Offsets{"t": {0: 2}}},
 			from: fromPoint, want: "commit 0, remove 1, keep 1",
 		},
+		"lost before the point, and committed after it by an earlier version": {
+			target: logcopy.Group{HadMembers: true, Offsets: offsetsAt(2, 2)}, members: mirrorstate.Members{Kept: mirrorstate.Offsets{"t": {0: 1}}},
+			from: fromPoint, want: "delete, commit 0, remove 2, keep 0",
+		},
 		"deleted, after a rehearsal with others": {
 			target: logcopy.Group{HadMembers: true, Offsets: with("other")}, members: mirrorstate.Members{Rehearsed: true}, want: "commit 0, remove 2, keep 0",
 		},
@@ -122,5 +126,19 @@ func TestGroupsGoBackInAPartitionThatHasDivergedOnlySinceThePoint(t *testing.T) 
 	stopped.partitions[0].diverged = true
 	if got := fmt.Sprint(rewound(c.point, []*logcopy.Topic{stopped.target}, ends{"t": {5, 5}}, nil)); got != "map[{t 0}:5]" {
 		t.Error(got)
+	}
+}
+
+// The source has lost the offset of partition 0, and that of partition 1 is later than the point. Its removal takes the whole topic.
+func TestAShareGroupKeepsAtAPointWhatTheSourceHadLost(t *testing.T) {
+	t.Parallel()
+	partitions, later := map[logcopy.TopicPartition]int64{{Topic: "t"}: 9, {Topic: "t", Index: 1}: 9}, offsetsAt(2, 3)
+	delete(later, logcopy.TopicPartition{Topic: "t"})
+	g := groupSides{source: later, target: &logcopy.Group{Share: true, Offsets: offsetsAt(2, 3)}}
+	g.own.Committed = mirrorstate.Offsets{"t": {0: 2, 1: 3}}
+	g.own = g.plan(copiesOf(partitions, false), false).after
+	g.source, g.from = offsetsAt(), fromPoint
+	if plan := g.plan(copiesOf(partitions, true), false); fmt.Sprint(plan.remove, plan.commit) != "[{t 1}] map[{t 0}:{2 }]" {
+		t.Error(plan.remove, plan.commit)
 	}
 }

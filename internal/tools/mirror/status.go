@@ -20,6 +20,7 @@ func (j *job) status() (mirrorstate.Status, map[string]mirrorstate.TopicStatus) 
 	now := j.clock.Now()
 	s := mirrorstate.Status{
 		Errors: slices.Sorted(maps.Values(j.errors)), Groups: j.groups.count, GroupsSynced: j.groups.synced, LocalGroups: j.groups.local,
+		StoresMembers: !j.groups.lacksMembers,
 	}
 	if j.points.stored != nil {
 		s.Point = j.points.stored.At

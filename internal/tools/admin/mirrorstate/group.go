@@ -14,7 +14,7 @@ type Group struct {
 type Members struct {
 	// Withheld has the source's offsets that the group could not get, because it had members.
 	Withheld PointGroup `json:"withheld,omitzero"`
-	// Kept has the offsets that the source has lost, and that the group keeps because it has had members.
+	// Kept has the offsets that the source has lost, and that the group keeps because it may have had members.
 	Kept Offsets `json:"kept,omitempty"`
 	// Rehearsed is set if the group had members before it got the mirror's first offsets, and none have been seen since.
 	Rehearsed bool `json:"rehearsed,omitempty"`

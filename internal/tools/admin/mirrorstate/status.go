@@ -17,9 +17,16 @@ type Status struct {
 	GroupsSynced time.Time `json:"groups_synced,omitzero"` // when the offsets that the target has were read from the source
 	// LocalGroups are left alone, because they are active on the target, or have gone further there than on the source.
 	LocalGroups []string `json:"local_groups,omitempty"`
+	// StoresMembers is missing if a version that does not store [Members] has handled the offsets last.
+	StoresMembers bool `json:"stores_members,omitempty"`
 
 	Point        time.Time `json:"point,omitzero"`          // the time of the point at which a failover would end
 	PointProblem string    `json:"point_problem,omitempty"` // why there is none, or no newer one
+}
+
+// LacksMembers reports whether the stored [Members] of the groups may be missing or outdated.
+func (s Status) LacksMembers() bool {
+	return !s.StoresMembers && (!s.GroupsSynced.IsZero() || len(s.LocalGroups) > 0)
 }
 
 // TopicStatus is the progress of one topic.
