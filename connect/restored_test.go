@@ -503,6 +503,38 @@ func (s *anchoredSink) DropAnchor(_ context.Context, p plugin.Place) error {
 	return nil
 }
 
+func (s *anchoredSink) AddAnchor(_ context.Context, p plugin.Place, _, anchor string) error {
+	s.SetAnchors(map[plugin.Place]string{p: anchor})
+	return nil
+}
+
+// An earlier version has written two records. This one has run, but has had nothing to write.
+func TestRestoredDirectoryStopsAnUpgradedSinkThatHasNotWrittenYet(t *testing.T) {
+	t.Parallel()
+	b, s := testcluster.StartRestorable(t, nil), &anchoredSink{anchors: map[plugin.Place]string{}}
+	c := plugin.Connector{Class: "Once", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return s, nil }}
+	start := func() *restClient {
+		u := startWorker(t, b.Addr, nil, c)
+		u.want(http.StatusCreated, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Once", "topics": "numbers"})
+		return u
+	}
+	produce(t, b.Addr, "numbers", "1")
+	metadata := "weir.log=" + logOfNumbers(t, b.Addr)
+	commitNumbers(t, b.Addr, 1, metadata)
+	saved := b.Copy()
+	produce(t, b.Addr, "numbers", "2")
+	commitNumbers(t, b.Addr, 2, metadata)
+	u := start()
+	u.waitUntil("the anchor", func() bool {
+		anchors, _ := s.Anchors(t.Context(), nil)
+		return len(anchors) > 0
+	})
+	u.stop()
+
+	restoreAndRegrow(t, b, saved, "3", "4")
+	start().waitForFailure("c", "empty the target")
+}
+
 func TestRestoredDirectoryStopsASinkThatDeduplicates(t *testing.T) {
 	t.Parallel()
 	b, s := testcluster.StartRestorable(t, nil), &anchoredSink{anchors: map[plugin.Place]string{}}

@@ -37,6 +37,16 @@ func AnchorOf(r *kgo.Record) Anchor {
 	return Anchor{Offset: r.Offset, Epoch: r.LeaderEpoch, Sum: crc32.Update(sum+uint32(len(r.Key)), table, r.Value)}
 }
 
+// AnchorAt returns the anchor of the record at an offset that the log has reached. If the record is gone, the anchor is unread, with the
+// partition's current epoch. It asks like [Anchor.Lost].
+func AnchorAt(ctx context.Context, cl *kgo.Client, topic string, partition, epoch int32, offset int64) (Anchor, error) {
+	r, _, err := (&Scanner{Client: cl, Topic: topic, Partition: partition, MaxBytes: 1}).recordAt(ctx, offset)
+	if r == nil {
+		return Anchor{Offset: offset, Epoch: epoch, Unread: true}, err
+	}
+	return AnchorOf(r), nil
+}
+
 const anchorFormat, unreadSuffix, mirroredSuffix = "%d:%d:%08x", ":unread", ":mirrored"
 
 // String returns the form in which the anchor is stored.

@@ -97,6 +97,10 @@ func (l *ledger) record(ctx context.Context, intents []intent, read span, commit
 	l.Version, l.Intents = ledgerVersion, intents
 	l.Read.merge(read)
 	l.Done.merge(l.Read.below(committed)...)
+	return l.save(ctx)
+}
+
+func (l *ledger) save(ctx context.Context) error {
 	data, err := json.Marshal(l)
 	if err != nil {
 		return err

@@ -160,6 +160,16 @@ func (s *sink) Anchors(ctx context.Context, logs map[plugin.Place]string) (map[p
 	return anchors, nil
 }
 
+// AddAnchor implements [sinkstate.AnchorAdder].
+func (s *sink) AddAnchor(ctx context.Context, p plugin.Place, log, anchor string) error {
+	l, err := readLedger(ctx, s.store, s.ledgerName(partitionID{p, log}))
+	if err != nil || l.etag == "" || l.Anchor != "" {
+		return err
+	}
+	l.Anchor = anchor
+	return l.save(ctx)
+}
+
 // openPartition returns the state of a partition. For its first record, it finishes what the previous owner left.
 func (s *sink) openPartition(ctx context.Context, id partitionID, offset int64) (*partition, error) {
 	if p := s.partitions[id]; p != nil {

@@ -320,3 +320,20 @@ func TestTheLedgerHasTheAnchor(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAnchorIsAddedOnlyToALedgerWithoutOne(t *testing.T) {
+	m := newMemory()
+	startTask(t, m, "flush.size=2").deliver(true, numbers(0, 1)...)
+	next := startTask(t, m).sink
+	var adder sinkstate.AnchorAdder = next
+	for log, want := range map[string]string{"cluster/first": "last", "cluster/second": ""} {
+		for _, anchor := range []string{"last", "other"} {
+			if err := adder.AddAnchor(t.Context(), orders, log, anchor); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := next.Anchors(t.Context(), map[plugin.Place]string{orders: log}); err != nil || got[orders] != want {
+			t.Errorf("%s: got %q, %v", log, got, err)
+		}
+	}
+}

@@ -20,6 +20,12 @@ type AnchorStore interface {
 	SetAnchors(next map[plugin.Place]string)
 }
 
+// AnchorAdder is a [Deduplicator] whose target an earlier version may have written without anchors.
+type AnchorAdder interface {
+	// AddAnchor stores the anchor of a partition that has none, if the target knows offsets of the log. It is called at an assignment.
+	AddAnchor(ctx context.Context, p plugin.Place, log, anchor string) error
+}
+
 // AnchorDropper is a [Deduplicator] whose anchors would outlast its TruncationAdvice.
 type AnchorDropper interface {
 	// DropAnchor is called once the worker has stored that the partition's offsets were reused.

@@ -129,6 +129,40 @@ func (s *Sink) loadAnchors(
 	return lost, ctx.Err()
 }
 
+// addAnchors gives the target the anchors of the offsets that an earlier version has committed. Until the next write, which a quiet partition
+// may never have, nothing else would show a restore.
+func (s *Sink) addAnchors(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
+	adder, ok := s.sink.(sinkstate.AnchorAdder)
+	if !ok {
+		return nil
+	}
+	cl, err := s.anchors.client()
+	if err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, assignmentCheckTimeout)
+	defer cancel()
+	for tp, log := range logs {
+		_, has := s.anchors.last[tp]
+		next := groupOffset(committed, tp)
+		if has || next <= 0 || s.committedLogs[tp] != log.id.String() {
+			continue
+		}
+		a, err := kafka.AnchorAt(limited, cl, tp.Topic, tp.Partition, log.epoch, next-1)
+		if err != nil { // the others must not wait for a partition without a leader
+			continue
+		}
+		a.Mirrored = s.anchors.mirrored[tp.Topic]
+		if err := adder.AddAnchor(ctx, tp, log.id.String(), formatAnchor(a, log.id)); err != nil {
+			return fmt.Errorf("store the last record of %s-%d in the target: %w", tp.Topic, tp.Partition, err)
+		}
+		if _, unknown := s.epochs.upgraded[tp]; !unknown { // a committed anchor would end the search for the plain epoch
+			s.anchors.last[tp] = a
+		}
+	}
+	return nil
+}
+
 // targetEnds returns the last record that the target has of each log, given its offsets, their log ids and its anchors. A target has no
 // anchor for that record if it has no place for one, or an earlier version has written the record.
 func (s *Sink) targetEnds(

@@ -169,6 +169,9 @@ func (s *Sink) resume(ctx context.Context, logs map[plugin.Place]partitionLog, c
 			return err
 		}
 	}
+	if err := s.addAnchors(ctx, logs, committed); err != nil {
+		return err
+	}
 	return s.setLogs(ctx, adopted)
 }
 

@@ -53,6 +53,24 @@ func (s *sink) Anchors(ctx context.Context, logs map[plugin.Place]string) (map[p
 	return anchors, nil
 }
 
+// AddAnchor implements [sinkstate.AnchorAdder]. Only a log with a number has given documents their versions.
+func (s *sink) AddAnchor(ctx context.Context, p plugin.Place, log, anchor string) error {
+	if !s.mayHaveAnchors() {
+		return nil
+	}
+	h, err := s.numbers.read(ctx, p)
+	if isAbsent(err) {
+		return nil
+	}
+	if slices.ContainsFunc(h.Source.Logs, func(l numberedLog) bool { return l.Log == log }) {
+		err = s.putAnchors(ctx, map[plugin.Place]string{p: anchor})
+	}
+	if err != nil {
+		return s.numbers.explain(err)
+	}
+	return nil
+}
+
 // DropAnchor implements [sinkstate.AnchorDropper].
 func (s *sink) DropAnchor(ctx context.Context, p plugin.Place) error {
 	if !s.mayHaveAnchors() {

@@ -13,6 +13,7 @@ import (
 
 var (
 	_ sinkstate.AnchorStore   = (*sink)(nil)
+	_ sinkstate.AnchorAdder   = (*sink)(nil)
 	_ sinkstate.AnchorDropper = (*sink)(nil)
 )
 
@@ -95,5 +96,16 @@ func TestAnchorsAreReadAndDropped(t *testing.T) {
 	}
 	if s.DropAnchor(t.Context(), p) != nil || s.DropAnchor(t.Context(), p) == nil {
 		t.Error("want only the second deletion to fail")
+	}
+}
+
+func TestAnAnchorIsAddedOnlyForANumberedLog(t *testing.T) {
+	const get, put = "GET /weir_partitions/_doc/t-0 -> ", `{"anchor":"last"} -> `
+	const known = get + `200 {"_source":{"logs":[{"log":"c/1","number":1048577}]}}`
+	s := openScripted(t, nil, get+"404", get+"403", known, put+"201 {}", get+"400", known, put+"403")
+	for i, fails := range []bool{false, false, false, true, true} {
+		if err := s.AddAnchor(t.Context(), plugin.Place{Topic: "t"}, "c/1", "last"); (err != nil) != fails {
+			t.Errorf("call %d: %v", i, err)
+		}
 	}
 }
