@@ -26,8 +26,8 @@ type manyForms struct {
 func newManyForms(zero float64, zone *time.Location) manyForms {
 	at := time.Unix(0, 0).In(zone)
 	return manyForms{
-		embeddedForms{float32(zero)}, at, &zero, []time.Time{at}, [1]float64{zero}, map[string]float64{"a": zero, "b": 1},
-		struct{ X []any }{[]any{zero, at}}, &manyForms{At: at}, []byte{1}, zero,
+		embeddedForms: embeddedForms{float32(zero)}, At: at, Pointer: &zero, Slice: []time.Time{at}, Array: [1]float64{zero},
+		Map: map[string]float64{"a": zero, "b": 1}, Any: struct{ X []any }{[]any{zero, at}}, Next: &manyForms{At: at}, Bytes: []byte{1}, hidden: zero,
 	}
 }
 
