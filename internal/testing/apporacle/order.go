@@ -103,7 +103,12 @@ func (m *modelRun) anyChain(given operator) []operator {
 
 // isDefined reports whether the rule gives a chain one result. It does not say when windows close that wait for lagging results, so those
 // can only be last. A stream is read once, so that the ids of the records are unique.
+// A table may skip updates that are only merged into the output.
 func isDefined(chain []operator) bool {
+	keyed := slices.DeleteFunc(slices.Clone(chain), func(o operator) bool { return o.name == rekey })
+	if n := len(keyed); n > 1 && keyed[n-1].topic == mergedTopic && keyed[n-2].table {
+		return false
+	}
 	for i, o := range chain {
 		for _, before := range chain[:i] {
 			if before.lags && (o.lags || o.window != nil) && (o.window == nil || i < len(chain)-1) ||
