@@ -74,7 +74,8 @@ type Task interface {
 	OnExpire(store string, f func(key []byte, now int64) error)
 	// TTLTime returns the clock for TTLs.
 	TTLTime() int64
-	// OrderTime returns the highest timestamp up to the record in progress in its source partition, or 0 if it has none.
+	// OrderTime returns the highest timestamp up to the record in progress in its source partition, or 0 if it has none. It is
+	// watermark.None if the record stems from before its topic was sorted.
 	OrderTime() int64
 	// PlaceResult gives the records that are sent until end is called the position of a due result.
 	PlaceResult(r *DueResult) (end func())

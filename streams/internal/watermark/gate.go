@@ -136,12 +136,11 @@ func (g *Gate) allow(wanted int64) int64 {
 	all, highest, floor, limit := g.eventTime(), None, Max, Max
 	for _, in := range g.inputs {
 		highest, floor = max(highest, in.highest), min(floor, in.floor(g.scope))
-		passed := None
 		if g.steps != nil {
-			wanted, passed = min(wanted, in.reached), in.passed
+			wanted = min(wanted, in.reached)
 		}
 		if !g.alone {
-			limit = min(limit, max(in.limit(g.scope, all), passed))
+			limit = min(limit, max(in.limit(g.scope, all), g.passed(in)))
 		}
 	}
 	limit = min(limit, max(all.value(), floor, g.orderTime()))

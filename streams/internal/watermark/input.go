@@ -24,6 +24,7 @@ type Input struct {
 	arrived Arrived
 
 	next, reached, passed int64 // see [Input.Next] and [Input.Order]
+	fedUpstream           bool  // see [Gate.isFed]
 }
 
 // check is the state of [Input.confirm].

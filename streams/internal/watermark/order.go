@@ -1,5 +1,7 @@
 package watermark
 
+import "slices"
+
 // The tasks that sort their input wait for the same rounds as the watermarks, with two differences. They go by order times, and they wait
 // for the results that operators hold only once those are due.
 
@@ -44,6 +46,14 @@ func (t *Tracker) advanceOrder(in *Input, p *partition) {
 		a.Time, a.Round, a.Final = f.order, f.round, f.final && f.end == in.fetched
 	}
 	a.First, a.NextRound, a.Slowest = t.topics[in.source].first, t.rounds+1, t.slowest[in.source.node.Order.Group]
+	in.fedUpstream = t.topics[in.source].fed
+}
+
+// isFed reports whether another application writes one of the user's topics upstream of a source.
+func (t *Tracker) isFed(s *source) bool {
+	return slices.ContainsFunc(s.roots, func(root *source) bool {
+		return slices.ContainsFunc(t.bySource[root], func(p *partition) bool { return p.commit.Progress != nil && p.commit.Progress.Fed })
+	})
 }
 
 // passedOrder returns what all writers of a repartition topic have passed.

@@ -11,6 +11,7 @@ import (
 //
 // That needs a watermark which is the order's own time. Behind a repartition topic that gets results which were held back, it is lower by an
 // amount that only the writers know. Such a gate does not step, and its results have the position that the task has reached.
+// The same holds behind another application, which is known only at run time; see [Gate.isFed].
 
 // Results describes the due results of an operator.
 type Results struct {
@@ -58,6 +59,20 @@ func (g *Gate) Step(r Results) {
 	t.stepping = append(t.stepping, g)
 }
 
+// isFed reports whether another application writes a source upstream. Its tasks interleave and may hold results back, so the position of a
+// record says nothing about those that are yet to come. Only the frontiers do.
+func (g *Gate) isFed() bool {
+	return slices.ContainsFunc(g.inputs, func(in *Input) bool { return in.fed || in.fedUpstream })
+}
+
+// passed returns the time that the order has shown an input to be complete up to, or None.
+func (g *Gate) passed(in *Input) int64 {
+	if g.steps == nil || g.isFed() {
+		return None
+	}
+	return in.passed
+}
+
 // Place is where the results of an operator that are due at one time belong.
 type Place struct {
 	Group   int
@@ -69,7 +84,7 @@ type Place struct {
 // Place returns the place of a result that is due at a time. ok is false if no reader sorts it.
 func (g *Gate) Place(due int64) (p Place, ok bool) {
 	s := g.steps
-	if s == nil || !s.sorted || len(g.inputs) == 0 {
+	if s == nil || !s.sorted || len(g.inputs) == 0 || g.isFed() {
 		return p, false
 	}
 	return Place{Group: g.inputs[0].source.node.Order.Group, Due: due, Rank: s.node.rank, Batched: s.Batched}, true
@@ -138,7 +153,7 @@ func (g *Gate) orderTime() int64 {
 		}
 		// The other sources of its group make results due, but move its time no further: a table of today must not make last year's records late.
 		if g.timeline.inSteps {
-			at = max(at, in.passed)
+			at = max(at, g.passed(in))
 		}
 		if g.steps.follows && in.frontier.bounds != nil {
 			at = max(at, in.frontier.bounds[g.scope].top)
@@ -164,7 +179,7 @@ func (in *Input) OrderLimit() int64 { return max(in.arrived.Time, in.floor(in.sc
 func (in *Input) NextDue() int64 {
 	at := Max
 	for _, g := range in.timeline.stepping {
-		if !g.steps.follows || !slices.Contains(g.inputs, in) {
+		if !g.steps.follows || !slices.Contains(g.inputs, in) || g.isFed() {
 			continue
 		}
 		if due := g.steps.due(); due <= lowest(g.holds) { // otherwise they follow the results of an operator before it

@@ -50,6 +50,7 @@ type topicState struct {
 	delivered int64    // the [Frontier.round]
 	ordered   Frontier // for [partition.orders]
 	first     int64    // see [Arrived.First]
+	fed       bool     // see [Gate.isFed]
 }
 
 // partition is what the tracker knows of one partition.
@@ -164,7 +165,7 @@ func (t *Tracker) Finish(r *Round) (changed bool) {
 		if !s.isRepartition() || !s.needed {
 			continue
 		}
-		state := topicState{written: t.passed(s, slices.Contains(r.Filling, s.topic)), delivered: t.passedRound(s), ordered: Frontier{order: None}}
+		state := topicState{written: t.passed(s, slices.Contains(r.Filling, s.topic)), delivered: t.passedRound(s), ordered: Frontier{order: None}, fed: t.isFed(s)}
 		if s.ordered() && !slices.Contains(r.Filling, s.topic) {
 			state.ordered, state.first = t.passedOrder(s), t.firstOrder(s)
 		}

@@ -92,6 +92,9 @@ func (t *Task) admit(q *queue, m *processor.Message, stamp sorter.Stamp) error {
 	return nil
 }
 
+// bypasses reports whether the queue has yet to process records that were written before its topic was sorted.
+func (q *queue) bypasses() bool { return q.sortFrom > 0 && q.position() < q.sortFrom }
+
 // held returns the number of records in the sorter.
 func (q *queue) held() int {
 	if q.sorter == nil {

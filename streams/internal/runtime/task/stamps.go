@@ -122,6 +122,8 @@ func (t *Task) orderTime(q *queue) int64 {
 	switch m := q.first(); {
 	case q.input == nil, m.Offset < q.resumeAt: // the time of a partition that a fill reads again is that of its end
 		return 0
+	case q.bypasses() && q.orderTimes[q.head] == 0: // the other writers may be anywhere behind it, and the tasks downstream must know that too
+		return watermark.None
 	case q.internal:
 		return q.orderTimes[q.head]
 	case q.input.Fed(): // several tasks may write the partition, so its earlier records say nothing about this one

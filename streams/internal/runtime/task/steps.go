@@ -1,6 +1,8 @@
 package task
 
 import (
+	"slices"
+
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
@@ -21,7 +23,7 @@ func (t *Task) stepBefore(q *queue) (more bool, _ error) {
 			next = at
 		}
 		passed := at
-		if next < at || g.isOvertaken(own) { // other partitions may be as far behind as this record
+		if next < at || g.isOvertaken(own) || slices.ContainsFunc(g.queues, (*queue).bypasses) { // other partitions may be as far behind as this record
 			passed = watermark.None
 		}
 		for _, other := range g.queues {
