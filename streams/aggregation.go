@@ -110,18 +110,15 @@ func (g *grouped) aggregate(f aggregateSpec, k storeKind, opts []Option) *table 
 func connect(
 	x *aggregation, in *stream, k storeKind, value *untyped.Serde, open func(*op.Env, op.State, aggregates) (op.Next, error),
 ) *table {
-	// The bounds of sessions and sliding windows depend on the records before, and so does whether a row has expired or was deleted.
-	seesOrder := x.seesOrder || x.store.Kind == graph.Session || x.store.Sliding || x.Options.Has(build.TTL|build.DeleteWhen|build.Versioned)
-	if seesOrder {
-		in = inOrder(x.Step, x.store.Name, in)[0]
-	}
+	in = inOrder(x.Step, x.store.Name, in)[0] // also for a count, since an operator that is added later may read its updates
 	if in.failed() {
 		return &table{}
 	}
 	if x.addNode(in.out.Name, in.key); x.Failed {
 		return &table{}
 	}
-	if seesOrder {
+	// The bounds of sessions and sliding windows depend on the records before, and so does whether a row has expired or was deleted.
+	if x.seesOrder || x.store.Kind == graph.Session || x.store.Sliding || x.Options.Has(build.TTL|build.DeleteWhen|build.Versioned) {
 		x.Builder.Graph.SeesOrder(x.Name)
 	}
 	out := &flow{Name: x.Name}

@@ -63,7 +63,10 @@ func TestSourceThatWouldWaitForItselfGetsATopic(t *testing.T) {
 		build  func(direct, moved *strs)
 		topics int
 	}{
-		"count":   {func(direct, moved *strs) { streams.GroupByKey(moved.Merge(direct)).Count() }, 1},
+		"count": {func(direct, moved *strs) { streams.GroupByKey(moved.Merge(direct)).Count() }, 2},
+		"processor": {func(direct, moved *strs) {
+			streams.ProcessFunc(moved.Merge(direct), func(streams.Context[string, string], streams.Record[string, string]) error { return nil })
+		}, 2},
 		"new key": {func(direct, moved *strs) { streams.GroupBy(moved.Merge(direct), last, str).Reduce(last) }, 2},
 		"reduce":  {func(direct, moved *strs) { streams.GroupByKey(moved.Merge(direct)).Reduce(last) }, 2},
 		"table":   {func(direct, moved *strs) { moved.Merge(direct).ToTable() }, 2},

@@ -18,7 +18,9 @@ func inOrder(st *build.Step, name string, inputs ...*stream) []*stream {
 	}
 	for _, i := range st.Builder.MustMove(sides...) {
 		s, plain := inputs[i], &build.Step{Builder: st.Builder, Name: st.Name, Options: &build.Options{}} // the operator's options describe its result
-		st.Builder.KeepingNames(func() { inputs[i] = repartitionTo(plain, s.withSerdes(plain), fmt.Sprint(name, "-ordered-", i), s.placement()) })
+		moved := s.withSerdes(plain)
+		moved.keepsNullKeys = true
+		st.Builder.KeepingNames(func() { inputs[i] = repartitionTo(plain, moved, fmt.Sprint(name, "-ordered-", i), s.placement()) })
 		st.Failed = st.Failed || plain.Failed
 	}
 	return inputs

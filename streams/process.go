@@ -47,6 +47,9 @@ func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, v
 	if key != nil {
 		timers = timerHandlers(st, key.Type, value.Type)
 	}
+	if s = inOrder(st, st.Name, s)[0]; s.failed() {
+		return s
+	}
 	st.AddProcessor(s.out.Name)
 	if st.UseRefs(); st.Failed {
 		return failedStream()

@@ -77,7 +77,7 @@ func repartitionBy(st *build.Step, s *stream, base string, to *untyped.Serde, ha
 		} else {
 			write = s.nulls(a.Env).Tag(write)
 		}
-		if b.Graph.NeedsNullKeys(r.Filter) {
+		if s.keepsNullKeys || b.Graph.NeedsNullKeys(r.Filter) {
 			return write, nil
 		}
 		return op.DropNullKeys(a.Env, r.Filter, write), nil

@@ -43,7 +43,8 @@ type stream struct {
 	rekeyed    bool           // keys changed since the last partitioning
 	mapped     bool           // it can have mapped tombstones; see [op.Nulls]
 
-	forTable bool // only ToTable reads it
+	forTable      bool // only ToTable reads it
+	keepsNullKeys bool // its repartition topic passes on the records without a key
 }
 
 // failed reports whether an upstream operator could not be added.

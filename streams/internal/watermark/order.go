@@ -72,7 +72,7 @@ func (t *Tracker) passedOrder(s *source) Frontier {
 			case progress != nil && progress.Order.Known:
 				f.order = max(f.order, progress.Order.Time)
 				// The writer needs no further record to emit a result that the time of its sources has reached.
-				if due := progress.Order.Due; due <= min(f.order, t.tops[t.plan.scope(set{feed})].value()) || due != Max && t.o.closes() {
+				if due := progress.Order.Due; due <= min(t.order[feed.clock], t.tops[t.plan.scope(set{feed})].value()) || due != Max && t.o.closes() {
 					f.order, f.round = min(f.order, due-1), 0
 				}
 			case p.isUsed():

@@ -112,7 +112,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	if q.reports = (reports{start: from.Offset, metadata: m, writer: m.Writer}); q.input != nil {
 		q.input.Resume(m.Time, m.Progress)
-		t.resumeOrder(q, m.Progress)
+		q.resumeOrder(m.Progress)
 		if m.Progress != nil && committed {
 			q.reports.published = m.Progress
 		}

@@ -85,13 +85,13 @@ func (t *Task) joinGroup(q *queue) {
 }
 
 // resumeOrder continues from the progress of a commit, which may be nil.
-func (t *Task) resumeOrder(q *queue, p *watermark.Progress) {
+func (q *queue) resumeOrder(p *watermark.Progress) {
 	if g := q.group; g != nil && p != nil && p.Order.Known {
 		q.firstAt, q.lost.until, g.rowTime = p.Order.First, min(p.Order.Lost, max(0, p.Order.Time)), max(g.rowTime, p.Order.Time)
 		if g.time = max(g.time, g.rowTime); !q.internal {
 			g.time, q.lastAt = max(g.time, q.input.Time()), min(g.rowTime, q.input.Time())
 		}
-		t.resumeSinks(g, p.Order)
+		g.resumed.advance(g.time, []byte(p.Order.Origin))
 	}
 }
 

@@ -21,6 +21,7 @@ type place struct {
 	dueTime int64
 	origin  []byte
 	sent    int64 // the number of records with that origin
+	resumed mark  // the last position that an earlier run has sent
 }
 
 // stamping is the state of a task's sinks.
@@ -38,7 +39,12 @@ type stampedSink struct {
 	rows   bool   // its records only change a table
 	shared bool   // other groups write it too, each with the records that it processes
 
-	time   int64 // of the last record
+	mark // of the last record
+}
+
+// mark is a position whose origin has its own memory.
+type mark struct {
+	time   int64
 	origin []byte
 }
 
@@ -48,7 +54,7 @@ func (t *Task) findStampedSinks() {
 		if n.Kind != graph.Sink {
 			continue
 		}
-		s := stampedSink{topic: graph.RepartitionTopic(t.o.ApplicationID, n.Topics[0]), rows: n.Order.Rows && !n.Order.Records, time: watermark.None}
+		s := stampedSink{topic: graph.RepartitionTopic(t.o.ApplicationID, n.Topics[0]), rows: n.Order.Rows && !n.Order.Records, mark: mark{time: watermark.None}}
 		if !t.o.Wait || len(n.Groups) == 0 {
 			if t.o.Timeline.Feeds(s.topic) {
 				t.orders.sinks = append(t.orders.sinks, s)
@@ -76,7 +82,9 @@ func (t *Task) stamp(out *host.Outgoing) {
 		default:
 			t.orders.origin = sorter.AppendIndex(append(t.orders.origin[:0], s.group.origin...), s.group.sent)
 			s.group.sent++
-			s.advance(s.groupTime(), t.orders.origin)
+			if s.advance(s.groupTime(), t.orders.origin); s.group.resumed.origin != nil {
+				s.advance(min(s.time, s.group.resumed.time), s.group.resumed.origin)
+			}
 			t.orders.stamper.Stamp(out, s.time, s.origin)
 			t.countSent(s.group, out)
 		}
@@ -90,9 +98,9 @@ func (s *stampedSink) groupTime() int64 {
 	return max(s.group.time, s.group.dueTime)
 }
 
-// advance moves the sink to a position, unless it is beyond that. Its positions must never go back, even for a record that was
+// advance moves the mark to a position, unless it is beyond that. The positions of a sink must never go back, even for a record that was
 // overtaken: the reader would swap two changes of a row.
-func (s *stampedSink) advance(time int64, origin []byte) {
+func (s *mark) advance(time int64, origin []byte) {
 	if time > s.time || time == s.time && bytes.Compare(origin, s.origin) > 0 {
 		s.time, s.origin = time, append(s.origin[:0], origin...)
 	}
@@ -101,20 +109,15 @@ func (s *stampedSink) advance(time int64, origin []byte) {
 // lastOrigin returns [watermark.Order.Origin].
 func (t *Task) lastOrigin(g *group) string {
 	var last []byte
+	if g.resumed.time >= g.rowTime {
+		last = g.resumed.origin
+	}
 	for i := range t.orders.sinks {
 		if s := &t.orders.sinks[i]; s.group == g && s.time >= g.rowTime && s.time <= g.time && bytes.Compare(s.origin, last) > 0 {
 			last = s.origin
 		}
 	}
 	return string(last)
-}
-
-func (t *Task) resumeSinks(g *group, o watermark.Order) {
-	for i := range t.orders.sinks {
-		if s := &t.orders.sinks[i]; s.group == g {
-			s.advance(s.groupTime(), []byte(o.Origin))
-		}
-	}
 }
 
 // orderTime returns [Host.OrderTime] for the head of a queue.
