@@ -134,7 +134,7 @@ func (b *Builder) CanOrder(nodes []string, moved ...string) bool {
 			continue
 		}
 		reader := " " + node
-		g.feeds[reader], g.apart[reader], sources = b.upstream(node), b.IsStateless(node), append(sources, reader)
+		g.feeds[reader], g.parts[reader], sources = b.upstream(node), b.parts(g, node), append(sources, reader)
 	}
 	g.merge(sources)
 	return len(g.cyclic()) == before
@@ -158,15 +158,20 @@ func (b *Builder) HasWindows(table string) bool {
 type groups struct {
 	union
 
-	feeds map[string][]string // the sources that write the repartition topic of a source
-	apart map[string]bool     // no operator sees their order before that topic, so its reader merges them
+	feeds map[string][]string   // the sources that write the repartition topic of a source
+	parts map[string][][]string // the sets of them that are merged before that topic; its reader merges the sets
 }
 
 func (b *Builder) newGroups() *groups {
-	g := &groups{union{}, map[string][]string{}, map[string]bool{}}
+	g := &groups{union{}, map[string][]string{}, map[string][][]string{}}
 	for _, n := range b.nodes {
 		if reader := b.readerOf(n); reader != "" {
-			g.feeds[reader], g.apart[reader] = b.upstream(n.Name), len(n.Parents) == 1 && b.IsStateless(n.Parents[0])
+			g.feeds[reader] = b.upstream(n.Name)
+		}
+	}
+	for _, n := range b.nodes {
+		if reader := b.readerOf(n); reader != "" {
+			g.parts[reader] = b.parts(g, n.Parents...)
 		}
 	}
 	for _, in := range b.ordered {
@@ -184,6 +189,37 @@ func (b *Builder) newGroups() *groups {
 		g.merge(sources)
 	}
 	return g
+}
+
+// parts returns [groups.parts] for a topic that gets the output of some nodes. Sources that only stateless operators merge need not wait for each
+// other. Behind state they do, since not every result has a record that says whose it is, unless one of them causes the records of another.
+func (b *Builder) parts(g *groups, nodes ...string) (parts [][]string) {
+	var all []string
+	for _, node := range nodes {
+		all = append(all, b.upstream(node)...)
+	}
+	if len(nodes) > 1 || !b.IsStateless(nodes[0]) && !g.feedEachOther(all) {
+		return [][]string{all}
+	}
+	lineage, _ := b.Lineage(nodes[0])
+	for _, name := range lineage {
+		if b.nodes[name].Role != Stateless {
+			parts = append(parts, b.upstream(name))
+		}
+	}
+	return parts
+}
+
+func (g *groups) feedEachOther(sources []string) (found bool) {
+	for _, s := range sources {
+		g.walk(g.feeds[s], func(feed string) { found = found || slices.Contains(sources, feed) })
+	}
+	return found
+}
+
+// isSplit reports whether some sources are in different groups, because one would wait for itself.
+func (b *Builder) isSplit(part []string) bool {
+	return slices.ContainsFunc(part, func(s string) bool { return b.nodes[s].Order.Group != b.nodes[part[0]].Order.Group })
 }
 
 func (b *Builder) tableSources(in orderedInput) []string {
@@ -206,11 +242,8 @@ func (g *groups) merge(sources []string) {
 	for _, s := range sources {
 		if g.union[s] == "" {
 			g.union[s] = s
-			for _, feed := range g.feeds[s] {
-				g.merge([]string{feed})
-			}
-			if !g.apart[s] {
-				g.merge(g.feeds[s])
+			for _, part := range g.parts[s] {
+				g.merge(part)
 			}
 		}
 		g.join(sources[0], s)
@@ -282,7 +315,7 @@ func (b *Builder) setSinkOrders(g *groups) {
 		if reader := b.readerOf(n); reader != "" && b.nodes[reader].Order.Group > 0 {
 			read := b.nodes[reader].Order
 			n.Order = Order{Group: b.nodes[g.feeds[reader][0]].Order.Group, Rows: read.Rows, Records: read.Records}
-			if n.Groups = []int{n.Order.Group}; g.apart[reader] {
+			if n.Groups = []int{n.Order.Group}; len(g.parts[reader]) > 1 && !slices.ContainsFunc(g.parts[reader], b.isSplit) {
 				for _, feed := range g.feeds[reader] {
 					n.Groups = append(n.Groups, b.nodes[feed].Order.Group)
 				}

@@ -137,7 +137,7 @@ func (g *group) isOvertaken(own int64) bool {
 func (t *Task) advanceOrder(q *queue) {
 	g := q.group
 	at, own := t.headOrder(q)
-	if g.isOvertaken(own) {
+	if t.orders.active = g; g.isOvertaken(own) {
 		t.countMisplaced(q, q.first(), host.Overtaken, host.OvertakenAdvice)
 	}
 	if g.sent = 0; len(q.popped) > 0 && q.internal {

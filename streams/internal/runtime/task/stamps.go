@@ -27,6 +27,7 @@ type place struct {
 // stamping is the state of a task's sinks.
 type stamping struct {
 	sinks   []stampedSink
+	active  *group // of the record or the due result in progress
 	stamper sorter.Stamper
 	origin  []byte // scratch
 	aside   place  // see [Host.PlaceResult]
@@ -34,10 +35,9 @@ type stamping struct {
 
 // stampedSink is a repartition topic whose reader depends on time.
 type stampedSink struct {
-	topic  string
-	group  *group // nil unless the reader sorts it
-	rows   bool   // its records only change a table
-	shared bool   // other groups write it too, each with the records that it processes
+	topic string
+	group *group // nil unless the reader sorts it
+	rows  bool   // its records only change a table
 
 	mark // of the last record
 }
@@ -62,7 +62,7 @@ func (t *Task) findStampedSinks() {
 			continue
 		}
 		for _, id := range n.Groups {
-			s.group, s.shared = t.group(id), len(n.Groups) > 1
+			s.group = t.group(id)
 			t.orders.sinks = append(t.orders.sinks, s)
 		}
 	}
@@ -70,25 +70,33 @@ func (t *Task) findStampedSinks() {
 
 // stamp gives a record what the reader of its topic needs.
 func (t *Task) stamp(out *host.Outgoing) {
+	switch s := t.sinkOf(out.Topic); {
+	case s == nil:
+	case s.group == nil:
+		if out.OrderTime > out.Timestamp {
+			t.orders.stamper.Stamp(out, out.OrderTime, nil)
+		}
+	case s.rows && t.sendsRows(): // like those of a snapshot, these rows have existed before
+		t.orders.stamper.Stamp(out, watermark.None, nil)
+	default:
+		t.orders.origin = sorter.AppendIndex(append(t.orders.origin[:0], s.group.origin...), s.group.sent)
+		s.group.sent++
+		if s.advance(s.groupTime(), t.orders.origin); s.group.resumed.origin != nil {
+			s.advance(min(s.time, s.group.resumed.time), s.group.resumed.origin)
+		}
+		t.orders.stamper.Stamp(out, s.time, s.origin)
+		t.countSent(s.group, out)
+	}
+}
+
+// sinkOf returns the sink of a topic, or nil. If several groups write the topic, it is that of the group at work.
+func (t *Task) sinkOf(topic string) (sink *stampedSink) {
 	for i := range t.orders.sinks {
-		switch s := &t.orders.sinks[i]; {
-		case s.topic != out.Topic, s.shared && (t.orders.current == nil || t.orders.current.group != s.group):
-		case s.group == nil:
-			if out.OrderTime > out.Timestamp {
-				t.orders.stamper.Stamp(out, out.OrderTime, nil)
-			}
-		case s.rows && t.sendsRows(): // like those of a snapshot, these rows have existed before
-			t.orders.stamper.Stamp(out, watermark.None, nil)
-		default:
-			t.orders.origin = sorter.AppendIndex(append(t.orders.origin[:0], s.group.origin...), s.group.sent)
-			s.group.sent++
-			if s.advance(s.groupTime(), t.orders.origin); s.group.resumed.origin != nil {
-				s.advance(min(s.time, s.group.resumed.time), s.group.resumed.origin)
-			}
-			t.orders.stamper.Stamp(out, s.time, s.origin)
-			t.countSent(s.group, out)
+		if s := &t.orders.sinks[i]; s.topic == topic && (sink == nil || s.group == t.orders.active) {
+			sink = s
 		}
 	}
+	return sink
 }
 
 func (s *stampedSink) groupTime() int64 {
@@ -149,10 +157,12 @@ func (h Host) OrderTime() int64 {
 // PlaceResult implements host.Task.
 func (h Host) PlaceResult(r *host.DueResult) (end func()) {
 	g, at, end := h.t.group(r.Group), r.Due-1, func() {}
-	switch o := &h.t.orders; {
+	o := &h.t.orders
+	before := o.active
+	switch o.active = g; {
 	case r.Batched: // the group has gone on meanwhile, and the reader has waited for [watermark.Order.Due]
 		g.place, o.aside = place{time: at, rowTime: at, origin: o.aside.origin}, g.place
-		end = func() { g.place, o.aside = o.aside, g.place }
+		end = func() { g.place, o.aside, o.active = o.aside, g.place, before }
 	case at < max(g.rowTime, g.dueTime): // it was due when it was set, so it follows its cause
 		return end
 	}
