@@ -78,3 +78,21 @@ func (c *cluster) leaveUnsorted(topic, records string) {
 	_, err = kafka.Check(c.adm.CommitOffsets(c.t.Context(), "app", kadm.Offsets{topic: {0: old}}))
 	must(c.t, err)
 }
+
+func TestTableOfTodayClosesNoWindowOfAStreamThatIsBehind(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.create("events")
+	c.create("rows")
+	app := func(b *streams.Builder) {
+		pairs := streams.LeftJoin(streams.From(b, "in", text, text), streams.From(b, "events", text, text),
+			func(_, _ string, partner *string) string { return fmt.Sprint(partner != nil) }, streams.Within(5*time.Minute))
+		streams.LeftJoinTable(pairs, streams.TableFrom(b, "rows", text, text), func(_, v string, _ *string) string { return v }).To("out", text, text)
+	}
+	c.putHistory("in", "a=1")
+	c.put("rows", "b=today")
+	c.run(app, keepOpen)
+	c.putHistory("events", "a=2")
+	c.run(app)
+	c.wantOutput("a=true")
+}

@@ -24,6 +24,8 @@ type Input struct {
 	arrived Arrived
 
 	next, reached, passed int64 // see [Input.Next] and [Input.Order]
+	waits                 bool  // likewise
+	ends                  bool  // the run is bounded, and closes all windows
 	fedUpstream           bool  // see [Gate.isFed]
 }
 

@@ -46,7 +46,7 @@ func (t *Tracker) advanceOrder(in *Input, p *partition) {
 		a.Time, a.Round, a.Final = f.order, f.round, f.final && f.end == in.fetched
 	}
 	a.First, a.NextRound, a.Slowest = t.topics[in.source].first, t.rounds+1, t.slowest[in.source.node.Order.Group]
-	in.fedUpstream = t.topics[in.source].fed
+	in.fedUpstream, in.ends = t.topics[in.source].fed, t.o.closes()
 }
 
 // isFed reports whether another application writes one of the user's topics upstream of a source.

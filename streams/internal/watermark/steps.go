@@ -151,12 +151,15 @@ func (g *Gate) orderTime() int64 {
 		if at = max(at, in.next); !in.interleaved() {
 			at = max(at, in.Time())
 		}
-		// The other sources of its group make results due, but move its time no further: a table of today must not make last year's records late.
-		if g.timeline.inSteps {
-			at = max(at, g.passed(in))
-		}
 		if g.steps.follows && in.frontier.bounds != nil {
 			at = max(at, in.frontier.bounds[g.scope].top)
+		}
+	}
+	// The other sources of its group make results due, but move its time no further. If its own are silent and further behind than a live
+	// producer is waited for, they may go on from there: a table of today must not close last year's windows.
+	for _, in := range g.inputs {
+		if passed := g.passed(in); g.timeline.inSteps && (in.waits || in.ends || passed-maxHold.Milliseconds() <= at) {
+			at = max(at, passed)
 		}
 	}
 	return at
@@ -166,8 +169,10 @@ func (g *Gate) orderTime() int64 {
 func (in *Input) Next(at int64) { in.next = max(in.next, at) }
 
 // Order states that the task merges the input in order, and processes a record of a time next. Unless passed is None, no partition upstream
-// is behind that time.
-func (in *Input) Order(at, passed int64) { in.reached, in.passed = at, passed }
+// is behind that time. waits is set if the input has a record that is not processed yet.
+func (in *Input) Order(at, passed int64, waits bool) {
+	in.reached, in.passed, in.waits = at, passed, waits
+}
 
 // Reached states that no input of the task's group has a record before a time.
 func (in *Input) Reached(at int64) { in.reached = at }

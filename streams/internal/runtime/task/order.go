@@ -81,7 +81,7 @@ func (t *Task) joinGroup(q *queue) {
 	}
 	q.order, q.group, q.firstAt, q.lastAt = n.Order, t.group(n.Order.Group), watermark.None, watermark.None
 	q.source, q.origin, q.group.queues = n.Name, sorter.SourceOrigin(class, q.tp.Topic, q.tp.Partition), append(q.group.queues, q)
-	q.input.Order(watermark.None, watermark.None)
+	q.input.Order(watermark.None, watermark.None, false)
 }
 
 // resumeOrder continues from the progress of a commit, which may be nil.

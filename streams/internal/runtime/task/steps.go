@@ -27,7 +27,7 @@ func (t *Task) stepBefore(q *queue) (more bool, _ error) {
 			passed = watermark.None
 		}
 		for _, other := range g.queues {
-			other.input.Order(at, passed)
+			other.input.Order(at, passed, other.len+other.held() > 0)
 		}
 	} else if next == 0 {
 		next = q.input.TimeWith(q.headAt())
