@@ -107,7 +107,7 @@ func TestDefaultGraceOfSlidingWindows(t *testing.T) {
 	l := newRestartableTask(t, func(b *builder) {
 		showWindows(untilClosed(single(b).WindowedBy(streams.Sliding(ms(10))).Count()), digits{})
 	})
-	for _, r := range strings.Fields("a@100 b@2100 a@99 b@2101 a@98 b@9000") {
+	for r := range strings.FieldsSeq("a@100 b@2100 a@99 b@2101 a@98 b@9000") {
 		l.pipe(t, r)
 		l.commit(t)
 	}

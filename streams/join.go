@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+
 	"github.com/weirstream/weir/streams/internal/adapt"
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
