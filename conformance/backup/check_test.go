@@ -242,11 +242,11 @@ func (b bank) checkApp(restored snapshot, offsets kadm.OffsetResponses) (f fault
 	for _, topic := range []string{b.transfers(), b.repartition()} {
 		for p, log := range restored[topic] {
 			o, _ := offsets.Lookup(topic, int32(p))
-			at := max(o.At, 0)
+			at, sorted := max(o.At, 0), cursorOf(o.Metadata)
 			if at < log.Start || at > log.End {
 				f.add("the app is at %d of %s-%d, which has the offsets from %d to %d", at, topic, p, log.Start, log.End)
 			}
-			addLegs(state, slices.DeleteFunc(slices.Clone(log.Records), func(r *kgo.Record) bool { return r.Offset < at }))
+			addLegs(state, slices.DeleteFunc(slices.Clone(log.Records), func(r *kgo.Record) bool { return r.Offset < at || sorted.covers(r) }))
 		}
 	}
 	f.compareBalances("the app's state and unread legs differ from the transfers", state, addLegs(map[string]balance{}, restored.records(b.transfers())))
