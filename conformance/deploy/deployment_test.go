@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -211,6 +212,9 @@ func (d *deployment) launch(i *instance, v version) {
 	config.StateDir, config.Logger = i.dir, d.log.With(slog.String("instance", filepath.Base(i.dir)), slog.Int("version", v.number))
 	if v.leveldb {
 		config.Engine = leveldb.New(leveldb.Options{})
+	}
+	if d.model.trimmed { // the reset has deleted the table's rows on purpose
+		config.AcceptChanges = []string{fmt.Sprintf("%s@%08x", v.topic("users"), crc32.ChecksumIEEE([]byte("table_incomplete")))}
 	}
 	app, err := streams.NewApp(topology, config)
 	d.must(err)
