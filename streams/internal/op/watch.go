@@ -19,7 +19,7 @@ func (e *Env) WatchWindow(operator string, clock *Clock, holds bool, closes func
 // NextWindows calls f for each operator that has a window that will close, with its time and that of the close.
 func (e *Env) NextWindows(f func(operator string, now, closes int64, holds bool)) {
 	for _, w := range e.windows {
-		if now, closes := w.clock.Now(), w.closes(); now >= 0 && closes != NoEnd {
+		if now, closes := w.clock.Now(), w.closes(); now >= 0 && w.clock.Seen() >= 0 && closes != NoEnd { // time also passes without a window
 			f(w.operator, now, closes, w.holds)
 		}
 	}
