@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -121,6 +122,8 @@ func TestAnotherReplicaSet(t *testing.T) {
 	withoutEvents, task := f.streaming(1, nil), f.streaming(1, nil)
 	f.insert("c", `{_id: 2}`)
 	want(t, task, "c insert {_id: 2}")
+	read := time.Now().Unix() // a cluster time is a second and a counter, so a set that starts in the same second can have an equal one
+	rig.Wait(t, "the next second", func() bool { return time.Now().Unix() > read })
 	other := rig.StartMongoDB(t, 1)
 	for _, task := range []*cdc.Task{task, withoutEvents} {
 		task.Stop()
