@@ -193,7 +193,7 @@ func (l *Log) expired(scope retentionScope) (n int, err error) {
 //
 // They must not make retention.bytes delete a copied record. Records that are set aside are among them. So is all of a compacted
 // copy: it may have values and tombstones that the source had removed, and that the cleaner has to keep for a while. Its copied records
-// thus go once its own exceed the limit. A full disk is no exception: it stops producers, which an operator can undo.
+// thus go once its own exceed the limit. This also applies on a full disk: that stops producers, which an operator can undo.
 func (l *Log) copiedSurplus(segs []*segment.Segment, c *Config) (bytes int64) {
 	switch {
 	case c.Tiered:

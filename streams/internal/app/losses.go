@@ -65,7 +65,7 @@ type harm struct {
 	effect     string // of going on
 }
 
-// harmError stops an app. It has the form of a refused deploy, so that programs find the ID, but a reset is no remedy for it.
+// harmError stops an app. It has the form of a refused deploy, so that programs find the ID, but a reset does not fix it.
 type harmError struct {
 	code, topic string
 	refusal     *topology.Error

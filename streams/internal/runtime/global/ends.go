@@ -1,6 +1,6 @@
 package global
 
-// Ends tells whether the tables have been read to the end offsets of their topics. Those are listed on demand, and the listings are
+// Ends reports whether the tables have been read to the end offsets of their topics. Those are listed on demand, and the listings are
 // numbered from 1. Any goroutine may call it.
 type Ends interface {
 	// Next returns the number of the first listing that has not begun.
