@@ -70,6 +70,13 @@ func (in *Input) Inherit(earlier Input) {
 	in.Expired, in.Compacted = max(in.Expired, earlier.Expired), max(in.Compacted, earlier.Compacted)
 }
 
+// AtBest returns a copy of r for a recomputation that leaves no session alone.
+func (r *Record) AtBest() *Record {
+	best := *r
+	best.LeftUntil = 1
+	return &best
+}
+
 // From returns the time from which results are to be written again.
 func (r *Record) From() int64 {
 	if r.Redo != nil {

@@ -200,9 +200,9 @@ func (r *planner) scan(ctx context.Context, topic string, from map[int32]kadm.Of
 // addOutputs sets [recompute.Record.Outputs] and the producers.
 func (r *planner) addOutputs(ctx context.Context, plan *recompute.Plan) error {
 	r.next.Outputs = map[string]recompute.Written{}
-	all := r.next
-	all.To, all.LeftUntil = 0, 1
-	possible, streams := recompute.NewPlan(r.flow, &all), map[string]bool{} // a topic is a table only if it gets nothing else
+	all := r.next.AtBest()
+	all.To = 0
+	possible, streams := recompute.NewPlan(r.flow, all), map[string]bool{} // a topic is a table only if it gets nothing else
 	for _, result := range plan.Results {
 		if r.topics.Has(result.Topic) {
 			streams[result.Topic] = streams[result.Topic] || !result.IsTable

@@ -139,9 +139,7 @@ func (r *planner) finish(ctx context.Context, plan *recompute.Plan) error {
 	} else if r.flow == nil && r.hasState() && len(r.read)+len(r.consumed) > 0 && !r.o.StartOver {
 		r.Refusal = r.refuseLosses()
 	}
-	noneLeft := r.next
-	noneLeft.LeftUntil = 1
-	atBest := recompute.NewPlan(r.flow, &noneLeft)
+	atBest := recompute.NewPlan(r.flow, r.next.AtBest())
 	for _, result := range plan.Results {
 		r.addResult(result, plan.RowsFrom(result.Topic), atBest.RowsFrom(result.Topic))
 	}
