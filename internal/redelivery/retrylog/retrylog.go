@@ -63,7 +63,7 @@ const (
 	Taken Kind = "taken"
 	// Cleared: a later run has processed the record itself, so a return would count it twice.
 	Cleared Kind = "cleared"
-	// Noted: there is a dead letter that cannot return, and needs no twin.
+	// Noted: there is a dead letter that cannot return, and needs no twin. Or timers have fired before a return.
 	Noted Kind = "noted"
 )
 
@@ -87,7 +87,7 @@ type Entry struct {
 	Due int64 `json:"due,omitempty"`
 	// Place is where a Taken entry was processed.
 	Place *Place `json:"place,omitempty"`
-	// Late is the event time by which the record of a Noted entry was late, if it had returned.
+	// Late is how far event time had come when the record of a Noted entry returned.
 	Late int64 `json:"late,omitempty"`
 	// Routes has all of the app's, if the record of a Held entry is in a repartition topic.
 	Routes []Route `json:"routes,omitempty"`
@@ -98,6 +98,8 @@ type Route struct {
 	Topic   string   `json:"topic"`
 	Outputs []string `json:"outputs"` // that its records can reach
 	Name    string   `json:"name"`
+	// Paths has the ways from the sources to the topic, each as the names of its routes. A record has its ID only while its way stays.
+	Paths []string `json:"paths,omitempty"`
 }
 
 // Place is a point between two records of a task, in terms that a reset does not change.

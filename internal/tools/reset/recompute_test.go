@@ -128,6 +128,28 @@ func TestUnchangedVersionDeletesNothing(t *testing.T) {
 	}
 }
 
+func TestRowsThatTheChangelogHasLostAreDeletedWithOrWithoutTransactions(t *testing.T) {
+	t.Parallel()
+	for _, without := range []bool{false, true} {
+		t.Run(fmt.Sprint(without), func(t *testing.T) {
+			r := newRig(t)
+			run := func(version int64) {
+				must(0, r.newApp(r.daily(version), func(c *streams.Config) { bounded(c); c.DisableTransactions = without }).Run(t.Context()))
+			}
+			r.sell(0, 30)
+			run(1)
+			for topic := range must(r.admin.ListTopics(t.Context())) {
+				if strings.HasSuffix(topic, "-changelog") {
+					must(kafka.Check(r.admin.DeleteRecords(t.Context(), must(r.admin.ListEndOffsets(t.Context(), topic)).Offsets())))
+				}
+			}
+			r.reset(fromStart(), -1)
+			run(2)
+			r.want("tea0:48 tea24:12")
+		})
+	}
+}
+
 func TestLiveAppDeletesOldRowsOnceItHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	for _, plain := range []bool{false, true} {

@@ -186,6 +186,9 @@ func (a *App) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.retries.close()
+	if err := a.checkRetries(ctx, admin); err != nil {
+		return err
+	}
 	a.logs = runtime.NewLogWatch(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.log, func(topic string) error {
 		return a.losses.onSlowLoad(ctx, topic)
 	})
@@ -288,6 +291,7 @@ func (a *App) saveAtStop(ctx context.Context) (save func(result error)) {
 			return
 		}
 		a.recomputation.SaveProducers(limited)
+		a.saveRetryPlace(limited, a.admin)
 		if err := a.guard.Stop(limited); err != nil {
 			a.log.Warn("cannot save the position, so the app will refuse to start once its offsets have expired", slog.Any("error", err))
 		}
@@ -333,6 +337,7 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	background.Go(func() { a.guard.TrackOffsets(backgroundCtx, a.currentSetup) })
 	background.Go(func() { a.losses.run(backgroundCtx) })
 	background.Go(func() { a.recomputation.Follow(backgroundCtx) })
+	background.Go(func() { a.followRetryPlace(backgroundCtx, admin) })
 	for _, w := range workers {
 		working.Add(1)
 		g.Go(func() error {
@@ -403,6 +408,7 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout: a.membership.session, Repartitions: setup.Repartitions, RaiseLimit: a.raiseLimit,
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout, CheckResult: a.results.check,
+				OnProducer: func(id int64) { a.recomputation.NoteProducer(i, id) },
 			}, r)
 		},
 		CommitInterval: commitInterval, BacklogInterval: backlogInterval, CommitsEarly: backlogInterval > 0,

@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/recomputation"
@@ -15,14 +14,11 @@ func (a *App) openRecomputation(ctx context.Context, admin *client.Admin, h *sta
 	c := &a.config
 	o := recomputation.Options{
 		App: a.guard.App(), Flow: a.flow, Setup: setup, Offsets: admin, Replication: c.Replication, Logger: a.log,
-		Bounded: c.StopAtEnd, IsTrial: a.replay != nil, TempDB: h.openTempDB,
+		Bounded: c.StopAtEnd, IsTrial: a.replay != nil, Transactional: !c.DisableTransactions, TempDB: h.openTempDB,
 		Leads: func() bool {
 			tasks, _ := a.status()
 			return len(setup.Tasks) > 0 && slices.ContainsFunc(tasks, func(t runtime.TaskStatus) bool { return t.ID == setup.Tasks[0].ID && !t.Standby })
 		},
-	}
-	for i := 0; i < c.Workers && !c.DisableTransactions; i++ {
-		o.TransactionalIDs = append(o.TransactionalIDs, client.TransactionalID(c.ApplicationID, h.process+"-"+strconv.Itoa(i)))
 	}
 	a.recomputation, err = recomputation.Open(ctx, o)
 	a.losses.startsOver = a.recomputation.StartsOver()

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/redelivery/retrylog"
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -29,6 +30,8 @@ import (
 type retries struct {
 	book *retry.Book
 	log  *client.RetryLog
+
+	saved retryPlace // for one goroutine at a time
 }
 
 const (
@@ -79,6 +82,11 @@ func (a *App) tryRetries(ctx context.Context, admin *client.Admin, setup *runtim
 	}
 	setup.RaiseLimit(ctx, admin, a.topology.Graph(), a.setupOptions(), topic, 0)
 	r := &retries{book: retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), time.Now().UnixMilli())}
+	if copies := dlqheaders.RetryTopic(a.config.ApplicationID); slices.Contains(inputs, copies) {
+		if err := admin.Scan(ctx, copies, r.book.Copies()); err != nil {
+			return r, err
+		}
+	}
 	r.log, err = client.OpenRetryLog(ctx, a.cluster("retries"), topic, func(m *runtime.Message) {
 		if !r.book.Apply(m) {
 			a.log.Error("skipping a record that is not an entry of the retry log", slog.String("topic", topic), slog.Int64("offset", m.Offset))

@@ -47,6 +47,8 @@ type Options struct {
 	// RaiseLimit is called when a topic has rejected a record for its size. It reports whether the topic is the app's own, whose
 	// limit it has then raised if that was due. It may be nil.
 	RaiseLimit func(ctx context.Context, topic string, size int) bool
+	// OnProducer is called when records are written with another producer id than before. It must not block, and may be nil.
+	OnProducer func(id int64)
 	// CheckResult is called before an old record is sent to an output topic, and an error keeps it from being sent. It returns the
 	// age up to which the next records need no check. It may be nil.
 	CheckResult func(ctx context.Context, r *Result) (maxAge time.Duration, _ error)

@@ -36,16 +36,18 @@ type sender struct {
 	anySize      bool                                                   // the client has [kafka.AnySize]
 	needsAnySize bool                                                   // the last record needed that option
 	raiseLimit   func(ctx context.Context, topic string, size int) bool // see Options.RaiseLimit
+	onProducer   func(id int64)                                         // see Options.OnProducer
+	producer     int64                                                  // the id of the last acknowledged record
 }
 
 func (w *Worker) newSender(cl *kgo.Client) *sender {
 	s := newSender(cl, w.tracked, &w.refused)
-	s.raiseLimit, s.ages = w.o.RaiseLimit, w.ages
+	s.raiseLimit, s.onProducer, s.ages = w.o.RaiseLimit, w.o.OnProducer, w.ages
 	return s
 }
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
-	s := &sender{cl: cl, limits: kafka.LimitsOf(cl), tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused}
+	s := &sender{cl: cl, limits: kafka.LimitsOf(cl), tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused, producer: -1}
 	s.untracked, s.slab.ctx, s.slab.shared = s.done, cl.Context(), hasRecordHook(cl)
 	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
 		s.anyTopic = int(limit)
@@ -259,6 +261,10 @@ func (s *sender) done(r *kgo.Record, err error) {
 	}
 	if !s.wrote.Load() {
 		s.wrote.Store(true)
+	}
+	if r.ProducerID != s.producer && s.onProducer != nil {
+		s.producer = r.ProducerID
+		s.onProducer(r.ProducerID)
 	}
 	s.slab.release(r)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
@@ -78,9 +79,22 @@ func (a *Admin) FirstUnread(ctx context.Context, topic runtime.Topic, since time
 	return first, nil
 }
 
+// Scan passes on the committed records of a topic, each partition in order.
+func (a *Admin) Scan(ctx context.Context, topic string, visit func(*runtime.Message)) error {
+	ends, err := kafka.Check(kadm.NewClient(a.cl).ListCommittedOffsets(ctx, topic))
+	for partition, end := range ends[topic] {
+		if err == nil {
+			s := kafka.Scanner{Client: a.cl, Topic: topic, Partition: partition, Committed: true}
+			err = s.Scan(ctx, 0, end.Offset, func(r *kgo.Record) bool { visit(cloneRecord(r)); return true })
+		}
+	}
+	return classifyLookup(err)
+}
+
 // cloneRecord returns a message that does not keep the whole fetch in memory.
 func cloneRecord(r *kgo.Record) *runtime.Message {
-	m := &runtime.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+	m := &runtime.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
+	m.Key, m.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, runtime.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
 	}

@@ -2,9 +2,9 @@ package recomputation
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
@@ -16,8 +16,7 @@ import (
 // the stores still have. For closed windows, which they have dropped, the instances save their ids.
 
 const (
-	// producerInterval is shorter than the life of an id, which ends after 32,767 transactions.
-	producerInterval = 20 * time.Second
+	producerRetry = 20 * time.Second
 	// producerRetention is how long an id is kept after it was last seen, and producerRefresh how exact that time is.
 	producerRetention = 100 * 24 * time.Hour
 	producerRefresh   = 24 * time.Hour
@@ -33,15 +32,28 @@ func savedProducers(records saved.Records) map[string]int64 {
 	return seen
 }
 
+// NoteProducer says that a worker writes with another id from now on.
+func (r *Run) NoteProducer(worker int, id int64) {
+	r.producing.Store(worker, id)
+	env.Notify(r.changed)
+}
+
 func (r *Run) followProducers(ctx context.Context) {
-	for wait := time.Second; r.savesProducers() && env.Sleep(ctx, env.RealClock(), wait); wait = min(2*wait, producerInterval) {
+	tick := time.NewTicker(producerRetry)
+	defer tick.Stop()
+	for r.savesProducers() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-r.changed:
+		}
 		r.SaveProducers(ctx)
 	}
 }
 
 func (r *Run) savesProducers() bool {
-	return !r.o.IsTrial && len(r.o.TransactionalIDs) > 0 &&
-		slices.ContainsFunc(r.plan.Results, func(result recompute.Result) bool { return result.IsTable && result.Topic != "" })
+	return !r.o.IsTrial && slices.ContainsFunc(r.plan.Results, func(result recompute.Result) bool { return result.IsTable && result.Topic != "" })
 }
 
 // SaveProducers saves the ids that the instance's producers have now. After an error, the next call tries again.
@@ -49,17 +61,14 @@ func (r *Run) SaveProducers(ctx context.Context) {
 	if !r.savesProducers() {
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	described, _ := r.admin.DescribeTransactions(ctx, r.o.TransactionalIDs...) // it has those that the brokers know
 	now, changes := time.Now().UnixMilli(), map[string]any{}
 	for key, seen := range r.producers {
 		if now-seen > producerRetention.Milliseconds() {
 			changes[key] = nil
 		}
 	}
-	for _, t := range described {
-		if key := recompute.ProducerPrefix + strconv.FormatInt(t.ProducerID, 10); t.Err == nil && now-r.producers[key] > producerRefresh.Milliseconds() {
+	for _, id := range r.producing.Range {
+		if key := fmt.Sprint(recompute.ProducerPrefix, id); now-r.producers[key] > producerRefresh.Milliseconds() {
 			changes[key] = now
 		}
 	}

@@ -36,9 +36,9 @@ type Options struct {
 	Replication int16
 	Logger      *slog.Logger
 
-	TransactionalIDs []string // of the instance's workers; nil without transactions
-	Bounded          bool
-	IsTrial          bool // it only drops records
+	Transactional bool
+	Bounded       bool
+	IsTrial       bool // it only drops records
 
 	Leads  func() bool                   // reports whether this instance is the one that deletes rows
 	TempDB func() (statestore.DB, error) // returns an empty database
@@ -52,14 +52,15 @@ type Run struct {
 	plan   *recompute.Plan
 	active atomic.Bool // the app has been reset, and has not caught up since
 
-	mu        sync.Mutex
-	producers map[string]int64 // the saved ones, by key
+	producing sync.Map         // the id of each worker's producer
+	changed   chan struct{}    // one of those has
+	producers map[string]int64 // the saved ones, by key; for one goroutine at a time
 }
 
 // Open reads the record of the last reset. If no task has committed since, it checks that this version can recompute its results, and goes
 // back in the input where it needs more than the version before.
 func Open(ctx context.Context, o Options) (*Run, error) {
-	r := &Run{o: o, admin: kadm.NewClient(o.App.Client)}
+	r := &Run{o: o, admin: kadm.NewClient(o.App.Client), changed: make(chan struct{}, 1)}
 	var unread kadm.OffsetResponses
 	err := kafka.Retry(ctx, retryTimeout, func() (err error) {
 		unread, err = r.load(ctx)
@@ -180,6 +181,18 @@ func (r *Run) rewind(ctx context.Context, committed kadm.OffsetResponses) error 
 
 // StartsOver returns [recompute.Record.StartOver].
 func (r *Run) StartsOver() bool { return r.record.StartOver }
+
+// From returns the time of the earliest record of a stream that is processed again. ok is false unless a recomputation is under way that
+// has to be exact.
+func (r *Run) From() (at int64, ok bool) {
+	at = recompute.Never
+	for topic, from := range r.plan.Reads {
+		if !r.plan.Tables[topic] && !r.o.Flow.Sources()[topic] {
+			at = min(at, max(from, r.record.Inputs[topic].Expired))
+		}
+	}
+	return at, r.active.Load() && !r.record.StartOver
+}
 
 // Keeps returns what each node drops.
 func (r *Run) Keeps() map[string]host.Keep {

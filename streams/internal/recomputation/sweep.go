@@ -228,7 +228,7 @@ type output struct {
 
 func (s *sweeper) openOutput(ctx context.Context) (*output, error) {
 	app, manual := s.o.App, kgo.RecordPartitioner(kgo.ManualPartitioner())
-	if len(s.o.TransactionalIDs) == 0 {
+	if !s.o.Transactional {
 		cl, err := app.Cluster.Client(ctx, manual)
 		send := func(ctx context.Context, records []*kgo.Record) error { return kafka.Produce(ctx, cl, records...) }
 		return &output{send, nil, func() { cl.Close() }}, err

@@ -150,6 +150,12 @@ func (t *Timeline) IsOvertaken(passed int64) bool {
 	return g.meetsInTask && t.step.at <= passed && g.inOrder() && !g.hasProcessed(t.step.at)
 }
 
+// Stepping returns the group and the position of the step. ok is false if it has no place among the records, as at the end of a bounded run.
+func (t *Timeline) Stepping() (group int, at int64, ok bool) {
+	g := t.step.gate
+	return g.group(), t.step.at, g.group() != 0 && g.Floor() != Max
+}
+
 // EndStep ends what BeginStep has begun. left is what the operators have yet to emit.
 func (t *Timeline) EndStep(left Due) {
 	if g := t.step.gate; left == NotDue && g.Next() == t.step.due {

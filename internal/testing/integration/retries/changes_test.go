@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/tools/admin/inspect"
+	"github.com/weirstream/weir/internal/tools/reset"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -127,7 +128,7 @@ func TestResetThatMovesTheFailure(t *testing.T) {
 	l := r.wantLetter("has not come across it again")
 	r.want("more", r.stream("more"), "k=bad")
 
-	r.reset()
+	r.resetWith(&reset.Options{To: inspect.Position{Start: true}, StartOver: true})
 	r.replay(l)
 	r.run(simple(false, plain))
 	r.wantLetter("no longer reads app-moved-repartition")

@@ -208,8 +208,13 @@ func (r *rig) reset() {
 
 func (r *rig) resetTo(to inspect.Position) {
 	r.t.Helper()
+	r.resetWith(&reset.Options{To: to})
+}
+
+func (r *rig) resetWith(o *reset.Options) {
+	r.t.Helper()
 	must(0, r.app.RemoveMembers(r.ctx, 0))
-	must(0, must(reset.NewPlan(r.ctx, r.app, &reset.Options{To: to})).Apply(r.ctx))
+	must(0, must(reset.NewPlan(r.ctx, r.app, o)).Apply(r.ctx))
 	for topic := range r.from {
 		r.from[topic] = must(kafka.Check(r.admin.ListEndOffsets(r.ctx, topic)))
 	}

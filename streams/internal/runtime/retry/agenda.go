@@ -63,7 +63,7 @@ func (l *Ledger) Refresh() bool {
 	if version == l.version {
 		return false
 	}
-	l.version, l.hasFailures = version, l.o.Book.End() > 0
+	l.version, l.hasFailures = version, !l.o.Book.isEmpty()
 	for _, f := range l.o.Book.ready() {
 		l.schedule(f, false)
 	}

@@ -8,6 +8,8 @@ package retry
 import (
 	"cmp"
 	"maps"
+	"math"
+	"reflect"
 	"slices"
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
@@ -45,9 +47,10 @@ type failed struct {
 	sent     *record // of the return
 	lineage  *Lineage
 	due      int64
-	place    *retrylog.Place // where the return was first taken
-	offset   int64           // of the entry that orders it: the first that has taken it, or else its return, or else its first
-	number   int64           // the offset of its return
+	routes   []retrylog.Route // of the last run that has held it in a repartition topic
+	place    *retrylog.Place  // where the return was first taken
+	offset   int64            // of the entry that orders it: the first that has taken it, or else its return, or else its first
+	number   int64            // the offset of its return
 	release  *Release
 	lateAt   int64 // see [retrylog.Entry.Late]
 }
@@ -113,7 +116,9 @@ func (b *Book) Apply(m *processor.Message) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.next = m.Offset + 1; e.Routes != nil {
+	if b.next = m.Offset + 1; reflect.DeepEqual(e.Routes, b.routes) {
+		e.Routes = b.routes // the records share them
+	} else if e.Routes != nil {
 		b.routes = e.Routes
 	}
 	f := b.find(&e, m)
@@ -170,7 +175,7 @@ func (b *Book) find(e *retrylog.Entry, m *processor.Message) *failed {
 func (f *failed) apply(e *retrylog.Entry, m *processor.Message, headers []dlqheaders.Header) {
 	switch e.Kind {
 	case retrylog.Held:
-		f.ticket, f.taken, f.release, f.noted = e.Ticket, false, nil, false
+		f.ticket, f.routes, f.taken, f.release, f.noted = e.Ticket, e.Routes, false, nil, false
 		if e.Due > 0 && !f.returned {
 			f.setReturn(e, m, headers)
 		} else if e.HasRecord {
@@ -210,6 +215,12 @@ func (b *Book) lookUp(id retrylog.ID) (f failed, ok bool) {
 	return f, false
 }
 
+func (b *Book) isEmpty() bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return len(b.records) == 0
+}
+
 func (b *Book) lastRoutes() []retrylog.Route {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -232,6 +243,17 @@ func (b *Book) End() int64 {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	return b.next
+}
+
+// FirstPending returns the offset of the first entry that a pending return needs, or math.MaxInt64.
+func (b *Book) FirstPending() int64 {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	first := int64(math.MaxInt64)
+	for _, f := range b.pending {
+		first = min(first, f.offset)
+	}
+	return first
 }
 
 // IsBusy reports whether the app has a return to process before it is drained, and returns a number that grows with each such return.

@@ -3,10 +3,8 @@ package retry
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/internal/redelivery/retrylog"
-	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -29,6 +27,7 @@ const idHeader = "__streams.id"
 const (
 	ofReturn = -1 - iota
 	ofLate
+	ofSteps
 )
 
 // TakeIdentity removes the header with the identity from a message of a repartition topic, without changing the slice of its headers.
@@ -55,36 +54,6 @@ type sinkKind struct {
 	id    retrylog.ID
 	cause retrylog.ID
 	sent  int64
-}
-
-// findRoutes names the repartition topics. A name is part of stored IDs, so a topic keeps the one that it has in the log: that of the topic
-// with the same outputs, since an added filter renames topics, or else its own if only some of its outputs have changed.
-func findRoutes(app string, g *graph.Topology, logged []retrylog.Route) (routes []retrylog.Route) {
-	for s := range g.Subtopologies {
-		sub := &g.Subtopologies[s]
-		for i := range sub.Nodes {
-			if n := &sub.Nodes[i]; n.Kind == graph.Sink && slices.Contains(sub.RepartitionSinks, n.Topics[0]) {
-				r := retrylog.Route{Topic: graph.RepartitionTopic(app, n.Topics[0]), Outputs: g.OutputsBehind(n.Name)}
-				r.Name = routeName(&r, logged)
-				routes = append(routes, r)
-			}
-		}
-	}
-	return routes
-}
-
-func routeName(r *retrylog.Route, logged []retrylog.Route) string {
-	name, found := strings.Join(r.Outputs, ","), false
-	for _, old := range logged {
-		isSame := slices.Equal(old.Outputs, r.Outputs)
-		isOwn := old.Topic == r.Topic && slices.ContainsFunc(old.Outputs, func(topic string) bool { return slices.Contains(r.Outputs, topic) })
-		if isSame && isOwn {
-			return old.Name
-		} else if isSame || isOwn && !found {
-			name, found = old.Name, true
-		}
-	}
-	return name
 }
 
 func findSinks(routes []retrylog.Route) (sinks []sink) {
@@ -139,12 +108,19 @@ func (l *Ledger) id() retrylog.ID {
 	m := c.message
 	topic, ok := l.topics[m.Topic]
 	if !ok {
-		topic = retrylog.Named(m.Topic + " " + l.o.TopicID(m.Topic)) // a reset uses the offsets of a repartition topic again
+		topic = topicID(m.Topic, l.o.TopicID(m.Topic))
 		l.topics[m.Topic] = topic
 	}
-	c.identity.ID = topic.With(int64(m.Partition)).With(m.Offset).With(c.timestamp)
+	c.identity.ID = recordID(topic, m.Partition, m.Offset, c.timestamp)
 	return c.identity.ID
 }
+
+func recordID(topic retrylog.ID, partition int32, offset, timestamp int64) retrylog.ID {
+	return topic.With(int64(partition)).With(offset).With(timestamp)
+}
+
+// topicID returns what the IDs of a topic's records stem from. A reset uses the offsets of a repartition topic again, so id tells its lives apart.
+func topicID(name, id string) retrylog.ID { return retrylog.Named(name + " " + id) }
 
 // resultID returns the ID of a deferred result that has failed. Another run finds it only if its result is the same.
 func resultID(m *processor.Message) retrylog.ID {

@@ -57,7 +57,7 @@ func NewLedger(o Options) *Ledger {
 	l := &Ledger{o: o, topics: map[string]retrylog.ID{}}
 	l.opened, l.routes = o.Book.End(), findRoutes(o.App, o.Graph, o.Book.lastRoutes())
 	l.Trail.Effects, l.sinks = o.Effects, findSinks(l.routes)
-	l.agenda = agenda{lines: map[string][]*Return{}, known: map[retrylog.ID]*Return{}, version: o.Book.version.Load() - 1, hasFailures: l.opened > 0}
+	l.agenda = agenda{lines: map[string][]*Return{}, known: map[retrylog.ID]*Return{}, version: o.Book.version.Load() - 1, hasFailures: !o.Book.isEmpty()}
 	return l
 }
 
@@ -200,6 +200,17 @@ func (l *Ledger) FileLate(at int64) *retrylog.Ticket {
 		return nil
 	}
 	return &e.Ticket
+}
+
+// FileSteps notes that results were due up to an order time before a record that stems from a return.
+func (l *Ledger) FileSteps(i Identity, at int64) {
+	l.add(&retrylog.Entry{Kind: retrylog.Noted, Ticket: retrylog.Ticket{ID: i.ID.With(ofSteps)}, Late: at}, nil, nil)
+}
+
+// Steps returns the time of [Ledger.FileSteps] in an earlier run, or 0.
+func (l *Ledger) Steps(i Identity) int64 {
+	f, _ := l.o.Book.lookUp(i.ID.With(ofSteps))
+	return f.lateAt
 }
 
 // FileResult notes the dead letter of a deferred result. It reports false if an earlier run has written that. l may be nil.

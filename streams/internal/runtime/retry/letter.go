@@ -1,10 +1,12 @@
 package retry
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/retrylog"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/host"
 	"github.com/weirstream/weir/streams/processor"
@@ -126,4 +128,22 @@ func Unwrap(m *processor.Message) *Lineage {
 		m.Timestamp = l.Origin.Timestamp
 	}
 	return l
+}
+
+// Copies returns a function that takes the records of the retry topic of the app's group. Each stands for the record that it was made from,
+// and for the earlier copies of that, so a run that reads those leaves them out.
+func (b *Book) Copies() func(*processor.Message) {
+	last := map[dlqheaders.Origin]retrylog.ID{}
+	return func(m *processor.Message) {
+		l := Unwrap(m)
+		if l == nil || l.Origin.Topic == m.Topic {
+			return
+		}
+		o := l.Origin
+		id := cmp.Or(last[o], recordID(topicID(o.Topic, ""), o.Partition, o.Offset, o.Timestamp))
+		last[o] = recordID(topicID(m.Topic, ""), m.Partition, m.Offset, m.Timestamp)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.records[id] = &failed{ticket: retrylog.Ticket{ID: id}, closed: true}
+	}
 }

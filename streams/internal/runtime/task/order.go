@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -24,6 +25,7 @@ type group struct {
 	place            // of what it sends
 
 	holdBack holdBack
+	stepMark string // see [Task.noteStep]
 }
 
 // orders is a task's part in the order of records.
@@ -62,7 +64,8 @@ const maxFastRecords = 16
 func (t *Task) group(id int) *group {
 	i := slices.IndexFunc(t.orders.groups, func(g *group) bool { return g.id == id })
 	if i < 0 {
-		i, t.orders.groups = len(t.orders.groups), append(t.orders.groups, &group{id: id, place: place{time: watermark.None, rowTime: watermark.None, dueTime: watermark.None}})
+		g := &group{id: id, stepMark: "weir.step" + strconv.Itoa(id), place: place{time: watermark.None, rowTime: watermark.None, dueTime: watermark.None}}
+		i, t.orders.groups = len(t.orders.groups), append(t.orders.groups, g)
 	}
 	return t.orders.groups[i]
 }

@@ -88,6 +88,9 @@ func (t *Task) processQueue(q *queue) (bool, error) {
 			return more, err
 		}
 	}
+	if more, err := t.stepBeforeReturn(q); more || err != nil {
+		return more, err
+	}
 	return t.processHead(q, m)
 }
 

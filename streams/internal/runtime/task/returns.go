@@ -47,6 +47,9 @@ func (t *Task) takeReturn(next *queue) (taken bool, err error) {
 		t.commit.Requested = true
 		return false, nil
 	}
+	if more, err := t.stepBeforeReturn(q); more || err != nil {
+		return more, err
+	}
 	if again, err := t.runReturn(r, q); again || err != nil {
 		return false, err
 	}
@@ -103,6 +106,38 @@ func (t *Task) runReturn(r *retry.Return, q *queue) (again bool, err error) {
 		t.orders.active, g.origin, g.sent = g, origin, 0
 	}
 	return t.run(q, m)
+}
+
+// noteStep commits the position of the results that are being emitted, since a return may follow them after a restart.
+func (t *Task) noteStep() {
+	if id, at, ok := t.o.Timeline.Stepping(); ok && t.returns.ledger != nil && at > t.commit.Marks[t.group(id).stepMark] {
+		t.commit.SetMark(t.group(id).stepMark, at)
+	}
+}
+
+// stepBeforeReturn precedes the head of a queue, and reports whether it has emitted results instead. Timers fire by the records of other
+// tasks too, so the place among the task's own records does not say which have preceded a return. The first run notes that.
+func (t *Task) stepBeforeReturn(q *queue) (stepped bool, _ error) {
+	l := t.returns.ledger
+	if !q.identity.Returned || l == nil || !t.o.Timeline.HasSteps() {
+		return false, nil
+	}
+	own := t.queue(q.tp)
+	if own == nil || own.group == nil {
+		return false, nil
+	}
+	if at := t.commit.Marks[own.group.stepMark]; !q.identity.Repeated && at > own.group.rowTime {
+		l.FileSteps(q.identity, at)
+	}
+	at := l.Steps(q.identity)
+	if at == 0 || !q.identity.Repeated {
+		return false, nil
+	}
+	for _, other := range own.group.queues {
+		*other.input.Turn() = watermark.Turn{Passed: at, Limit: at, Exact: true}
+	}
+	own.input.Next(at)
+	return t.step(nil)
 }
 
 // reached returns how far the task has come for a return, until the next call. next has the record that it is about to process, or is nil.

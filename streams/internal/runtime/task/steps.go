@@ -56,6 +56,7 @@ func (t *Task) step(q *queue) (stepped bool, err error) {
 		if q != nil && q.group != nil && timeline.IsOvertaken(q.group.rowTime) {
 			t.countMisplaced(q.source, q.first(), host.Overtaken, host.OvertakenAdvice)
 		}
+		t.noteStep()
 		var due watermark.Due
 		due, err = t.operators.Tick()
 		timeline.EndStep(due)

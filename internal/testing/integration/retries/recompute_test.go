@@ -1,0 +1,177 @@
+//go:build integration
+
+package retries_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/tools/admin/inspect"
+	"github.com/weirstream/weir/internal/tools/reset"
+	"github.com/weirstream/weir/streams"
+)
+
+// wantStop runs a version that must not start, and returns its error.
+func (r *rig) wantStop(v version, cause string) error {
+	r.t.Helper()
+	i := r.start(func(b *streams.Builder, c *streams.Config) {
+		c.StopAtEnd, c.KeepWindowsOpen = true, true
+		v(b, c)
+	})
+	if <-i.ended; i.err == nil || !strings.Contains(i.err.Error(), cause) {
+		r.t.Fatalf("the app has ended with %v, want %q", i.err, cause)
+	}
+	return i.err
+}
+
+// deadlines reports an order that is not paid within a minute, and whether each payment has come in time.
+func deadlines(b *streams.Builder, in words) words {
+	type (
+		context = streams.Context[string, string]
+		record  = streams.Record[string, string]
+	)
+	due := streams.NewTimers(b, "due", streams.WatermarkTime, text, text)
+	return streams.ProcessFunc(in, func(ctx context, r record) error {
+		timers := must(due.Open(ctx))
+		_, _, isOpen, err := timers.Get(r.Key)
+		switch r.Value {
+		case "order":
+			return errors.Join(err, timers.Set(r.Key, "unpaid", time.UnixMilli(r.Timestamp).Add(time.Minute)))
+		case "bad payment":
+			r.Value = fmt.Sprint("paid in time: ", isOpen)
+			return errors.Join(err, timers.Cancel(r.Key), ctx.Forward(r))
+		default:
+			return err
+		}
+	}, streams.OnTimer(due, func(ctx context, timer record) error { return ctx.Forward(timer) }))
+}
+
+// The timer fires by the records of another partition, so no record of its own task comes between it and the return.
+func TestTimerThatHasFiredBeforeAReturnDoesAgain(t *testing.T) {
+	t.Parallel()
+	ways := map[string]func(in words, check func(words) words) words{
+		"in the task that fails": func(in words, check func(words) words) words { return check(moved(in)) },
+		"in a later task":        func(in words, check func(words) words) words { return moved(check(in)) },
+	}
+	for name, way := range ways {
+		t.Run(name, func(t *testing.T) {
+			r, began := newRig(t, 2, "out"), time.Now().Add(-24*time.Hour)
+			v := func(broken bool) version {
+				return func(b *streams.Builder, c *streams.Config) {
+					simple(broken, func(in words, check func(words) words) { deadlines(b, way(in, check)).To("out", text, text) })(b, c)
+				}
+			}
+			r.put("orders", "a", "order", began)
+			r.put("orders", "a", "bad payment", began.Add(time.Second))
+			r.put("orders", "d", "other", began.Add(time.Hour))
+			r.run(v(true))
+			r.want("before the replay", r.records("out"), "a=unpaid")
+			r.replay(r.wantLetter("bad order"))
+			r.run(v(false))
+			r.put("orders", "a", "order", began.Add(2*time.Hour))
+			r.put("orders", "a", "bad payment", began.Add(2*time.Hour+time.Second))
+			r.run(v(false))
+			want := []string{"a=unpaid", "a=paid in time: false", "a=paid in time: true"}
+			r.want("after the replay", r.records("out"), want...)
+			r.reset()
+			r.run(v(false))
+			r.want("after a reset", r.records("out"), want...)
+		})
+	}
+}
+
+func TestVersionThatWouldNotFindADecidedRecordIsRefused(t *testing.T) {
+	r, began := newRig(t, 2, "out"), time.Now().Add(-24*time.Hour)
+	once := simple(true, func(in words, check func(words) words) { plain(moved(in), check) })
+	twice := simple(false, func(in words, check func(words) words) { plain(moved(in.Repartition()), check) })
+	r.put("orders", "k", "bad", began)
+	r.put("orders", "k", "a", began.Add(2*time.Hour))
+	r.run(once)
+	r.replay(r.edit(r.wantLetter("bad order"), `"value": "good"`))
+	r.run(once)
+
+	r.reset()
+	_ = r.wantStop(twice, "--start-over")
+	_ = r.wantStop(simple(false, plain), "--start-over")
+	r.run(once)
+	r.want("the old version", r.stream("out"), "k=a", "k=good")
+
+	r.resetTo(inspect.Position{After: began.Add(time.Hour)})
+	r.run(twice)
+	r.want("from after the record", r.stream("out"), "k=a")
+
+	r.resetWith(&reset.Options{To: inspect.Position{Start: true}, StartOver: true})
+	r.run(simple(false, plain))
+	r.want("starting over", r.stream("out"), "k=a", "k=bad")
+}
+
+func TestAppStopsIfItsRetryLogHasLostWhatItNeeds(t *testing.T) {
+	t.Parallel()
+	const log = "app-weir-retries"
+	expire := func(r *rig) {
+		must(kafka.Check(r.admin.DeleteRecords(r.ctx, must(kafka.Check(r.admin.ListEndOffsets(r.ctx, log))).Offsets())))
+	}
+	losses := map[string]func(*rig){
+		"a delayed record has expired": func(r *rig) {
+			r.run(delaying(true))
+			expire(r)
+		},
+		"a replay has expired": func(r *rig) {
+			r.run(simple(true, plain))
+			r.replay(r.wantLetter("bad order"))
+			expire(r)
+		},
+		"it was deleted": func(r *rig) {
+			r.run(delaying(true))
+			must(kafka.Check(r.admin.DeleteTopics(r.ctx, log)))
+		},
+	}
+	for name, lose := range losses {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, 1, "out")
+			r.put("orders", "k", "bad", time.Now())
+			lose(r)
+			_ = r.wantStop(delaying(false), log)
+			refusal, _ := errors.AsType[*topology.Error](r.wantStop(delaying(false), log))
+			r.run(func(b *streams.Builder, c *streams.Config) {
+				delaying(false)(b, c)
+				c.AcceptChanges = []string{refusal.Changes[0].ID}
+			})
+			r.run(delaying(false))
+		})
+	}
+	t.Run("nothing was waiting", func(t *testing.T) {
+		r := newRig(t, 1, "out")
+		r.put("orders", "k", "bad", time.Now())
+		r.run(delaying(true))
+		r.run(delaying(false))
+		expire(r)
+		r.run(delaying(false))
+		r.want("out", r.stream("out"), "k=bad")
+	})
+}
+
+func TestRecordThatHasReturnedThroughTheRetryTopicCountsOnce(t *testing.T) {
+	r, at := newRig(t, 1, "out", "app.retry"), time.Now().Add(-time.Hour)
+	r.put("orders", "k", "a", at)
+	r.put("orders", "k", "b", at)
+	for _, value := range []string{"b, which failed again", "b, edited"} {
+		l := dlqheaders.DeadLetter{Origin: dlqheaders.Origin{Topic: "orders", Offset: 1, Timestamp: at.UnixMilli()}, Attempts: 1}
+		headers := kafka.RecordHeaders(l.Append(nil, dlqheaders.Weir))
+		must(0, kafka.Produce(r.ctx, r.app.Client, &kgo.Record{Topic: "app.retry", Key: []byte("k"), Value: []byte(value), Headers: headers}))
+	}
+	r.put("app.retry", "k", "of another program", at)
+	r.run(func(b *streams.Builder, c *streams.Config) {
+		c.OnError = func(streams.ErrorEvent) streams.Decision { return streams.Delay }
+		streams.FromTopics(b, []string{"orders", "app.retry"}, text, text).To("out", text, text)
+	})
+	r.want("out", r.stream("out"), "k=a", "k=b, edited", "k=of another program")
+}
