@@ -393,7 +393,7 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Setup: setup, Databases: h, Globals: globals, Time: a.time, OffsetSums: holdings,
-		Program: identified{a.topology, Identify(a.topology.Graph()), c.ResetToEnd},
+		Program: identified{a.topology, identify(a.topology.Graph()), c.ResetToEnd, a.recomputation.WasReset()},
 		FirstGap: func(ctx context.Context, tp TopicPartition, from, to int64) (int64, error) {
 			return a.admin.FirstGap(ctx, tp, from, to)
 		},

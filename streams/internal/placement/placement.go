@@ -23,6 +23,7 @@ package placement
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -195,12 +196,15 @@ func (c *check) Form(topic string, key, canonical []byte) error {
 func (j *judge) partitionsID() string { return j.group.Name + "@key-partitions" }
 func (j *judge) formsID() string      { return j.group.Name + "@key-forms" }
 
+// ErrMisplaced is in the error for a key that is not in the partition of its other records.
+var ErrMisplaced = errors.New("would not get all records of a key")
+
 // misplaced returns the error for a misplaced key. No worker of the instance commits after it.
 func (j *judge) misplaced(format string, args ...any) error {
-	err := fmt.Errorf("%s would not get all records of a key: %s. Call Repartition() on the streams that it reads from topics, and "+
+	err := fmt.Errorf("%s %w: %s. Call Repartition() on the streams that it reads from topics, and "+
 		"ToStream().Repartition().ToTable() on such tables, with one KeySerde if theirs differ. Stores behind those calls that have rows "+
 		"then need new names. If a topic has gained partitions, see App.Resize. To go on with such keys, add %q to Config.AcceptChanges",
-		j.group.Operator, fmt.Sprintf(format, args...), j.partitionsID())
+		j.group.Operator, ErrMisplaced, fmt.Sprintf(format, args...), j.partitionsID())
 	j.shared.verdict.CompareAndSwap(nil, &err)
 	return err
 }

@@ -194,6 +194,9 @@ func (r *Run) From() (at int64, ok bool) {
 	return at, r.active.Load() && !r.record.StartOver
 }
 
+// WasReset reports whether the application has ever been reset.
+func (r *Run) WasReset() bool { return r.record.Inputs != nil }
+
 // Keeps returns what each node drops.
 func (r *Run) Keeps() map[string]host.Keep {
 	keeps := map[string]host.Keep{}
