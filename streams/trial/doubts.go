@@ -8,8 +8,10 @@ import (
 
 	"github.com/weirstream/weir/internal/streamsmeta/recompute"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/recomputation"
+	"github.com/weirstream/weir/streams/internal/runtime/commit"
 )
 
 // Results are a function of the input, so a difference is one of the versions unless the trial's input was not production's. This file finds
@@ -115,7 +117,7 @@ func (t *trial) findDoubts() {
 	}
 	if until := t.end.inexactSince(t.from); until > 0 {
 		t.spread(recompute.Loss{Expired: until + 1}, t.sources,
-			doubt("production has run another build, or has had records that were overtaken, skipped or repeated, until "+recompute.FormatTime(until)))
+			doubt("production has run another version, or has had records that were overtaken, skipped or repeated, until "+recompute.FormatTime(until)))
 	}
 	for _, g := range t.main.globals {
 		if until := g.staleUntil; until > 0 {
@@ -158,12 +160,16 @@ func (t *trial) lastingDoubt(o *output) string {
 	return cmp.Or(reasons...)
 }
 
+func (t *trial) isAtLeastOnce() bool {
+	return !t.end.rules.Has(saved.Transactions) || t.cfg.DisableTransactions
+}
+
 func (t *trial) doubtOfSpan() string {
 	from := cmp.Or(t.from, t.end)
-	switch isAtLeastOnce := !t.end.rules.Has(saved.Transactions) || t.cfg.DisableTransactions; {
+	switch {
 	case !t.end.Consistent || !from.Consistent:
 		return "a transaction of production may be split; stop it while its offsets are read, or on Weir use the permission that backups have"
-	case isAtLeastOnce && (t.end.isRunning || from.isRunning):
+	case t.isAtLeastOnce() && (t.end.isRunning || from.isRunning):
 		return "production runs at least once, so it has results of records that it has not committed; stop it while its offsets are read"
 	case !reflect.DeepEqual(from.reset, t.end.reset):
 		return "production was reset between the points"
@@ -184,6 +190,32 @@ func (t *trial) doubtOfTopics(o *output) string {
 		return "another app writes this topic too"
 	case !o.byKey && isUnknown(o.topic), o.reads(slices.DeleteFunc(slices.Clone(t.sources), func(topic string) bool { return !isUnknown(topic) })):
 		return "compaction has removed records; allow this user DescribeConfigs on the topics"
+	}
+	for _, topic := range t.sources {
+		if isFed, isTimed := t.end.follows(topic); isTimed && isFed != t.hasOtherWriter(topic) && o.reads([]string{topic}) {
+			return "either production or the trial does not see the app that writes " + topic + "; allow both to describe its group, or include that in the backup"
+		}
+	}
+	return ""
+}
+
+// doubtDifference raises the doubts that depend on how an output differs.
+func (t *trial) doubtDifference(ctx context.Context, o *output, found Output) {
+	switch {
+	case o.doubt.until == never || len(o.upstream) == 0 || !t.isWritten(t.end, o.topic):
+	case t.isAtLeastOnce() && found.Changed+found.Added == 0:
+		o.doubt.raise(never, "without transactions, the records that only production has may be repeated, or another producer's")
+	case o.byKey && o.sharedKeys && t.hasMovingKeys(ctx, o.topic):
+		o.doubt.raise(never, "its keys are computed from the values of a table, whose cache merges some; use ToStream(streams.EveryVersion())")
+	}
+}
+
+// hiddenChange returns why an output whose rows are equal may not be so after the deploy, or "". In the output of another app, only the
+// watermark makes a record late, and that of a replay stays behind all records.
+func (t *trial) hiddenChange(o *output) string {
+	isFed := func(topic string) bool { isFed, _ := t.end.follows(topic); return isFed && o.reads([]string{topic}) }
+	if slices.ContainsFunc(t.sources, isFed) && o.has(func(n *graph.Node) bool { return n.Recall.Windows || n.Lag != nil }) && !t.hasSameWaits() {
+		return "the grace periods may not be production's, and behind another app a replay does not show which records are late"
 	}
 	return ""
 }
@@ -213,4 +245,16 @@ func (t *trial) hasOtherWriter(topic string) bool {
 		}
 	}
 	return false
+}
+
+// hasSameWaits reports whether production is known to have the grace periods of the topology.
+func (t *trial) hasSameWaits() bool {
+	return t.end.hasCommit(func(m commit.Metadata) bool { return app.HasSameWaits(t.graph, m.Marks[app.BuildMark]) })
+}
+
+// dropsByOtherGrace reports whether an output lacks late records, under grace periods that are not production's. That version is changed
+// for certain, so no doubt excuses its rows. An app with late records often has overtaken ones too, which put all earlier rows in doubt.
+func (t *trial) dropsByOtherGrace(o *output) bool {
+	drops := func(n *graph.Node) bool { _, hasDropped := t.main.droppedLate.Load(n.Name); return hasDropped }
+	return o.has(drops) && !t.hasSameWaits() && t.end.hasCommit(func(m commit.Metadata) bool { return m.Marks[app.BuildMark] != 0 })
 }

@@ -1,8 +1,10 @@
 package trial
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -23,6 +25,10 @@ type echoingTask struct {
 	index   *graph.Index
 	watched map[string]bool
 	echoing string // the store, or empty
+	repeats bool   // it echoes each change of a row, and not only the first
+
+	sent   map[string][]string // the keys that the last change of a row has caused, by topic
+	moving *sync.Map           // see [replay.moving]
 }
 
 // Store implements host.Task.
@@ -50,8 +56,13 @@ func (*echoingTask) Emit(host.Cause) (end func())       { return func() {} }
 
 // Send implements host.Task.
 func (t *echoingTask) Send(o host.Outgoing) error {
-	if t.echoing != "" {
+	if keys := t.sent[o.Topic]; t.echoing != "" {
+		if len(keys) > 0 && !slices.Contains(keys, string(o.Key)) {
+			t.moving.Store(o.Topic, nil)
+		}
 		o.Headers = append(slices.Clip(o.Headers), processor.Header{Key: echoHeader, Value: []byte{1}})
+	} else if t.sent != nil && o.Value != nil {
+		t.sent[o.Topic] = append(keys, string(o.Key))
 	}
 	return t.Task.Send(o)
 }
@@ -70,10 +81,30 @@ func (*echoingStore) Wrote(storedRow)      {}
 
 func (s *echoingStore) Flushing(r storedRow, send, repeat func() error) error {
 	id := fmt.Sprint(r.Start, r.End, " ", string(r.Key))
-	if err := send(); err != nil || s.changed[id] {
+	s.t.sent = map[string][]string{}
+	defer func() { s.t.echoing, s.t.sent = "", nil }()
+	if err := send(); err != nil || s.changed[id] && !s.t.repeats {
 		return err
 	}
 	s.changed[id], s.t.echoing = true, s.name
-	defer func() { s.t.echoing = "" }()
 	return repeat()
+}
+
+// sampleOffsets is how much of each partition [trial.hasMovingKeys] reads.
+const sampleOffsets = 500
+
+// hasMovingKeys reports whether two versions of a row get different keys in an output. Its keys then depend on when commits fall. To find
+// out, it runs the start of the input without room in the caches, and echoes every change.
+func (t *trial) hasMovingKeys(ctx context.Context, topic string) bool {
+	if t.sample == nil && refuseEffects(t.graph) == nil {
+		var err error
+		if t.sample, err = t.newReplay(ctx, "sample", ""); err == nil && t.sample.prepare(ctx, nil, nil) == nil {
+			_ = t.sample.run(ctx, "checking the keys") // what it has seen until a failure counts
+		}
+	}
+	if t.sample == nil {
+		return false
+	}
+	_, isMoving := t.sample.moving.Load(topic)
+	return isMoving
 }

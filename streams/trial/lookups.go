@@ -71,6 +71,14 @@ func (t *watchingTask) Schedule(every time.Duration, clock processor.Punctuation
 	return t.Task.Schedule(every, clock, f)
 }
 
+// DropAt implements host.Task.
+func (t *watchingTask) DropAt(operator, reason, advice string) {
+	if reason == "late" { // the label of the metric
+		t.r.droppedLate.Store(operator, nil)
+	}
+	t.Task.DropAt(operator, reason, advice)
+}
+
 // Global implements host.Task.
 func (t *watchingTask) Global(store string) (host.GlobalRows, error) {
 	rows, err := t.Task.Global(store)

@@ -68,13 +68,13 @@ func TestVerdicts(t *testing.T) {
 			s := newShop(t, seed)
 			s.live()
 			plants := s.plants()
-			for _, plant := range []string{"", plants[s.IntN(len(plants))], plants[s.IntN(len(plants))]} {
+			for _, plant := range []string{"", plants[s.IntN(len(plants))], plants[len(plants)-1]} {
 				report, err := trial.Run(t.Context(), s.version(plant), s.cfg, s.options)
 				got, want, version := verdict(t, report, err), differs, "changed"
 				if plant == "" {
 					want, version = equal, "unchanged"
 				}
-				if got != want && (got != cannotTell || s.past == "") {
+				if got != want && (got != cannotTell || s.mustTell(plant)) {
 					t.Errorf("%s after %q, with the change %q: got %s, want %s:\n%s", s.shape, s.past, plant, got, want, report)
 				} else if got == cannotTell {
 					t.Logf("%s after %q, with the change %q: %v", s.shape, s.past, plant, err)
@@ -85,6 +85,11 @@ func TestVerdicts(t *testing.T) {
 			}
 		})
 	}
+}
+
+// mustTell reports whether the past leaves no excuse for a version.
+func (s *shop) mustTell(plant string) bool {
+	return s.past == "" || s.past == "other producer" && plant == "" || s.past == "overtaken" && plant == "grace"
 }
 
 type sale struct {
@@ -100,18 +105,19 @@ type shop struct {
 	sales, rates, out string
 	partitions        int32
 	now               time.Time
+	first             sale
 	options           trial.Options
 }
 
 func newShop(t *testing.T, seed uint64) *shop {
 	shapes := []string{"map", "sum", "last", "counts", "final sums", "global", "sum of global", "alerts", "join"}
-	pasts := []string{"", "expired input", "expired results", "overtaken", "changed rows", "earlier version", ""}
+	pasts := []string{"", "expired input", "expired results", "overtaken", "changed rows", "earlier version", "other producer", ""}
 	id, brokers := fmt.Sprint("shop", rand.Uint32()), strings.Split(os.Getenv("WEIR_TEST_BROKERS"), ",")
 	if brokers[0] == "" {
 		brokers = testcluster.Start(t)
 	}
 	s := &shop{
-		Rand: rand.New(rand.NewPCG(seed, 0)), shape: shapes[seed%9], past: pasts[seed%7], sales: id + "-sales", rates: id + "-rates", out: id + "-out",
+		Rand: rand.New(rand.NewPCG(seed, 0)), shape: shapes[seed%9], past: pasts[seed%8], sales: id + "-sales", rates: id + "-rates", out: id + "-out",
 		now: time.Now().Add(-time.Hour).Truncate(time.Minute), tillApp: &tillApp{T: t, backupDir: testkit.Dir(t), cfg: streams.Config{
 			ApplicationID: id, Brokers: brokers, StateDir: testkit.Dir(t), LeaveOnStop: true, Logger: slog.New(slog.DiscardHandler),
 		}},
@@ -150,6 +156,9 @@ func (s *shop) live() {
 		if topic := map[string]string{"expired input": s.sales, "expired results": s.out}[s.past]; topic != "" && batch == 0 {
 			s.expire(topic)
 		}
+		if s.past == "other producer" && batch == 1 {
+			s.send(&kgo.Record{Topic: s.out, Key: []byte("p0"), Value: []byte("0")})
+		}
 		if s.options.Backup != "" {
 			s.takePoint()
 		}
@@ -162,6 +171,9 @@ func (s *shop) send(records ...*kgo.Record) {
 
 func (s *shop) record(partition int32, at time.Time) *kgo.Record {
 	value := mustValue(json.Marshal(sale{fmt.Sprint("p", s.IntN(products)), float64(100+s.IntN(9900)) / 100}))
+	if s.first == (sale{}) {
+		must(s.T, json.Unmarshal(value, &s.first))
+	}
 	return &kgo.Record{Topic: s.sales, Partition: partition, Key: fmt.Append(nil, "c", s.IntN(50)), Value: value, Timestamp: at}
 }
 
@@ -191,6 +203,7 @@ func (s *shop) setRates(rate int) {
 	}
 }
 
+// plants returns the changes that the app's results show. The last is the hardest to find.
 func (s *shop) plants() []string {
 	all := []string{"prices", "filter", "timestamps", "partitions"}
 	switch s.shape {
@@ -200,6 +213,10 @@ func (s *shop) plants() []string {
 		return append(all, "grace")
 	case "alerts":
 		return append(all, "threshold")
+	case "map", "global", "join":
+		if !strings.HasPrefix(s.past, "expired") && s.past != "earlier version" { // production must have the row from its present version
+			return append(all, "first row")
+		}
 	}
 	return all
 }
@@ -219,7 +236,9 @@ func (s *shop) version(plant string) *streams.Topology {
 	case "threshold":
 		threshold = 0
 	}
-	sales := streams.From(b, s.sales, text, serde.JSON[sale](), from...).Filter(func(_ string, v sale) bool { return plant != "filter" || v.Price > 50 })
+	sales := streams.From(b, s.sales, text, serde.JSON[sale](), from...).Filter(func(_ string, v sale) bool {
+		return (plant != "filter" || v.Price > 50) && (plant != "first row" || v != s.first)
+	})
 	byProduct := streams.SelectKey(sales, func(_ string, v sale) string { return v.Product })
 	var prices *streams.Stream[string, float64]
 	if plant == "prices" { // another line makes it another build

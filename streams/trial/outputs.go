@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/cluster/extension"
+	"github.com/weirstream/weir/internal/logcopy/batch"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -149,9 +151,31 @@ func (t *trial) baselines(end *state) (copies []*sandbox.Copy) {
 				c.Spans[i].From = min(max(c.Spans[i].From, o.before.Spans[i].From), c.Spans[i].To)
 			}
 		}
-		o.after, copies = c, append(copies, c)
+		if o.after, copies = c, append(copies, c); !o.isLetters {
+			c.Omits = func(partition int32, b batch.Batch) bool { return t.omitForeign(o, partition, b) }
+		}
 	}
 	return copies
+}
+
+// omitForeign reports whether a batch of an output is left out, since it is not the app's. One without a transaction may still be, from a time
+// when the app had none, and compaction may have removed the record that it has replaced. So the rows up to it are in doubt.
+func (t *trial) omitForeign(o *output, partition int32, b batch.Batch) bool {
+	isBefore := func(ends []int64) bool { return int(partition) < len(ends) && b.Base() < ends[partition] }
+	isCopy := func(s extension.Source) bool { return isBefore(s.Ends) } // a mirror or a restore has removed the producer
+	id, isListed := t.end.Transactions[b.ProducerID()]
+	switch {
+	case o.before != nil && isBefore(o.before.Ends), slices.ContainsFunc(t.end.Topics[o.topic].Origin.Sources, isCopy):
+		return false
+	case isListed && !strings.HasPrefix(id, t.cfg.ApplicationID+"-"), !b.IsTransactional() && !t.isAtLeastOnce():
+		until := b.MaxTimestamp() + 1
+		if o.byKey { // it replaces a row of any time
+			until = never
+		}
+		o.doubt.raise(until, "another producer has written to this topic, or the app has without transactions")
+		return true
+	}
+	return false
 }
 
 // outputCopies returns the outputs as the trial finds them. With hasState, that of a table has production's rows, since a row that only one

@@ -40,6 +40,8 @@ type replay struct {
 	delayed     atomic.Int64 // records
 	deletedFrom sync.Map     // the stores in which a migration has deleted rows
 	punctuating sync.Map     // the sub-topologies that have scheduled something by the wall clock
+	droppedLate sync.Map     // the operators that have dropped a late record
+	moving      sync.Map     // the outputs in which an echo has had another key than the change
 }
 
 // load copies those topics that the broker does not have yet.
@@ -57,6 +59,13 @@ func (r *replay) prepare(ctx context.Context, from *state, others []*sandbox.Cop
 	inputs, err := t.inputCopies(from, t.end)
 	if err != nil {
 		return err
+	}
+	for _, c := range inputs {
+		for i, s := range c.Spans {
+			if r == t.sample && slices.Contains(t.sources, c.Name) {
+				c.Spans[i].To = min(s.To, s.From+sampleOffsets)
+			}
+		}
 	}
 	if err := r.load(ctx, t.end, "copying the input and the output", slices.Concat(inputs, others, t.retryCopies(), t.outputCopies(t.end, false))); err != nil {
 		return err
@@ -98,7 +107,9 @@ func (r *replay) run(ctx context.Context, what string) error {
 	if cfg.KeepWindowsOpen, cfg.ClientOptions = !r.t.closesAll(), producerLimits(r.t.cfg.ClientOptions); r == r.t.main {
 		cfg.Logger = slog.New(slog.NewTextHandler(progressWriter{r.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	}
-	r.t.limitOutputs(&cfg)
+	if r.t.limitOutputs(&cfg); r == r.t.sample {
+		cfg.CacheBytes = 1
+	}
 	if onError := cfg.OnError; onError != nil {
 		cfg.OnError = func(e streams.ErrorEvent) streams.Decision {
 			decision := onError(e)
@@ -150,8 +161,8 @@ func (r *replay) Graph() *graph.Topology { return r.t.topology.Graph() }
 // NewTask implements task.Program.
 func (r *replay) NewTask(sub int, h host.Task) (host.Operators, error) {
 	open := func(h host.Task) (host.Operators, error) { return r.t.topology.NewTask(sub, h) }
-	if r == r.t.rest {
-		created, err := open(&echoingTask{Task: h, index: r.Graph().Index(), watched: map[string]bool{}})
+	if r != r.t.main {
+		created, err := open(&echoingTask{Task: h, index: r.Graph().Index(), watched: map[string]bool{}, repeats: r == r.t.sample, moving: &r.moving})
 		h.Router().Observe(func(store string, _ *fill.Row, deleted bool) {
 			if deleted {
 				r.deletedFrom.Store(store, nil)

@@ -49,7 +49,7 @@ type Output struct {
 	Pending int64 `json:"pending"`
 	// Unchecked are those of the pending rows that could not be compared with any record of production.
 	Unchecked int64 `json:"unchecked"`
-	// Unknown rows are not production's, but need not be without a change either. They are all before Since, if that is set.
+	// Unknown rows are not production's, but need not be without a change either.
 	Unknown int64 `json:"unknown"`
 	// Since is the timestamp from which rows were compared, or zero for all.
 	Since time.Time `json:"since,omitzero"`
@@ -57,10 +57,9 @@ type Output struct {
 	CannotTell string    `json:"cannot_tell,omitempty"`
 	Examples   []Example `json:"examples,omitempty"`
 
-	checked   int64 // the equal rows that have been written since the start, and the pending ones that are not unchecked
-	hasLimit  bool
-	isSuspect bool // it has unknown rows, and production runs another build
-	note      string
+	checked  int64 // the equal rows that have been written since the start, and the pending ones that are not unchecked
+	hasLimit bool
+	note     string
 }
 
 // Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.

@@ -25,6 +25,7 @@ import (
 	"github.com/weirstream/weir/internal/tools/backup"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/placement"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/trial/internal/history"
@@ -59,6 +60,8 @@ type trial struct {
 	// rest starts from the state at the end, without new input. Its results are those that production was still working on.
 	// It is nil if there were none.
 	rest *replay
+	// sample is nil until [trial.hasMovingKeys] needs it.
+	sample *replay
 }
 
 func (t *trial) close() (err error) {
@@ -106,7 +109,11 @@ func (t *trial) run(ctx context.Context) (*Report, error) {
 	}
 	canTell := func(o *output) bool { return o.gone.until != never && !o.isLetters }
 	if t.from != nil || t.Keep != "" || len(t.Explain) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(t.outputs)), canTell) {
-		if err := t.runBoth(ctx); err != nil {
+		if err := t.runBoth(ctx); t.from == nil && errors.Is(err, placement.ErrMisplaced) { // as after a resize
+			for _, o := range t.outputs {
+				o.gone.raise(never, "the input cannot be read from its start: "+err.Error())
+			}
+		} else if err != nil {
 			return nil, err
 		}
 	}
@@ -172,11 +179,7 @@ func (t *trial) laterStart(ctx context.Context) (later *Options, _ error) {
 
 // hasStaleLookups reports whether a global table has changed for a record that production had yet to process in a state.
 func (t *trial) hasStaleLookups(s *state) bool {
-	var reached int64
-	for _, m := range s.metadata {
-		reached = max(reached, m.Time)
-	}
-	return slices.ContainsFunc(slices.Collect(maps.Values(t.main.globals)), func(g *globalTable) bool { return g.staleUntil > reached+1 })
+	return slices.ContainsFunc(slices.Collect(maps.Values(t.main.globals)), func(g *globalTable) bool { return g.staleUntil > s.reached()+1 })
 }
 
 // points returns a function that reads the point at the start, if that is a state, and then the one at the end.

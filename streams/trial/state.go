@@ -157,30 +157,48 @@ func (s *state) times(topic string) map[int32]int64 {
 	return times
 }
 
-// inexactSince returns the highest [host.InexactMark] that is new since an earlier state, which may be nil.
+// inexactSince returns the highest [host.InexactMark] that is new since an earlier state, which may be nil. Releases that do not
+// identify their version note nothing, and their results depend on the order of arrival, so all that they have read counts.
 func (s *state) inexactSince(earlier *state) (until int64) {
+	earlier = cmp.Or(earlier, &state{})
 	known := map[int64]bool{}
-	for _, m := range cmp.Or(earlier, &state{}).metadata {
+	for _, m := range earlier.metadata {
 		known[m.Marks[host.InexactMark]] = true
 	}
-	for _, m := range s.metadata {
+	for tp, m := range s.metadata {
 		if mark := m.Marks[host.InexactMark]; !known[mark] {
 			until = max(until, mark)
+		}
+		if m.Marks[app.BuildMark] == 0 && m.Time >= 0 && s.offsets[tp].Offset != earlier.offsets[tp].Offset {
+			until = max(until, m.Time)
 		}
 	}
 	return until
 }
 
-// hasRun reports whether a build of the program is the last that has run.
-func (s *state) hasRun(build int64) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.metadata)), func(m commit.Metadata) bool { return m.Marks[app.BuildMark] == build })
+// reached returns the highest event time that production has processed.
+func (s *state) reached() (at int64) {
+	for _, m := range s.metadata {
+		at = max(at, m.Time)
+	}
+	return at
+}
+
+// follows reports whether production's time waits for another app that writes a topic, and whether it depends on the topic at all.
+func (s *state) follows(topic string) (isFed, isTimed bool) {
+	for tp, m := range s.metadata {
+		if tp.Topic == topic && m.Progress != nil {
+			isFed, isTimed = isFed || m.Progress.Fed, true
+		}
+	}
+	return isFed, isTimed
 }
 
 // leadsTo reports whether production has come from s to a later state by nothing but input that is still there.
 func (s *state) leadsTo(end *state, sources []string) bool {
 	for tp, o := range s.offsets {
-		if slices.Contains(sources, tp.Topic) {
-			if bounds := end.Topics[tp.Topic].Bounds; int(tp.Index) >= len(bounds) || o.Offset < bounds[tp.Index].Start {
+		if slices.Contains(sources, tp.Topic) && s.Topics[tp.Topic] != nil {
+			if bounds := end.Topics[tp.Topic].Bounds; len(bounds) != len(s.Topics[tp.Topic].Bounds) || o.Offset < bounds[tp.Index].Start {
 				return false
 			}
 		}
@@ -199,7 +217,11 @@ func (s *state) stop(topic string, index int32) int64 {
 
 // hasEnded reports whether production's last run was bounded, and has closed all windows.
 func (s *state) hasEnded() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.metadata)), func(m commit.Metadata) bool { return m.Progress != nil && m.Progress.Ended })
+	return s.hasCommit(func(m commit.Metadata) bool { return m.Progress != nil && m.Progress.Ended })
+}
+
+func (s *state) hasCommit(match func(commit.Metadata) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.metadata)), match)
 }
 
 // isSettled reports whether production has written all results of the input that it has consumed.

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/streamsmeta/recompute"
-	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/trial/internal/compare"
 )
 
 // judge compares an output. Rows whose input or whose counterpart is gone are left out. The others differ only if one does that no doubt reaches.
-// If all that differ are in doubt, they are unknown, and the rest are the evidence.
+// If all that differ are in doubt, they are unknown. Equal rows never outweigh those, since they may be the only ones that a change affects.
 func (t *trial) judge(ctx context.Context, o *output) (Output, error) {
 	c := comparison{t: t, o: o}
 	rules := t.rulesFor(o)
@@ -21,31 +20,60 @@ func (t *trial) judge(ctx context.Context, o *output) (Output, error) {
 	if all.differs() {
 		rules, all = c.relax(ctx, rules, all)
 	}
-	result, start := all, o.gone
-	if isBehind := t.isBehind(o.topic); all.differs() && (o.doubt.until > o.gone.until || isBehind) {
-		if rules.Since, rules.Behind = o.since(max(o.doubt.until, o.gone.until)), isBehind; isBehind {
-			o.doubt.raise(never, "production was still working on some rows, and this version cannot continue from its state")
-		}
-		if result, start = c.run(ctx, rules), o.doubt; result.differs() {
-			all.note = "some rows may differ because " + o.doubt.reason
-			return all, c.err
-		}
-		result.Unknown, result.Examples = all.Changed+all.Added+all.Missing, all.Examples
-		for i := range result.Examples {
-			if e := &result.Examples[i]; e.Kind != "pending" {
-				e.Kind = "unknown"
-			}
-		}
+	if !all.differs() {
+		return c.withEvidence(ctx, rules, all), c.err
 	}
-	switch since := o.since(start.until); {
-	case since == never:
-		result.CannotTell, result.checked = start.reason, 0
-	case since > 0:
-		result.Since, result.note = time.UnixMilli(since).UTC(), "it is compared from "+recompute.FormatTime(since)+" on, because "+start.reason
+	t.doubtDifference(ctx, o, all)
+	isBehind := t.isBehind(o.topic)
+	if o.doubt.until <= o.gone.until && !isBehind {
+		return all.limitedBy(o.gone), c.err
 	}
-	result.hasLimit = start.until > 0
-	return result, c.err
+	if rules.Since, rules.Behind = o.since(max(o.doubt.until, o.gone.until)), isBehind; isBehind {
+		o.doubt.raise(never, "production was still working on some rows, and this version cannot continue from its state")
+	}
+	if !isBehind && t.dropsByOtherGrace(o) || c.run(ctx, rules).differs() {
+		all.note = "some rows may differ because " + o.doubt.reason
+		return all, c.err
+	}
+	return all.inDoubt(o.doubt.reason), c.err
 }
+
+// limitedBy returns o with the time from which it was compared.
+func (o Output) limitedBy(gone limit) Output {
+	if o.hasLimit = gone.until > 0; o.hasLimit {
+		o.Since, o.note = time.UnixMilli(gone.until).UTC(), "it is compared from "+recompute.FormatTime(gone.until)+" on, because "+gone.reason
+	}
+	return o
+}
+
+// inDoubt returns o with its differences as unknown rows.
+func (o Output) inDoubt(reason string) Output {
+	o.Unknown, o.Changed, o.Added, o.Missing, o.hasLimit = o.Changed+o.Added+o.Missing, 0, 0, 0, true
+	o.CannotTell = fmt.Sprintf("%d rows are equal; %d differ, but can without a change: %s", o.checked, o.Unknown, reason)
+	for i := range o.Examples {
+		if e := &o.Examples[i]; e.Kind != "pending" {
+			e.Kind = "unknown"
+		}
+	}
+	return o
+}
+
+// withEvidence completes the result for an output in which no row differs.
+func (c *comparison) withEvidence(ctx context.Context, rules compare.Rules, all Output) Output {
+	t, o := c.t, c.o
+	if rules.Since == never {
+		all.CannotTell, all.hasLimit = o.gone.reason, true
+		return all
+	}
+	if t.from != nil && o.has(holdsResults) { // the earlier results may have had all their records in production's state
+		rules.Since = max(rules.Since, t.from.reached()+1)
+		all.checked = min(all.checked, c.run(ctx, rules).checked)
+	}
+	all.CannotTell = t.hiddenChange(o)
+	return all.limitedBy(o.gone)
+}
+
+func holdsResults(n *graph.Node) bool { return n.Lag != nil || n.Suppresses() }
 
 func (t *trial) rulesFor(o *output) compare.Rules {
 	o.isTimeless = !o.isLetters && o.has(func(n *graph.Node) bool { return n.Kind == graph.Source && n.WallClock }) || o.after != nil && o.after.HasAppendTimes
@@ -87,39 +115,43 @@ func (t *trial) isBehind(topic string) bool {
 
 // weigh sets [Output.CannotTell] where the evidence is too thin. An output without rows needs none, if its sources and all operators before it
 // that hold results back have shown some in another output.
-//
-// An unknown row may be the only one that a change affects. So equal rows outweigh it only if this is the very build that production runs.
 func (t *trial) weigh(outputs []Output) {
-	isChanged := !t.end.hasRun(app.Identify(t.topology.Graph()))
 	isUnseen := func(n *graph.Node) bool { return t.isUnseen(n, outputs) }
 	for i := range outputs {
-		o := &outputs[i]
-		switch o.isSuspect = isChanged && o.Unknown > 0; {
+		switch o := &outputs[i]; {
 		case o.differs() || o.CannotTell != "":
-		case o.isSuspect, o.Unknown > 0 && o.Unknown+o.Unchecked > o.checked:
-			o.CannotTell = fmt.Sprintf("%d rows are equal; %d differ, but can without a change: %s", o.checked, o.Unknown, t.outputs[o.Topic].doubt.reason)
 		case o.Unchecked > o.checked:
 			o.CannotTell = fmt.Sprintf("%d rows are equal, but production has yet to write %d", o.checked, o.Unchecked)
 		case o.checked == 0 && !t.outputs[o.Topic].isLetters && (o.hasLimit || t.outputs[o.Topic].has(isUnseen)):
-			o.CannotTell = "neither version has written a row in this span"
+			o.CannotTell = "neither version has written a row for the input of this span"
 		}
 	}
 }
 
 func (t *trial) isUnseen(n *graph.Node, outputs []Output) bool {
-	return (n.Kind == graph.Source || n.Lag != nil || n.Suppresses()) && !slices.ContainsFunc(outputs, func(o Output) bool {
+	return (n.Kind == graph.Source || holdsResults(n)) && !slices.ContainsFunc(outputs, func(o Output) bool {
 		return o.checked > 0 && !t.outputs[o.Topic].isLetters && slices.Contains(t.outputs[o.Topic].upstream, n)
 	})
 }
 
-// merge takes the answers of a trial from a later state, where r has none. That must not outweigh more rows than it has compared.
+// expectedDifferences is how many rows of a later start must be expected to differ, if the unknown rows are due to a change.
+const expectedDifferences = 10
+
+// isDecidedBy reports whether a later start that has found no difference has compared enough rows: as many as o, or so many that
+// differences as frequent as the unknown rows would have shown. Those of an earlier version end with its deploy, and those of a change go on.
+func (o *Output) isDecidedBy(later *Output) bool {
+	rows := o.checked + o.Unknown
+	return later.CannotTell == "" && (o.Unknown == 0 || later.checked >= min(rows, expectedDifferences*rows/o.Unknown))
+}
+
+// merge takes the answers of a trial from a later state, where r has none.
 func (r *Report) merge(later *Report) {
 	for _, o := range later.Outputs {
 		i := slices.IndexFunc(r.Outputs, func(own Output) bool { return own.Topic == o.Topic })
 		if i < 0 {
 			i, r.Outputs = len(r.Outputs), append(r.Outputs, Output{Topic: o.Topic})
 		}
-		if own := &r.Outputs[i]; o.differs() || own.CannotTell != "" && o.CannotTell == "" && o.checked >= own.Unknown && !own.isSuspect {
+		if own := &r.Outputs[i]; o.differs() || own.CannotTell != "" && own.isDecidedBy(&o) {
 			o.note = "it is compared from production's state, since the start from nothing could not tell: " + own.CannotTell
 			*own, r.From, r.To = o, later.From, later.To
 		}
@@ -128,6 +160,9 @@ func (r *Report) merge(later *Report) {
 
 // finish adds the notes of the outputs to the caveats, and returns [ErrCannotTell] or nil.
 func (r *Report) finish() (err error) {
+	if len(r.Outputs) == 0 {
+		return fmt.Errorf("%w: only outputs are compared, and the app has none", ErrCannotTell)
+	}
 	for _, o := range r.Outputs {
 		for _, text := range []string{o.note, o.CannotTell} {
 			if text != "" {

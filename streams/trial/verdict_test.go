@@ -102,7 +102,7 @@ func TestTimestampsAndPartitionsAreCompared(t *testing.T) {
 	a.catchUp(version(nil, nil))
 	a.expect(version(nil, nil), trial.Options{}, "verdict: equal")
 	seconds := streams.TimestampFrom(func(m *streams.Message) (int64, error) { return m.Timestamp / 1000, nil })
-	a.expect(version([]streams.Option{seconds}, nil), trial.Options{}, "verdict: differs", "copy all records 0 30 0 0 0", "-> 1970-01-", "shoppers: all rows have other timestamps")
+	a.expect(version([]streams.Option{seconds}, nil), trial.Options{}, "verdict: differs", "copy all records 0 30 0 0 0", "-> 1970-01-", "all rows have other timestamps")
 	first := streams.PartitionBy(func(string, purchase, int32) int32 { return 0 })
 	a.expect(version(nil, []streams.Option{first}), trial.Options{}, "verdict: differs", "(partition): 1 -> 0")
 }
@@ -120,10 +120,10 @@ func TestOutputWithMorePartitionsOrItsOwnClock(t *testing.T) {
 	a.catchUp(app)
 	before := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
 	mustValue(kafka.Check(kadm.NewClient(a.client).UpdatePartitions(t.Context(), 5, "copy")))
-	a.expect(app, trial.Options{}, "verdict: cannot tell", "copy: records are in other partitions", "stamped all records 20 0 0 0 0")
+	a.expect(app, trial.Options{}, "verdict: cannot tell", "records are in other partitions", "stamped all records 20 0 0 0 0")
 	a.sell(50)
 	a.catchUp(app)
-	a.expect(app, trial.Options{}, "verdict: equal", "copy: it is compared from")
+	a.expect(app, trial.Options{}, "verdict: cannot tell", "records are in other partitions")
 	a.takePoint()
 	a.expect(app, before, "verdict: cannot tell", "more partitions between the points")
 }
@@ -169,9 +169,14 @@ func TestRecordsThatWereLateByTheWatermark(t *testing.T) {
 	a.buy("2", purchase{"c", 1}, old) // it is the first in its partition
 	a.catchUp(app)
 	a.expect(app, trial.Options{}, "verdict: cannot tell", "unknown c@", "were overtaken")
-	a.buy("1", purchase{"c", 1}, old.Add(2*time.Minute))
+	start := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
+	a.buyEachMinute(old.Add(time.Minute), 10)
 	a.catchUp(app)
-	a.expect(app, trial.Options{}, "verdict: equal", "counts: it is compared from")
+	a.buy("k", purchase{"c", 1}, old.Add(time.Minute)) // its own partition makes it late
+	a.catchUp(app)
+	a.takePoint()
+	a.expect(app, trial.Options{}, "verdict: cannot tell", "1 differ")
+	a.expect(app, start, "verdict: equal")
 }
 
 func TestWindowsAfterInputHasExpired(t *testing.T) {
@@ -188,8 +193,8 @@ func TestWindowsAfterInputHasExpired(t *testing.T) {
 		}
 	}
 	a.catchUp(version(0))
-	a.expect(version(0), trial.Options{}, "verdict: equal", "counts last of each key 3 0 0 0 0", "topic purchases lacks records from before")
-	a.expect(version(5), trial.Options{}, "verdict: differs", "counts last of each key 2 1 0 0 0")
+	a.expect(version(0), trial.Options{}, "verdict: equal", "counts last of each key 2 0 0 0 0", "topic purchases lacks records from before")
+	a.expect(version(7), trial.Options{}, "verdict: differs", "counts last of each key 1 1 0 0 0")
 }
 
 func TestTotalsAfterInputHasExpired(t *testing.T) {
@@ -273,31 +278,15 @@ func TestResultsFromBeforeAReset(t *testing.T) {
 	must(t, app.RemoveMembers(t.Context(), 0))
 	must(t, mustValue(reset.NewPlan(t.Context(), app, &reset.Options{To: inspect.Position{After: old.Add(2 * time.Minute)}})).Apply(t.Context()))
 	a.catchUp(version(1))
-	a.expect(version(1), trial.Options{}, "verdict: cannot tell", "counts: it is compared from", "copy: 0 rows are equal")
+	a.expect(version(1), trial.Options{}, "verdict: cannot tell", "copy: 4 rows are equal", "counts: 2 rows are equal")
+	after := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
 	buy(8, 30)
 	a.catchUp(version(1))
-	a.expect(version(1), trial.Options{}, "verdict: equal", "before it was reset")
 	a.expect(version(0), trial.Options{}, "verdict: differs")
 	a.takePoint()
+	a.expect(version(1), trial.Options{Backup: a.backupDir}, "verdict: cannot tell", "before it was reset")
+	a.expect(version(1), after, "verdict: equal")
 	a.expect(version(1), before, "verdict: cannot tell", "reset between the points")
-}
-
-func TestChangeOfRowsFromBeforeADeployDoesNotPass(t *testing.T) {
-	a, old := newTill(t), time.Now().Add(-time.Hour)
-	version := func(minimum int64) *streams.Topology {
-		return till(func(in purchases) {
-			copyTo(in.Filter(func(_ string, p purchase) bool { return p.Cents >= minimum }), "copy")
-		})
-	}
-	a.buy("k", purchase{"c", 0}, old)
-	a.catchUp(version(0))
-	deployed := till(func(in purchases) { copyTo(in.Filter(func(string, purchase) bool { return true }), "copy") })
-	for i := range 10 {
-		a.buy("k", purchase{"c", 1}, old.Add(time.Duration(i+1)*time.Minute))
-	}
-	a.catchUp(deployed)
-	a.expect(version(0), trial.Options{}, "verdict: equal")
-	a.expect(version(1), trial.Options{}, "verdict: cannot tell", "1 differ, but can without a change: production has run another build")
 }
 
 func TestCompactedStreamKeepsResultsFromBeforeAReset(t *testing.T) {
@@ -342,14 +331,11 @@ func TestRecordsThatHaveReturnedFromADelay(t *testing.T) {
 func TestSkippedInputIsNoDifference(t *testing.T) {
 	a := newTill(t)
 	a.cfg.ResetToEnd = true
-	copying := till(func(in purchases) { copyTo(in, "copy") })
 	a.buy("k", purchase{"c", 1}, time.Now().Add(-time.Minute))
-	a.catchUp(copying)
-	for i := range 3 {
-		a.buy("k", purchase{"c", 1}, time.Now().Add(time.Duration(i+1)*time.Second))
-	}
-	a.catchUp(copying)
-	a.expect(copying, trial.Options{}, "verdict: equal", "copy all records 3 0 0 0 0")
+	a.catchUp(copying(0))
+	a.sell(3)
+	a.catchUp(copying(0))
+	a.expect(copying(0), trial.Options{}, "verdict: cannot tell", "3 rows are equal; 1 differ", "skipped")
 }
 
 // ticking is a processor with a punctuation by the wall clock.
@@ -374,8 +360,8 @@ func TestDifferencesThatNoStartExplains(t *testing.T) {
 	a.sell(10)
 	a.catchUp(plainTill())
 	a.takePoint()
-	changed := func(before func(purchases) purchases, opts ...streams.Option) *streams.Topology {
-		return till(func(in purchases) { writeTotals(sumSpending(before(doubled(in)), opts...)) })
+	changed := func(before func(purchases) purchases) *streams.Topology {
+		return till(func(in purchases) { writeTotals(sumSpending(before(doubled(in)))) })
 	}
 	a.expect(changed(func(in purchases) purchases {
 		return streams.MapValuesAsync(in, func(_ context.Context, _ string, p purchase) (purchase, error) { return p, nil })
@@ -388,12 +374,12 @@ func TestDifferencesThatNoStartExplains(t *testing.T) {
 	writeTotals(sumSpending(doubled(streams.From(b, "purchases", serde.String(), serde.JSON[purchase](), streams.WallClockTime()))))
 	a.expect(mustValue(b.Build()), start, "verdict: cannot tell", "follows the wall clock")
 
-	a.cfg.IdleTime = time.Hour
-	a.expect(changed(doubled, streams.TTL(time.Hour)), trial.Options{}, "!verdict: equal")
-	a.cfg.IdleTime, a.cfg.ApplicationID = 0, "other"
+	a.cfg.ApplicationID = "other"
 	a.catchUp(changed(doubled))
 	a.cfg.ApplicationID = "till"
-	a.expect(plainTill(), trial.Options{}, "verdict: cannot tell", "another app writes this topic too")
+	a.expect(plainTill(), trial.Options{}, "verdict: equal")
+	a.takePoint()
+	a.expect(plainTill(), trial.Options{Backup: a.backupDir}, "verdict: cannot tell", "another app writes this topic too")
 }
 
 func TestProductionThatRunsAtLeastOnce(t *testing.T) {

@@ -157,6 +157,11 @@ func (c *Cluster) describe(ctx context.Context, a *attempt) (*Point, error) {
 	for name, g := range groups {
 		p.Groups[name] = g.Offsets
 	}
+	listed, _ := kadm.NewClient(c.client).ListTransactions(ctx, nil, nil) // they only tell which other producers write the outputs
+	p.Transactions = map[int64]string{}
+	for id, t := range listed {
+		p.Transactions[t.ProducerID] = id
+	}
 	for name, t := range a.metadata.Topics {
 		own := &Topic{Lineage: t.Lineage, Configs: logcopy.ValuesOf(configs[name].Configs)}
 		for i := range t.Leaders {

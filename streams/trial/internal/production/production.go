@@ -23,6 +23,8 @@ type Point struct {
 	Consistent bool // it splits no transaction of the app
 	Topics     map[string]*Topic
 	Groups     map[string]logcopy.Offsets
+	// Transactions has the transactional ids of the producers that the cluster knows, and that the user may describe.
+	Transactions map[int64]string
 
 	// ReadBatches calls visit for the batches of some spans, in the order of each. Only empty ones may share a partition.
 	ReadBatches func(ctx context.Context, spans []Span, visit Visit) error

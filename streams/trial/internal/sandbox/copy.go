@@ -22,6 +22,8 @@ type Copy struct {
 	Name    string
 	Spans   []production.Span // one for each partition
 	Configs map[string]string // production's take precedence
+	// Omits may be nil. It reports whether a committed batch is left out.
+	Omits func(partition int32, b batch.Batch) bool
 
 	// These are results, and so is the start of a span with FromOpen.
 	Records        int64
@@ -135,7 +137,7 @@ func (l *loader) add(ctx context.Context, p *partition, b batch.Batch, visible b
 		return nil
 	}
 	before := len(p.out.Batches)
-	if visible {
+	if visible = visible && (p.copy.Omits == nil || !p.copy.Omits(p.Index, b)); visible {
 		p.copy.HasAppendTimes = p.copy.HasAppendTimes || b.HasAppendTime()
 		logcopy.Bridge(&p.out, b.Base())
 	} else {
