@@ -138,6 +138,7 @@ const products = 12
 // live runs production on four batches of input. The disturbance comes with the second.
 func (s *shop) live() {
 	s.setRates(1)
+	s.now = s.now.Add(time.Minute) // no late sale is older than its rate
 	for batch := range 4 {
 		if s.past == "overtaken" && batch == 1 { // the first partition wakes with old records
 			for n := range 10 {
