@@ -10,7 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/objectstore"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/tools/backup"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/serde"
@@ -302,4 +306,18 @@ func TestShorterGracePeriodAfterOvertakenRecords(t *testing.T) {
 	a.catchUp(version(time.Hour))
 	a.expect(version(time.Hour), trial.Options{}, "verdict: equal")
 	a.expect(version(0), trial.Options{}, "verdict: differs")
+}
+
+func TestRestoredRecordsAreTheAppsOwn(t *testing.T) {
+	a := newTill(t)
+	a.sell(10)
+	a.catchUp(copying(0))
+	a.takePoint()
+	a.cfg.Brokers = testcluster.Start(t)
+	catalog := mustValue(backup.ReadCatalog(t.Context(), objectstore.Dir{FS: env.RealFS(), Path: a.backupDir}))
+	restore := mustValue(backup.PlanRestore(t.Context(), kafka.Cluster{Brokers: a.cfg.Brokers}, catalog, backup.RestoreOptions{Whole: true, Selects: func(string) bool { return true }}))
+	defer restore.Close()
+	mustValue(restore.Run(t.Context(), func(backup.Stage, int64, int64) {}))
+	a.expect(copying(0), trial.Options{}, "verdict: equal")
+	a.expect(copying(5), trial.Options{}, "verdict: differs")
 }

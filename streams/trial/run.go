@@ -109,11 +109,7 @@ func (t *trial) run(ctx context.Context) (*Report, error) {
 	}
 	canTell := func(o *output) bool { return o.gone.until != never && !o.isLetters }
 	if t.from != nil || t.Keep != "" || len(t.Explain) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(t.outputs)), canTell) {
-		if err := t.runBoth(ctx); t.from == nil && errors.Is(err, placement.ErrMisplaced) { // as after a resize
-			for _, o := range t.outputs {
-				o.gone.raise(never, "the input cannot be read from its start: "+err.Error())
-			}
-		} else if err != nil {
+		if err := t.runBoth(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +136,12 @@ func (t *trial) runBoth(ctx context.Context) error {
 		}
 		t.main.journal = history.NewJournal(t.cfg.ApplicationID, t.topology.Graph(), file)
 	}
-	if err := t.main.run(ctx, "running"); err != nil {
+	if err := t.main.run(ctx, "running"); t.from == nil && errors.Is(err, placement.ErrMisplaced) { // as after a resize
+		for _, o := range t.outputs {
+			o.gone.raise(never, "the input cannot be read from its start: "+err.Error())
+		}
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if t.rest != nil {

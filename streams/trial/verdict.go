@@ -139,7 +139,7 @@ const expectedDifferences = 10
 
 // isDecidedBy reports whether a later start that has found no difference has compared enough rows: as many as o, or so many that
 // differences as frequent as the unknown rows would have shown. Those of an earlier version end with its deploy, and those of a change go on.
-func (o *Output) isDecidedBy(later *Output) bool {
+func (o Output) isDecidedBy(later Output) bool {
 	rows := o.checked + o.Unknown
 	return later.CannotTell == "" && (o.Unknown == 0 || later.checked >= min(rows, expectedDifferences*rows/o.Unknown))
 }
@@ -151,7 +151,7 @@ func (r *Report) merge(later *Report) {
 		if i < 0 {
 			i, r.Outputs = len(r.Outputs), append(r.Outputs, Output{Topic: o.Topic})
 		}
-		if own := &r.Outputs[i]; o.differs() || own.CannotTell != "" && own.isDecidedBy(&o) {
+		if own := &r.Outputs[i]; o.differs() || own.CannotTell != "" && own.isDecidedBy(o) {
 			o.note = "it is compared from production's state, since the start from nothing could not tell: " + own.CannotTell
 			*own, r.From, r.To = o, later.From, later.To
 		}
