@@ -81,10 +81,8 @@ func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
 	switch {
 	case !reads && slices.Contains(e.read, topic):
 		return keep, "input of the application"
-	case !reads && !e.unambiguous(topic) && e.snapshot.Revision > 0:
-		return keep, "not in the saved topology"
 	case !reads && !e.unambiguous(topic):
-		return undecided, "may belong to an application whose id begins with " + e.id + "-"
+		return e.classifyAmbiguous(topic)
 	case !numbered && e.snapshot.Revision > 0 && !e.unused[topic]:
 		// An unused topic is left by a version that was stopped before it opened a task, and so never saved its topology.
 		return undecided, "not in the saved topology: left by an earlier version, or not an internal topic"
@@ -95,6 +93,18 @@ func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
 		return undecided, "may belong to application " + other
 	}
 	return remove, "named after the application"
+}
+
+// classifyAmbiguous classifies a topic whose name may be that of a longer application ID.
+func (e *evidence) classifyAmbiguous(topic string) (v verdict, reason string) {
+	switch {
+	case e.snapshot.Revision > 0:
+		return keep, "not in the saved topology"
+	case e.unused[topic] && len(e.earlier()) > 0: // the start after that reset was killed before it had saved its topology
+		return keep, "has never had a record"
+	default:
+		return undecided, "may belong to an application whose id begins with " + e.id + "-"
+	}
 }
 
 // unsavedPrefixApp returns an application without a saved topology whose ID is a prefix of this one, or "".

@@ -114,3 +114,15 @@ func TestTableWhoseRowsHaveExpiredStartsOver(t *testing.T) {
 	r.run(rows)
 	r.want("salt:1 tea:1")
 }
+
+func TestEmptyTopicWhoseOwnerIsUnknownStopsNoReset(t *testing.T) {
+	r := newRig(t)
+	r.sell(0, 2)
+	r.run(total(1))
+	r.reset(fromStart(), -1)
+	config := map[string]*string{"message.timestamp.type": new("CreateTime")}
+	must(kafka.Check(r.admin.CreateTopics(t.Context(), partitions, 1, config, "app-closed-store-changelog")))
+	if p := r.plan(fromStart()); len(p.Undecided) > 0 {
+		t.Errorf("the reset asks about %v", p.Undecided)
+	}
+}
