@@ -50,9 +50,8 @@ func keepFrom(e *Env, node string, from int64, next Next) Next {
 	keep := e.Keeps(node)
 	return func(r Record) error {
 		if r.Timestamp < from && e.isOld(&keep, from) {
-			e.Trail().NoteLeft()
 			e.Drop(node, NotRecomputed)
-			return nil
+			return e.Trail().NoteLeft()
 		}
 		return next(r)
 	}

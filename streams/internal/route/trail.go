@@ -31,6 +31,7 @@ type Trail struct {
 	plan   Plan
 	skip   counter
 	keep   counter
+	had    counter
 	late   []Late
 	left   bool // see [Trail.NoteLeft]
 }
@@ -44,8 +45,9 @@ type Plan struct {
 	// Redelivered is set if the record itself has been here before. Returned is also set for what such a record has caused.
 	Redelivered, Returned bool
 	Repeated              bool // an earlier run has processed that return
-	// Retried is set if the record has an open dead letter, and is tried again by a recomputation.
-	Retried bool
+	// Failed is set if the record has failed in an earlier run, after the deliveries in Earlier.
+	Failed  bool
+	Earlier Done
 }
 
 // step is a delivery.
@@ -55,6 +57,7 @@ type step struct {
 	done          bool
 	failed        bool // it is not done even if it returns without an error
 	kept          bool
+	had           bool // it is one of [Plan.Earlier]
 	onCut         func() error
 }
 
@@ -69,7 +72,7 @@ type Late struct {
 func (t *Trail) Begin(p Plan) {
 	clear(t.steps)
 	t.active, t.steps, t.start, t.inside, t.plan, t.late = true, t.steps[:0], t.Effects(), 0, p, nil
-	t.skip, t.keep, t.left = t.newCounter(p.Skip), t.newCounter(p.Keep), false
+	t.skip, t.keep, t.had, t.left = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
 }
 
 // End ends the record.
@@ -81,7 +84,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 	effects := t.Effects()
 	s := step{edge: e, before: effects, after: effects}
 	limited := t.plan.Limited && t.inside == 0
-	s.kept = limited && t.keep.take(e)
+	s.kept, s.had = limited && t.keep.take(e), len(t.had.left) > 0 && !t.isInEarlier() && t.had.take(e)
 	switch {
 	case t.skip.take(e):
 		s.done = true
@@ -123,23 +126,43 @@ func (t *Trail) Fail() {
 	}
 }
 
-// NoteLeft says that a recomputation drops the record, since it leaves the results of that time alone. One that is [Plan.Retried] has not
-// passed then, so its dead letter must still count.
-func (t *Trail) NoteLeft() {
-	if !t.Active() || !t.plan.Retried {
-		return
+// isInEarlier reports whether the record is in a branch that had processed it in an earlier run.
+func (t *Trail) isInEarlier() bool {
+	return slices.ContainsFunc(t.steps, func(s step) bool { return s.had && !s.done })
+}
+
+// NoteLeft says that a recomputation drops the record, since it leaves the results of that time alone. It returns the result for the sender.
+//
+// Those results have a failed record as far as they had it before. Where they lack it, nothing tells whether it would pass now, so it ends
+// there as it did then, and its dead letter still counts.
+func (t *Trail) NoteLeft() error {
+	if !t.Active() || !t.plan.Failed || t.isInEarlier() {
+		return nil
 	}
-	if _, ok := t.Repeatable(); ok {
-		t.left = true
-		t.Fail()
+	if _, ok := t.Repeatable(); !ok {
+		return nil
 	}
+	t.left = true
+	if t.Fail(); t.plan.Limited {
+		return nil
+	}
+	return ErrEnd
 }
 
 // IsLeft reports whether [Trail.NoteLeft] has kept the record from passing.
 func (t *Trail) IsLeft() bool { return t.left }
 
 // Done returns the deliveries that the record and its earlier attempts have completed.
-func (t *Trail) Done() Done { return t.doneOf(t.steps) }
+func (t *Trail) Done() Done {
+	done := t.doneOf(t.steps)
+	if !t.left {
+		return done
+	}
+	for name, ranges := range t.plan.Earlier {
+		done[name] = slices.Concat(slices.DeleteFunc(done[name], func(r [2]int) bool { return slices.Contains(ranges, r) }), ranges)
+	}
+	return done
+}
 
 // Repeatable reports whether the record has had effects only in completed deliveries, so that a return repeats none. If not, keep has the
 // deliveries before the first operator that has had others.

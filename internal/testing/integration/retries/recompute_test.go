@@ -175,3 +175,43 @@ func TestRecordThatHasReturnedThroughTheRetryTopicCountsOnce(t *testing.T) {
 	})
 	r.want("out", r.stream("out"), "k=a", "k=b, edited", "k=of another program")
 }
+
+// The record is read again, for its window or because it is late, and is dropped before some branches or all.
+func TestRecordThatAResetLeavesAloneKeepsItsBranches(t *testing.T) {
+	t.Parallel()
+	for _, hasWindows := range []bool{false, true} {
+		for _, fate := range []string{replayed, resolved} {
+			t.Run(fmt.Sprint(fate, hasWindows), func(t *testing.T) {
+				r, began := newRig(t, 1, "audit", "out", "hours"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
+				define := func(in words, check func(words) words) {
+					in.To("audit", text, text)
+					if plain(in, check); hasWindows {
+						all := streams.GroupByKey(moved(in)).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
+						streams.ToStreamBy(all, func(w streams.Windowed[string], _ string) string { return w.Key }).To("hours", text, text)
+					}
+				}
+				r.put("orders", "k", "a", began.Add(30*time.Minute))
+				r.put("orders", "k", "bad", began.Add(time.Minute))
+				r.run(simple(true, define))
+				l := r.wantLetter("bad order")
+				if fate == resolved {
+					r.setState(l, resolved)
+				}
+				r.resetTo(inspect.Position{After: began.Add(20 * time.Minute)})
+				r.run(simple(true, define))
+				if hasWindows {
+					r.want("the window", r.table("hours"), "k=a")
+				}
+				if fate == replayed {
+					r.replay(l)
+					r.run(simple(false, define))
+					r.want("the branch that had the record", r.stream("audit"), "k=a")
+					r.want("the branch that has failed", r.stream("out"), "k=a", "k=bad")
+				}
+				r.reset()
+				r.run(simple(false, define))
+				r.want("the branch that had the record, after a plain reset", r.stream("audit"), "k=a", "k=bad")
+			})
+		}
+	}
+}

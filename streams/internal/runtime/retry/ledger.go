@@ -91,7 +91,9 @@ func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 		f, _ := l.o.Book.lookUp(l.id().With(ofLate))
 		lateAt = f.lateAt
 	}
-	c.limited, p.Retried = p.Limited, c.before != nil && !c.before.noted && !p.Limited
+	if c.limited = p.Limited; c.before != nil && !c.before.noted {
+		p.Failed, p.Earlier = true, c.before.ticket.Done
+	}
 	l.Trail.Begin(p)
 	return !p.Limited || len(p.Keep) > 0, lateAt
 }
