@@ -44,7 +44,7 @@ func (d *Driver) releaseReturns() bool {
 	for range d.unprocessed {
 		return false
 	}
-	batch := d.book.Due(d.now.UnixMilli())
+	batch := d.book.Due(d.now.UnixMilli(), func(string) bool { return false }) // one thread takes them all in order
 	if batch == nil {
 		return false
 	}

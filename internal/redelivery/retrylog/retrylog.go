@@ -107,7 +107,7 @@ type Place struct {
 	Partition int32            `json:"partition,omitempty"`
 	Offsets   map[string]int64 `json:"offsets,omitempty"` // of the next records of the user's topics
 	Time      int64            `json:"time"`              // the order time of the last record
-	Origin    []byte           `json:"origin,omitempty"`  // of that record; if it is unknown, all records of that time precede the place
+	Origin    []byte           `json:"origin,omitempty"`  // of that record; if it is unknown, all of that time precede the place, except the returns from Batch on
 	OwnTime   int64            `json:"own_time"`          // the order time of the last record in the ticket's topic, or -1
 	Reached   int64            `json:"reached,omitempty"` // the event time of the ticket's partition, by which the return is late
 	SentAt    int64            `json:"sent_at"`           // the order time of the results in repartition topics

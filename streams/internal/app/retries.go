@@ -157,12 +157,13 @@ func (r *retries) idle(ctx context.Context) int64 {
 
 // releaseReturns lets the tasks process each return once the app has processed the input that precedes it. It runs until ctx is done.
 func (a *App) releaseReturns(ctx context.Context, r *retries, admin *client.Admin) error {
+	isSorted := a.feedsSorter()
 	for r != nil && env.Sleep(ctx, env.RealClock(), returnInterval) {
 		if a.config.StopAtEnd && r.book.End() > 0 && !r.isBusy() {
 			r.book.Wake() // the tasks may have kept their windows open for a return
 		}
 		err := r.log.Err()
-		if batch := r.book.Due(time.Now().UnixMilli()); batch != nil && err == nil {
+		if batch := r.book.Due(time.Now().UnixMilli(), isSorted); batch != nil && err == nil {
 			var release *retry.Release
 			if release, err = a.awaitInput(ctx, a.time.Capped(admin), admin); err == nil {
 				err = r.refresh(ctx)
@@ -176,6 +177,20 @@ func (a *App) releaseReturns(ctx context.Context, r *retries, admin *client.Admi
 		}
 	}
 	return nil
+}
+
+// feedsSorter returns a function for one goroutine, which reports whether the tasks that read a topic write one that is sorted.
+func (a *App) feedsSorter() func(topic string) bool {
+	known := map[string]bool{}
+	return func(topic string) bool {
+		if _, ok := known[topic]; !ok {
+			known[topic] = slices.ContainsFunc(a.topology.Graph().Subtopologies, func(s graph.Subtopology) bool {
+				source, _ := s.Input(a.config.ApplicationID, topic)
+				return source != nil && slices.ContainsFunc(s.Nodes, func(n graph.Node) bool { return n.Kind == graph.Sink && len(n.Groups) > 0 })
+			})
+		}
+		return known[topic]
+	}
 }
 
 // awaitInput waits until the app has committed the input that exists now, and what that causes. Each pass takes the records across at least

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
+	"github.com/weirstream/weir/internal/tools/admin/inspect"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -169,7 +170,7 @@ func (r *rig) differs(want map[string][]string) (problem string) {
 }
 
 // TestModel lets orders fail everywhere, handles them in every way, and compares the outputs with those that follow from the orders: live
-// and with kills and a second instance, after a reset, and after one with a version that no longer fails.
+// and with kills and a second instance, after a reset that follows one to a time, and after one with a version that no longer fails.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testkit.Size(3, 24)) {
@@ -299,6 +300,10 @@ func runModel(t *testing.T, rng *rand.Rand) {
 	history := m.table("history")
 
 	m.stop()
+	m.resetTo(inspect.Position{After: m.orders[rng.IntN(len(m.orders))].at})
+	m.running = m.start(m.define)
+	m.drain(m.running)
+	must(0, m.running.stop())
 	m.reset()
 	m.running = m.start(m.define)
 	<-m.running.Ready()

@@ -279,27 +279,34 @@ type Batch struct {
 
 // Due returns the returns that are due and not released, or nil. New ones wait while an earlier run's are pending, since their
 // records may stem from those.
-func (b *Book) Due(now int64) *Batch {
+//
+// If the results of a topic's records are sorted, its partitions take turns, the one with the oldest return first. Nothing makes the reader wait for
+// a return, so those of two tasks would meet there in the order of their arrival, which a later run cannot repeat.
+func (b *Book) Due(now int64, isSorted func(topic string) bool) *Batch {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	var fresh, repeated []*failed
-	repeating := false
-	for _, f := range b.pending {
-		switch repeating = repeating || f.isRepeated(); {
-		case f.release != nil:
-		case f.isRepeated():
-			repeated = append(repeated, f)
-		case f.due <= now:
-			fresh = append(fresh, f)
-		}
+	due := slices.Collect(maps.Values(b.pending))
+	if slices.ContainsFunc(due, (*failed).isRepeated) {
+		due = slices.DeleteFunc(due, func(f *failed) bool { return !f.isRepeated() })
+	} else {
+		due = takeTurns(slices.DeleteFunc(due, func(f *failed) bool { return f.due > now }), isSorted)
 	}
-	if repeating {
-		fresh = repeated
-	}
-	if len(fresh) == 0 {
+	if due = slices.DeleteFunc(due, func(f *failed) bool { return f.release != nil }); len(due) == 0 {
 		return nil
 	}
-	return &Batch{fresh, b.repeats}
+	return &Batch{due, b.repeats}
+}
+
+func takeTurns(due []*failed, isSorted func(topic string) bool) []*failed {
+	var first *failed
+	for _, f := range due {
+		if isSorted(f.ticket.Topic) && (first == nil || f.offset < first.offset) {
+			first = f
+		}
+	}
+	return slices.DeleteFunc(due, func(f *failed) bool {
+		return isSorted(f.ticket.Topic) && (f.ticket.Topic != first.ticket.Topic || f.ticket.Partition != first.ticket.Partition)
+	})
 }
 
 // Release lets the tasks process a batch. The app must have processed all input that existed when [Book.Due] returned it, and the book

@@ -50,7 +50,7 @@ func (p *Progress) place(topic string) *retrylog.Place {
 // followed it. The former may be gone, or in another order.
 func (p *Progress) HasCome(r *Return) bool {
 	at := r.place
-	place := sorter.Position{Time: at.Time, Origin: cmp.Or(string(at.Origin), "\xff")}
+	place := sorter.Position{Time: at.Time, Origin: cmp.Or(string(at.Origin), string(sorter.ReturnOrigin(at.Batch, 0)))}
 	compare := func(in Input) (waits, passes bool) {
 		if offset, ok := at.Offsets[in.Topic]; ok && at.Partition == p.Partition {
 			return in.Offset < offset, in.Offset >= offset

@@ -65,7 +65,8 @@ func TestDelayedRecordsKeepTheirPast(t *testing.T) {
 			r.o.Book.Apply(&processor.Message{Offset: int64(applied), Key: o.Key, Value: o.Value, Headers: o.Headers})
 		}
 		due := r.o.Now().Add(r.o.Delay).UnixMilli()
-		if early, batch := r.o.Book.Due(due-1), r.o.Book.Due(due); early != nil || (batch != nil) != (attempt < 2) {
+		isSorted := func(string) bool { return true }
+		if early, batch := r.o.Book.Due(due-1, isSorted), r.o.Book.Due(due, isSorted); early != nil || (batch != nil) != (attempt < 2) {
 			t.Fatalf("attempt %d: %v is due early, and %v in time", attempt, early, batch)
 		} else if batch != nil {
 			r.o.Book.Release(batch, new(retry.Release))
