@@ -36,6 +36,8 @@ type Record struct {
 	// Outputs has the topics that the app has written before. Producers has the ids with which it has, sorted.
 	Outputs   map[string]Written `json:"outputs,omitempty"`
 	Producers []int64            `json:"producers,omitempty"`
+	// OutputEnds has their end offsets at the reset, also once it is done. A trial leaves out the records that were written again.
+	OutputEnds map[string]map[int32]int64 `json:"output_ends,omitempty"`
 }
 
 // Input is what is known about a topic that the app reads.

@@ -199,7 +199,7 @@ func (r *planner) scan(ctx context.Context, topic string, from map[int32]kadm.Of
 
 // addOutputs sets [recompute.Record.Outputs] and the producers.
 func (r *planner) addOutputs(ctx context.Context, plan *recompute.Plan) error {
-	r.next.Outputs = map[string]recompute.Written{}
+	r.next.Outputs, r.next.OutputEnds = map[string]recompute.Written{}, map[string]map[int32]int64{}
 	all := r.next.AtBest()
 	all.To = 0
 	possible, streams := recompute.NewPlan(r.flow, all), map[string]bool{} // a topic is a table only if it gets nothing else
@@ -215,7 +215,7 @@ func (r *planner) addOutputs(ctx context.Context, plan *recompute.Plan) error {
 		}
 		written := recompute.Written{Ends: map[int32]int64{}, RowsFrom: possible.RowsFrom(topic)}
 		ends.Each(func(o kadm.ListedOffset) { written.Ends[o.Partition] = o.Offset })
-		switch {
+		switch r.next.OutputEnds[topic] = written.Ends; {
 		case slices.Max(slices.Collect(maps.Values(written.Ends))) == 0:
 		case isStream:
 			r.next.Outputs[topic] = recompute.Written{}
