@@ -135,6 +135,9 @@ func (c *comparison) count(ctx context.Context, rows *compare.Comparison) (_ com
 			if done++; done%4096 == 0 {
 				c.t.say("comparing "+c.o.topic, min(done, total), total)
 			}
+			if compare.Side(side) == compare.Production && c.o.rewritten.has(r) {
+				return nil
+			}
 			if c.o.isLetters { // a letter has the time of its failure
 				letter, _, _ := dlqheaders.Read(headersOf(r))
 				r.Timestamp = time.UnixMilli(letter.Origin.Timestamp)

@@ -62,10 +62,19 @@ func (t *trial) spread(loss recompute.Loss, topics []string, raise func(o *outpu
 		record.Inputs[topic] = in
 	}
 	plan := recompute.NewPlan(t.flow, record)
+	for _, s := range plan.Sessions {
+		record.LeftUntil = max(record.LeftUntil, t.main.sessions.endOfThoseBefore(s.Store, s.Start))
+	}
+	if record.LeftUntil > 0 {
+		plan = recompute.NewPlan(t.flow, record)
+	}
 	for _, o := range t.outputs {
 		until := plan.RowsFrom(o.topic)
 		if !o.byKey && o.reads(topics) { // the plan needs only the last rows of a table
 			until = max(until, loss.Expired, loss.Compacted)
+		}
+		if slices.ContainsFunc(plan.Sessions, func(s recompute.Sessions) bool { return plan.Reaches(s.Node, o.is) }) { // one may be open
+			until = max(until, record.LeftUntil)
 		}
 		if slices.ContainsFunc(plan.Refusals, func(r recompute.Refusal) bool { return o.isLetters || plan.Reaches(r.Node, o.is) }) {
 			until = never
@@ -76,8 +85,11 @@ func (t *trial) spread(loss recompute.Loss, topics []string, raise func(o *outpu
 	}
 }
 
-// findLosses sets [output.gone].
+// findLosses sets [output.gone]. Only after the run is it known how far sessions carry a loss.
 func (t *trial) findLosses(ctx context.Context) error {
+	for _, o := range t.outputs {
+		o.gone = limit{}
+	}
 	for _, topic := range t.sources {
 		lost := t.from == nil && t.end.hasLost(topic)
 		if !lost && !t.end.Topics[topic].IsCompacted() {
@@ -124,26 +136,32 @@ func (t *trial) findDoubts() {
 			t.spread(recompute.Loss{Replaced: until}, []string{g.topic}, doubt("rows of the global table "+g.topic+" have changed since production looked them up"))
 		}
 	}
+	if reset := t.end.reset; reset != nil && t.from == nil {
+		t.doubtReset(reset)
+	}
 	for _, o := range t.outputs {
-		if reset := t.end.reset; reset != nil && t.from == nil {
-			o.doubt.raise(t.resultsBefore(reset, o), "production has older results from before it was reset")
-		}
 		if reason := t.lastingDoubt(o); reason != "" {
 			o.doubt = limit{never, reason}
 		}
 	}
 }
 
-// resultsBefore returns the time up to which an output has results that a recomputation has not replaced.
-func (t *trial) resultsBefore(reset *recompute.Record, o *output) (until int64) {
+// doubtReset finds the results that a recomputation has not replaced, or has computed from less input.
+func (t *trial) doubtReset(reset *recompute.Record) {
+	var reached int64
+	for topic, in := range reset.Inputs {
+		if reached = max(reached, in.Time()+1); reset.StartOver {
+			t.spread(recompute.Loss{Expired: in.Expired}, []string{topic}, func(o *output, until int64) { o.doubt.raise(until, "production has started over") })
+		}
+	}
 	plan := recompute.NewPlan(t.flow, reset)
-	if o.byKey && !slices.ContainsFunc(plan.Results, func(r recompute.Result) bool { return r.Topic == o.topic && !r.IsTable }) {
-		return plan.RowsFrom(o.topic)
+	for _, o := range t.outputs {
+		until := plan.RowsFrom(o.topic)
+		if !o.byKey || slices.ContainsFunc(plan.Results, func(r recompute.Result) bool { return r.Topic == o.topic && !r.IsTable }) {
+			o.rewritten, until = rewritten{until, reset.OutputEnds[o.topic]}, reached
+		}
+		o.doubt.raise(until, "production has older results from before it was reset")
 	}
-	for _, in := range reset.Inputs {
-		until = max(until, in.Time()+1)
-	}
-	return until
 }
 
 // lastingDoubt returns why any row of an output can differ without a change, or "".

@@ -13,8 +13,11 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/objectstore"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/tools/admin/inspect"
 	"github.com/weirstream/weir/internal/tools/backup"
+	"github.com/weirstream/weir/internal/tools/reset"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 	"github.com/weirstream/weir/streams/serde"
@@ -320,4 +323,58 @@ func TestRestoredRecordsAreTheAppsOwn(t *testing.T) {
 	mustValue(restore.Run(t.Context(), func(backup.Stage, int64, int64) {}))
 	a.expect(copying(0), trial.Options{}, "verdict: equal")
 	a.expect(copying(5), trial.Options{}, "verdict: differs")
+}
+
+func (a *tillApp) reset(o *reset.Options) {
+	app := &saved.App{ID: "till", Cluster: kafka.Cluster{Brokers: a.cfg.Brokers}, Client: a.client}
+	must(a.T, app.RemoveMembers(a.Context(), 0))
+	must(a.T, mustValue(reset.NewPlan(a.Context(), app, o)).Apply(a.Context()))
+}
+
+func TestSecondCopiesOfAResetAreEqual(t *testing.T) {
+	a, old := newTill(t), time.Now().Add(-time.Hour).Truncate(time.Minute)
+	app := till(func(in purchases) {
+		copyTo(in, "copy")
+		countPer(in, streams.Tumbling(time.Minute), streams.OnWindowClose)
+	})
+	a.buyEachMinute(old, 10)
+	a.catchUp(app)
+	for _, to := range []inspect.Position{{After: old.Add(5 * time.Minute)}, {Start: true}} {
+		a.reset(&reset.Options{To: to})
+		a.catchUp(app)
+		a.expect(app, trial.Options{}, "verdict: equal", "copy all records 10 0 0 0 0", "counts all records 8 0 0 0 0")
+	}
+}
+
+func TestTotalsThatHaveStartedOver(t *testing.T) {
+	a := newTill(t)
+	a.sell(300)
+	a.catchUp(plainTill())
+	a.reset(&reset.Options{To: inspect.Position{End: true}, StartOver: true})
+	a.sell(10)
+	a.catchUp(plainTill())
+	a.expect(plainTill(), trial.Options{}, "verdict: cannot tell", "started over")
+}
+
+func TestSessionsAfterInputHasExpired(t *testing.T) {
+	a, old := newTill(t), time.Now().Add(-10*time.Hour)
+	version := func(minimum int64) *streams.Topology {
+		return till(func(in purchases) {
+			in = in.Filter(func(_ string, p purchase) bool { return p.Cents >= minimum })
+			streams.GroupBy(in, func(_ string, p purchase) string { return p.Customer }, serde.String()).WindowedBySession(streams.Sessions(2*time.Minute)).
+				Count().ToStream().To("sessions", serde.SessionWindowed(serde.String()), serde.JSON[int64]())
+		})
+	}
+	a.buyEachMinute(old, 5)
+	a.catchUp(version(0))
+	a.expire("purchases")
+	a.buyEachMinute(old.Add(5*time.Minute), 10) // the session goes on
+	a.catchUp(version(0))
+	a.expect(version(0), trial.Options{}, "verdict: cannot tell")
+	a.buy("k", purchase{"c", 0}, old.Add(time.Hour))
+	a.buyEachMinute(old.Add(2*time.Hour), 1)
+	a.buyEachMinute(old.Add(3*time.Hour), 1)
+	a.catchUp(version(0))
+	a.expect(version(0), trial.Options{}, "verdict: equal")
+	a.expect(version(1), trial.Options{}, "verdict: differs")
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/weirstream/weir/internal/cluster/extension"
 	"github.com/weirstream/weir/internal/logcopy/batch"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
@@ -34,6 +36,18 @@ type output struct {
 
 	gone  limit // the earlier rows cannot be compared
 	doubt limit // the earlier rows may differ without a change
+
+	rewritten rewritten
+}
+
+// rewritten describes the records of a stream that production has written again after a reset.
+type rewritten struct {
+	from int64
+	ends map[int32]int64
+}
+
+func (w rewritten) has(r *kgo.Record) bool {
+	return r.Offset < w.ends[r.Partition] && r.Timestamp.UnixMilli() >= w.from
 }
 
 func (o *output) is(topic string) bool { return topic == o.topic }

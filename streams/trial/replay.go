@@ -36,6 +36,7 @@ type replay struct {
 	globals  map[string]*globalTable // by store
 
 	err         error
+	sessions    sessionEnds
 	warnings    []streams.Warning
 	delayed     atomic.Int64 // records
 	deletedFrom sync.Map     // the stores in which a migration has deleted rows

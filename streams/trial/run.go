@@ -148,6 +148,9 @@ func (t *trial) runBoth(ctx context.Context) error {
 		t.rest.err = t.rest.run(ctx, "finishing production's last records")
 	}
 	debug.FreeOSMemory() // the comparison does not need the heap that the runs have grown
+	if len(t.main.sessions.ends) > 0 {
+		return t.findLosses(ctx)
+	}
 	return nil
 }
 

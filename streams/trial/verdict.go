@@ -151,9 +151,12 @@ func (r *Report) merge(later *Report) {
 		if i < 0 {
 			i, r.Outputs = len(r.Outputs), append(r.Outputs, Output{Topic: o.Topic})
 		}
-		if own := &r.Outputs[i]; o.differs() || own.CannotTell != "" && own.isDecidedBy(o) {
+		switch own := &r.Outputs[i]; {
+		case o.differs(), own.CannotTell != "" && own.isDecidedBy(o):
 			o.note = "it is compared from production's state, since the start from nothing could not tell: " + own.CannotTell
 			*own, r.From, r.To = o, later.From, later.To
+		case own.CannotTell != "":
+			own.note = fmt.Sprintf("a start from production's state has not decided it either: %d rows are equal, and %d unknown", o.checked, o.Unknown)
 		}
 	}
 }

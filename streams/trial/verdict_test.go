@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/internal/tools/admin/inspect"
 	"github.com/weirstream/weir/internal/tools/reset"
 	"github.com/weirstream/weir/streams"
@@ -274,9 +273,7 @@ func TestResultsFromBeforeAReset(t *testing.T) {
 	buy(0, 8)
 	a.catchUp(version(0))
 	before := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
-	app := &saved.App{ID: "till", Cluster: kafka.Cluster{Brokers: a.cfg.Brokers}, Client: a.client}
-	must(t, app.RemoveMembers(t.Context(), 0))
-	must(t, mustValue(reset.NewPlan(t.Context(), app, &reset.Options{To: inspect.Position{After: old.Add(2 * time.Minute)}})).Apply(t.Context()))
+	a.reset(&reset.Options{To: inspect.Position{After: old.Add(2 * time.Minute)}})
 	a.catchUp(version(1))
 	a.expect(version(1), trial.Options{}, "verdict: cannot tell", "copy: 4 rows are equal", "counts: 2 rows are equal")
 	after := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
@@ -300,11 +297,10 @@ func TestCompactedStreamKeepsResultsFromBeforeAReset(t *testing.T) {
 	a.buy("test", purchase{"c", 0}, time.Now())
 	a.buy("k", purchase{"c", 1}, time.Now())
 	a.catchUp(version(0))
-	app := &saved.App{ID: "till", Cluster: kafka.Cluster{Brokers: a.cfg.Brokers}, Client: a.client}
-	must(t, app.RemoveMembers(t.Context(), 0))
-	must(t, mustValue(reset.NewPlan(t.Context(), app, &reset.Options{To: inspect.Position{Start: true}})).Apply(t.Context()))
+	a.reset(&reset.Options{To: inspect.Position{Start: true}})
 	a.catchUp(version(1))
-	a.expect(version(1), trial.Options{}, "verdict: cannot tell", "before it was reset")
+	a.expect(version(1), trial.Options{}, "verdict: equal")
+	a.expect(version(0), trial.Options{}, "verdict: cannot tell", "before it was reset")
 }
 
 func TestRecordsThatHaveReturnedFromADelay(t *testing.T) {
