@@ -36,7 +36,7 @@ func (t *trial) report(ctx context.Context) (*Report, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !t.outputs[topic].isLetters || o.Equal > 0 || len(o.Examples) > 0 {
+		if !t.outputs[topic].isLetters || o.Equal+o.Missing+o.Unknown > 0 || len(o.Examples) > 0 {
 			r.Outputs = append(r.Outputs, o)
 		}
 	}
@@ -95,12 +95,15 @@ type comparison struct {
 	o    *output
 	logs [compare.Sides]*sandbox.Log
 	err  error
+
+	since   int64 // of the rules in progress
+	skipped int64 // production's dead letters whose records the trial has skipped
 }
 
 func (c *comparison) run(ctx context.Context, rules compare.Rules) Output {
 	t, o := c.t, c.o
 	var result compare.Result
-	if c.err == nil && rules.Since != never {
+	if c.since, c.skipped = rules.Since, 0; c.err == nil && rules.Since != never {
 		result, c.err = c.count(ctx, compare.New(compare.Options{
 			Rules: rules, ByKey: o.byKey, SharedKeys: o.sharedKeys, IsCurrent: t.isCurrent(o), OnlyAdded: o.isLetters,
 			Examples: t.Examples, File: t.hashes, Memory: compareMemory,
@@ -109,7 +112,7 @@ func (c *comparison) run(ctx context.Context, rules compare.Rules) Output {
 	n := result.Counts
 	out := Output{
 		Topic: o.topic, ByKey: o.byKey, Unchecked: n[compare.Pending] - result.Confirmed,
-		Equal: n[compare.Equal], Changed: n[compare.Changed], Added: n[compare.Added], Missing: n[compare.Missing], Pending: n[compare.Pending],
+		Equal: n[compare.Equal], Changed: n[compare.Changed], Added: n[compare.Added], Missing: n[compare.Missing] + c.skipped, Pending: n[compare.Pending],
 	}
 	if o.before != nil && !o.byKey { // they were written before the start, behind an open transaction
 		out.Equal = max(0, out.Equal-o.before.Records)
@@ -135,23 +138,30 @@ func (c *comparison) count(ctx context.Context, rows *compare.Comparison) (_ com
 			if done++; done%4096 == 0 {
 				c.t.say("comparing "+c.o.topic, min(done, total), total)
 			}
-			if compare.Side(side) == compare.Production && c.o.rewritten.has(r) {
-				return nil
-			}
-			if c.o.isLetters { // a letter has the time of its failure
-				letter, _, _ := dlqheaders.Read(headersOf(r))
-				r.Timestamp = time.UnixMilli(letter.Origin.Timestamp)
-			}
-			if compare.Side(side) == compare.Unfinished && header(r, echoHeader) != nil {
-				return rows.Add(compare.Echo, r)
-			}
-			return rows.Add(compare.Side(side), r)
+			return c.add(rows, compare.Side(side), r)
 		})
 		if err != nil {
 			return compare.Result{}, err
 		}
 	}
 	return rows.Finish(ctx)
+}
+
+func (c *comparison) add(rows *compare.Comparison, side compare.Side, r *kgo.Record) error {
+	if c.o.isLetters { // a letter has the time of its failure
+		letter, _, _ := dlqheaders.Read(headersOf(r))
+		r.Timestamp = time.UnixMilli(letter.Origin.Timestamp)
+		if side == compare.Production && letter.Origin.Timestamp >= c.since && c.t.main.hasSkipped(&letter) {
+			c.skipped++
+		}
+	}
+	switch {
+	case side == compare.Production && c.o.rewritten.has(r):
+		return nil
+	case side == compare.Unfinished && header(r, echoHeader) != nil:
+		side = compare.Echo
+	}
+	return rows.Add(side, r)
 }
 
 // header returns the value of a record's last header with a name, or nil.

@@ -378,3 +378,16 @@ func TestSessionsAfterInputHasExpired(t *testing.T) {
 	a.expect(version(0), trial.Options{}, "verdict: equal")
 	a.expect(version(1), trial.Options{}, "verdict: differs")
 }
+
+func TestRecordsThatAreSkippedInPlaceOfDeadLetters(t *testing.T) {
+	a, decision := newTill(t), streams.DeadLetter
+	a.cfg.OnError = func(streams.ErrorEvent) streams.Decision { return decision }
+	failing := till(func(in purchases) {
+		copyTo(in.Filter(func(_ string, p purchase) bool { return 10/(p.Cents-7) < 100 }), "copy")
+	})
+	a.sell(10)
+	a.catchUp(failing)
+	a.expect(failing, trial.Options{}, "verdict: equal")
+	decision = streams.Continue
+	a.expect(failing, trial.Options{}, "verdict: differs", "dlq.till all records 0 0 0 1 0")
+}

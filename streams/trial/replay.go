@@ -41,6 +41,7 @@ type replay struct {
 	delayed     atomic.Int64 // records
 	deletedFrom sync.Map     // the stores in which a migration has deleted rows
 	punctuating sync.Map     // the sub-topologies that have scheduled something by the wall clock
+	skipped     sync.Map     // each [failure] for which OnError has returned Continue
 	droppedLate sync.Map     // the operators that have dropped a late record
 	moving      sync.Map     // the outputs in which an echo has had another key than the change
 }
@@ -114,6 +115,9 @@ func (r *replay) run(ctx context.Context, what string) error {
 	if onError := cfg.OnError; onError != nil {
 		cfg.OnError = func(e streams.ErrorEvent) streams.Decision {
 			decision := onError(e)
+			if decision == streams.Continue {
+				r.noteSkipped(&e)
+			}
 			if decision == streams.Delay { // it would never return
 				r.delayed.Add(1)
 				return streams.Continue
