@@ -191,6 +191,8 @@ func (t *trial) doubtOfSpan() string {
 		return "production runs at least once, so it has results of records that it has not committed; stop it while its offsets are read"
 	case !reflect.DeepEqual(from.reset, t.end.reset):
 		return "production was reset between the points"
+	case t.end.reset != nil && !t.end.reset.Done:
+		return "production was reset, and has not caught up since"
 	case t.main.delayed.Load() > 0:
 		return "OnError has delayed records that have not come back in production, and so do not in a trial"
 	case t.lacksReturns:

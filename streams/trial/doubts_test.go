@@ -391,3 +391,14 @@ func TestRecordsThatAreSkippedInPlaceOfDeadLetters(t *testing.T) {
 	decision = streams.Continue
 	a.expect(failing, trial.Options{}, "verdict: differs", "dlq.till all records 0 0 0 1 0")
 }
+
+func TestProductionThatIsRecomputing(t *testing.T) {
+	a := newTill(t)
+	a.sell(10)
+	a.catchUp(plainTill())
+	a.reset(&reset.Options{To: inspect.Position{Start: true}})
+	a.expect(plainTill(), trial.Options{}, "verdict: cannot tell", "has not caught up")
+	a.catchUp(plainTill())
+	a.expect(plainTill(), trial.Options{}, "verdict: equal")
+	a.expect(till(func(in purchases) { writeTotals(sumSpending(doubled(in))) }), trial.Options{}, "verdict: differs")
+}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -272,7 +273,7 @@ func (s *shop) compute(b *streams.Builder, prices *streams.Stream[string, float6
 		sums := streams.GroupByKey(prices, serdes...).WindowedBy(w).EmitStrategy(streams.OnWindowClose).Reduce(add)
 		return streams.ToStreamBy(sums, func(k streams.Windowed[string], _ float64) string { return k.Key })
 	case "alerts":
-		return streams.GroupByKey(prices, serdes...).Reduce(add).ToStream(streams.EveryVersion()).Filter(func(_ string, sum float64) bool { return sum > threshold })
+		return streams.GroupByKey(prices, serdes...).Reduce(add).ToStream(streams.EveryVersion()).Filter(func(_ string, sum float64) bool { return math.Mod(sum, 600) > threshold }) // so that it matters at all times
 	case "join":
 		return streams.JoinTable(prices, streams.TableFrom(b, s.rates, text, number), times, serdes...)
 	}
