@@ -3,7 +3,7 @@ package op
 import "github.com/weirstream/weir/streams/internal/host"
 
 // After a reset, a task drops the records and windows whose results are to stay as they are; see package recompute. A record that the app
-// has never read passes whatever its timestamp, and so does a row of a fill.
+// has never read passes whatever its timestamp, and so do a row of a fill and a record that had failed.
 
 // KeepInput returns the operator of a node without the records that it must not get.
 func KeepInput(e *Env, node string, process Next) Next {
@@ -21,9 +21,7 @@ func KeepOutput(e *Env, node string, start func(*Arena, Value) int64, next Next)
 	}
 	return func(r Record) error {
 		if !r.NullKey && start(e.Values, r.Key) < keep.Windows && !e.Filling() {
-			if t := e.Trail(); t.IsNew() {
-				t.NoteLate(node, 0)
-			}
+			e.Trail().NoteLeft(node)
 			if last, _ := e.Remembered(host.LeftMark); keep.Sessions && r.Timestamp > last {
 				e.Remember(host.LeftMark, r.Timestamp)
 			}
@@ -49,9 +47,9 @@ func keepFrom(e *Env, node string, from int64, next Next) Next {
 	}
 	keep := e.Keeps(node)
 	return func(r Record) error {
-		if r.Timestamp < from && e.isOld(&keep, from) {
+		if r.Timestamp < from && e.isOld(&keep, from) && !e.Trail().PassesOld() {
 			e.Drop(node, NotRecomputed)
-			return e.Trail().NoteLeft()
+			return nil
 		}
 		return next(r)
 	}
@@ -59,8 +57,8 @@ func keepFrom(e *Env, node string, from int64, next Next) Next {
 
 // isOld reports whether the record in progress may stem from one that the app had read before the reset.
 func (e *Env) isOld(keep *host.Keep, from int64) bool {
-	if t := e.Trail(); t.Returned() {
-		return !t.IsNew()
+	if e.Trail().Returned() {
+		return true
 	}
 	if e.emitting != nil || e.punctuating {
 		return e.OrderTime() < from && keep.MayBeOld("", 0, 0) && !e.Filling()

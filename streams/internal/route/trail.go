@@ -33,7 +33,7 @@ type Trail struct {
 	keep   counter
 	had    counter
 	late   []Late
-	left   bool // see [Trail.NoteLeft]
+	old    bool // see [Trail.PassesOld]
 }
 
 // Plan says which deliveries a record gets.
@@ -48,6 +48,8 @@ type Plan struct {
 	// Failed is set if the record has failed in an earlier run, after the deliveries in Earlier.
 	Failed  bool
 	Earlier Done
+	// Retried is set if it stems from such a record, and from none of those deliveries.
+	Retried bool
 }
 
 // step is a delivery.
@@ -55,9 +57,11 @@ type step struct {
 	edge          *Edge
 	before, after uint64 // effects
 	done          bool
+	left          bool // its operator has returned, or was not called
 	failed        bool // it is not done even if it returns without an error
 	kept          bool
 	had           bool // it is one of [Plan.Earlier]
+	old           bool // see [Trail.PassesOld]
 	onCut         func() error
 }
 
@@ -72,7 +76,7 @@ type Late struct {
 func (t *Trail) Begin(p Plan) {
 	clear(t.steps)
 	t.active, t.steps, t.start, t.inside, t.plan, t.late = true, t.steps[:0], t.Effects(), 0, p, nil
-	t.skip, t.keep, t.had, t.left = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
+	t.skip, t.keep, t.had, t.old = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
 }
 
 // End ends the record.
@@ -86,7 +90,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 	limited := t.plan.Limited && t.inside == 0
 	s.kept, s.had = limited && t.keep.take(e), len(t.had.left) > 0 && !t.isInEarlier() && t.had.take(e)
 	switch {
-	case t.skip.take(e):
+	case t.skip.take(e), s.had && t.isOld():
 		s.done = true
 		t.steps = append(t.steps, s)
 		return -1, nil
@@ -96,7 +100,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 		return -1, ErrEnd
 	case limited:
 		s.failed = true
-		if !t.keep.isBelow(e) {
+		if s.left = !t.keep.isBelow(e); s.left {
 			t.steps = append(t.steps, s)
 			return -1, nil
 		}
@@ -108,7 +112,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 // Leave ends a delivery that has returned without an error.
 func (t *Trail) Leave(at int) {
 	s := &t.steps[at]
-	if s.kept {
+	if s.left = true; s.kept {
 		t.inside--
 	}
 	if !s.failed {
@@ -126,43 +130,8 @@ func (t *Trail) Fail() {
 	}
 }
 
-// isInEarlier reports whether the record is in a branch that had processed it in an earlier run.
-func (t *Trail) isInEarlier() bool {
-	return slices.ContainsFunc(t.steps, func(s step) bool { return s.had && !s.done })
-}
-
-// NoteLeft says that a recomputation drops the record, since it leaves the results of that time alone. It returns the result for the sender.
-//
-// Those results have a failed record as far as they had it before. Where they lack it, nothing tells whether it would pass now, so it ends
-// there as it did then, and its dead letter still counts.
-func (t *Trail) NoteLeft() error {
-	if !t.Active() || !t.plan.Failed || t.isInEarlier() {
-		return nil
-	}
-	if _, ok := t.Repeatable(); !ok {
-		return nil
-	}
-	t.left = true
-	if t.Fail(); t.plan.Limited {
-		return nil
-	}
-	return ErrEnd
-}
-
-// IsLeft reports whether [Trail.NoteLeft] has kept the record from passing.
-func (t *Trail) IsLeft() bool { return t.left }
-
 // Done returns the deliveries that the record and its earlier attempts have completed.
-func (t *Trail) Done() Done {
-	done := t.doneOf(t.steps)
-	if !t.left {
-		return done
-	}
-	for name, ranges := range t.plan.Earlier {
-		done[name] = slices.Concat(slices.DeleteFunc(done[name], func(r [2]int) bool { return slices.Contains(ranges, r) }), ranges)
-	}
-	return done
-}
+func (t *Trail) Done() Done { return t.doneOf(t.steps) }
 
 // Repeatable reports whether the record has had effects only in completed deliveries, so that a return repeats none. If not, keep has the
 // deliveries before the first operator that has had others.
@@ -230,9 +199,6 @@ func (t *Trail) Redelivered() bool { return t != nil && t.plan.Redelivered }
 // Returned returns [Plan.Returned].
 func (t *Trail) Returned() bool { return t != nil && t.plan.Returned }
 
-// IsNew reports whether the record stems from a return that no earlier run has processed.
-func (t *Trail) IsNew() bool { return t.Returned() && !t.plan.Repeated }
-
 // NoteLate says that an operator has dropped the record as late. That matters only if it has returned.
 func (t *Trail) NoteLate(operator string, time int64) {
 	if t.Returned() {
@@ -242,7 +208,7 @@ func (t *Trail) NoteLate(operator string, time int64) {
 
 // HandleLate says that the program takes the record that was dropped last.
 func (t *Trail) HandleLate() {
-	if !t.Returned() || len(t.late) == 0 {
+	if t == nil {
 		return
 	}
 	for i := range t.late {

@@ -215,3 +215,39 @@ func TestRecordThatAResetLeavesAloneKeepsItsBranches(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedRecordIsNewToTheOutputsThatAResetLeavesAlone(t *testing.T) {
+	t.Parallel()
+	for _, fate := range []string{delayed, replayed, open} {
+		t.Run(fate, func(t *testing.T) {
+			r, began := newRig(t, 1, "audit", "out", "hours"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
+			v := func(broken bool) version {
+				return func(b *streams.Builder, c *streams.Config) {
+					simple(broken, func(in words, check func(words) words) {
+						in.To("audit", text, text)
+						in = moved(check(in))
+						in.To("out", text, text)
+						all := streams.GroupByKey(in).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
+						streams.ToStreamBy(all, func(w streams.Windowed[string], _ string) string { return w.Key }).To("hours", text, text)
+					})(b, c)
+					if fate == delayed {
+						c.ErrorDelay, c.OnError = time.Hour, func(streams.ErrorEvent) streams.Decision { return streams.Delay }
+					}
+				}
+			}
+			r.put("orders", "k", "bad", began.Add(time.Minute))
+			r.put("orders", "k", "a", began.Add(30*time.Minute))
+			r.run(v(true))
+			if fate == replayed {
+				r.replay(r.wantLetter("bad order"))
+			}
+			r.resetTo(inspect.Position{After: began.Add(20 * time.Minute)})
+			r.run(v(false))
+			r.replay(r.openLetters()...)
+			r.run(v(false))
+			r.want("the branch that had the record", r.stream("audit"), "k=a")
+			r.want("the stream that lacked it", r.stream("out"), "k=a", "k=bad")
+			r.want("the window", r.table("hours"), "k=bad+a")
+		})
+	}
+}

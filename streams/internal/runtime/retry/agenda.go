@@ -39,7 +39,7 @@ type Return struct {
 
 // Identity returns that of the return.
 func (r *Return) Identity() Identity {
-	return Identity{r.ticket.ID.With(ofReturn), true, r.isRepeated()}
+	return Identity{ID: r.ticket.ID.With(ofReturn), Returned: true, Repeated: r.isRepeated()}
 }
 
 // Lineage returns nil if nothing is known of the earlier attempts.

@@ -18,10 +18,24 @@ type Identity struct {
 	ID       retrylog.ID // zero if no header has given one
 	Returned bool        // it stems from a return
 	Repeated bool        // which an earlier run has processed
+	Retried  bool        // see [route.Plan.Retried]
 }
 
-// idHeader has an [Identity]: the ID, and a byte that is 1 if it has returned, and 2 if that is repeated.
+// idHeader has an [Identity]: the ID, and a byte of flags.
 const idHeader = "__streams.id"
+
+const (
+	isReturned = 1 << iota
+	isRepeated
+	isRetried
+)
+
+func flag(isSet bool, bit byte) byte {
+	if isSet {
+		return bit
+	}
+	return 0
+}
 
 // The numbers that derive IDs for other purposes than a repartition.
 const (
@@ -40,7 +54,8 @@ func TakeIdentity(m *processor.Message) (i Identity) {
 	if m.Headers = append(m.Headers[:at:at], m.Headers[at+1:]...); len(m.Headers) == 0 {
 		m.Headers = nil
 	}
-	return Identity{retrylog.ID(value), value[len(i.ID)] >= 1, value[len(i.ID)] == 2}
+	flags := value[len(i.ID)]
+	return Identity{retrylog.ID(value), flags&isReturned != 0, flags&isRepeated != 0, flags&isRetried != 0}
 }
 
 // sink is the state of a repartition topic.
@@ -80,7 +95,7 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 		from.ID = retrylog.Named(fmt.Sprintf("%d %d %d %q %q %q", l.o.Task.Partition, r.Due, r.Start, r.Key, o.Key, o.Value))
 	case !o.Deferred && l.current.message != nil:
 		from = l.current.identity
-		from.ID = l.id()
+		from.ID, from.Retried = l.id(), l.Trail.IsRetried()
 	default:
 		return
 	}
@@ -90,11 +105,7 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 	}
 	id := from.ID.And(k.id).With(k.sent)
 	k.sent++
-	if l.value = append(append(l.value[:0], id[:]...), 0); from.Repeated {
-		l.value[len(id)] = 2
-	} else if from.Returned {
-		l.value[len(id)] = 1
-	}
+	l.value = append(append(l.value[:0], id[:]...), flag(from.Returned, isReturned)|flag(from.Repeated, isRepeated)|flag(from.Retried, isRetried))
 	l.headers = append(append(l.headers[:0], o.Headers...), processor.Header{Key: idHeader, Value: l.value})
 	o.Headers = l.headers
 }

@@ -76,7 +76,7 @@ type Attempt struct {
 func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 	c := &l.current
 	*c = current{message: a.Message, timestamp: a.Timestamp, identity: a.Identity, from: a.Return}
-	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated}
+	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated, Retried: a.Identity.Retried}
 	if p.Redelivered = a.Return != nil || wasReplayed(a.Message); a.Return != nil {
 		p.Skip = a.Return.ticket.Done
 	}
@@ -137,7 +137,7 @@ func (l *Ledger) File(o Outcome) (*retrylog.Ticket, error) {
 		return l.fileNew(o)
 	case !o.Due.IsZero() && !before.returned && !before.closed: // the delay takes the place of a replay
 		return l.fileNew(o)
-	case o.Failed || l.current.limited || l.Trail.IsLeft():
+	case o.Failed || l.current.limited:
 		l.holdAgain(&retrylog.Entry{Kind: retrylog.Held, Ticket: l.ticket(l.id())})
 		return nil, l.Trail.Cut()
 	default:
