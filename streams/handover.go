@@ -11,6 +11,7 @@ func (t *table) receiving() *table {
 	if c, ok := t.b.FindWindowClose(t.out.Name); ok && c.Key == t.key.Type {
 		t.out.WindowStart = c.Start
 	}
+	t.out.IsTable = true
 	t.out.Receive = func(a *assembly, next op.Next) {
 		key, value := build.FormerSerdes(t.b, &build.Options{}, t.key, t.value)
 		buffered.ReceiveSuppressed(a.Env, t.out.Name, key, value, next)

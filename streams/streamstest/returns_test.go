@@ -237,3 +237,22 @@ func TestTheChangeOfATableDoesNotReturn(t *testing.T) {
 		t.Errorf("delay: %v", err)
 	}
 }
+
+// The next change subtracts this one, so an aggregation that had missed it would stay wrong.
+func TestChangeThatFailsInOneChildOfATableReachesTheOthers(t *testing.T) {
+	t.Parallel()
+	for _, decision := range []streams.Decision{streams.Continue, streams.DeadLetter} {
+		r := newReturning(t, decision, func(r *returning, b *streams.Builder) {
+			words := streams.TableFrom(b, "in", serde.String(), serde.String())
+			r.check(words.ToStream())
+			lengths := streams.GroupTableBy(words, func(key, word string) (string, int) { return key, len(word) }, serde.String(), serde.JSON[int]())
+			lengths.Reduce(func(a, b int) int { return a + b }, func(a, b int) int { return a - b }).ToStream().To("sum", serde.String(), serde.JSON[int]())
+		})
+		for i, word := range []string{"a", "bad word", "ok"} {
+			r.pipe(word, int64(i))
+		}
+		if got := r.output(); !strings.HasSuffix(got, " sum:2") {
+			t.Errorf("%v: %s", decision, got)
+		}
+	}
+}

@@ -95,6 +95,22 @@ func Extend[T any](s *[]T) *T {
 	return &(*s)[len(*s)-1]
 }
 
+// FanOutChanges is [FanOut] for a table, and goes on after an error. The table has stored the change, and its next one takes this one back,
+// so an aggregation that had missed it would stay wrong.
+func FanOutChanges(next []Next) Next {
+	if len(next) < 2 {
+		return FanOut(next)
+	}
+	return func(r Record) (first error) {
+		for _, n := range next {
+			if err := n(r); first == nil {
+				first = err
+			}
+		}
+		return first
+	}
+}
+
 // FanOut forwards each record to all of next, in order.
 func FanOut(next []Next) Next {
 	switch len(next) {

@@ -28,6 +28,7 @@ type Flow struct {
 	// Receive, unless nil, is called with the node's children in a task that may send stored rows through its operators.
 	Receive func(a *Assembly, next op.Next)
 
+	IsTable bool // its records are the changes of one
 	// WindowStart returns the start of a key's window. It is nil unless the node is a table of windows.
 	WindowStart func(*op.Arena, op.Value) int64
 
@@ -74,7 +75,11 @@ func (f *Flow) Build(a *Assembly) (op.Next, error) {
 			}
 			next = append(next, op.Gate(a.Env, f.Name, c.node, f.track(a, i, n)))
 		}
-		all := op.KeepOutput(a.Env, f.Name, f.WindowStart, counted(a, f.Name, op.FanOut(next)))
+		all := op.FanOut(next)
+		if f.IsTable {
+			all = op.FanOutChanges(next)
+		}
+		all = op.KeepOutput(a.Env, f.Name, f.WindowStart, counted(a, f.Name, all))
 		if a.ahead.children[f.Name] { // a split calls its branches itself
 			all = async.Postponed(a.ahead.preparer, all)
 		}
