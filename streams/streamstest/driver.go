@@ -101,7 +101,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	d := &Driver{
 		app: "test", now: time.UnixMilli(0).UTC(), partitions: partitions{input: defaultPartitions, output: 1}, topology: (*wiring.Topology)(t),
 		readers: map[string]*subtopology{}, internal: map[string][]processor.Message{},
-		offsets: map[string]int64{}, dropped: map[string]int{}, book: retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0),
+		offsets: map[string]int64{}, dropped: map[string]int{}, book: retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0, 0),
 	}
 	for _, f := range opts {
 		f(d)

@@ -81,7 +81,7 @@ func (a *App) tryRetries(ctx context.Context, admin *client.Admin, setup *runtim
 		a.raiseConfig(ctx, admin, topic, "retention.ms", retention)
 	}
 	setup.RaiseLimit(ctx, admin, a.topology.Graph(), a.setupOptions(), topic, 0)
-	r := &retries{book: retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), time.Now().UnixMilli())}
+	r := &retries{book: retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), time.Now().UnixMilli(), a.recomputation.From())}
 	if copies := dlqheaders.RetryTopic(a.config.ApplicationID); slices.Contains(inputs, copies) {
 		if err := admin.Scan(ctx, copies, r.book.Copies()); err != nil {
 			return r, err

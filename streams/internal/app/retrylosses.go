@@ -31,8 +31,8 @@ func (a *App) checkRetries(ctx context.Context, admin *client.Admin) error {
 	if r == nil || a.replay != nil {
 		return nil
 	}
-	if from, ok := a.recomputation.From(); ok {
-		if lost := r.book.Unfindable(id, a.topology.Graph(), from); len(lost) > 0 {
+	if a.recomputation.IsExact() {
+		if lost := r.book.Unfindable(id, a.topology.Graph()); len(lost) > 0 {
 			return recompute.Refuse(id, fmt.Sprintf("records that were delayed, replayed or resolved would lose that outcome, "+
 				"because this version has other repartitions before their failure (%d, such as one of %s in %s).\n"+
 				"Keep those repartitions, or reset the app to a later time.\n", len(lost), recompute.FormatTime(lost[0].Timestamp), lost[0].Topic))

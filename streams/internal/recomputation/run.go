@@ -182,16 +182,18 @@ func (r *Run) rewind(ctx context.Context, committed kadm.OffsetResponses) error 
 // StartsOver returns [recompute.Record.StartOver].
 func (r *Run) StartsOver() bool { return r.record.StartOver }
 
-// From returns the time of the earliest record of a stream that is processed again. ok is false unless a recomputation is under way that
-// has to be exact.
-func (r *Run) From() (at int64, ok bool) {
-	at = recompute.Never
+// IsExact reports whether a recomputation is under way that does not start over.
+func (r *Run) IsExact() bool { return r.active.Load() && !r.record.StartOver }
+
+// From returns the time of the earliest record of a stream that the last reset needs.
+func (r *Run) From() int64 {
+	at := recompute.Never
 	for topic, from := range r.plan.Reads {
 		if !r.plan.Tables[topic] && !r.o.Flow.Sources()[topic] {
 			at = min(at, max(from, r.record.Inputs[topic].Expired))
 		}
 	}
-	return at, r.active.Load() && !r.record.StartOver
+	return at
 }
 
 // WasReset reports whether the application has ever been reset.

@@ -67,7 +67,7 @@ func failInARow(t *testing.T, seed uint64) {
 	sim := NewSimulation(t, prog, exactlyOnce)
 	sim.o.CommitInterval = 30 * time.Second
 	sim.o.ErrorPolicy = task.ErrorPolicy{Retries: 1, Backoff: time.Millisecond, DeadLetters: "dlq.app", Delay: time.Minute}
-	sim.o.Book, sim.o.RefreshBook = retries.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0), func(context.Context) error { return nil }
+	sim.o.Book, sim.o.RefreshBook = retries.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0, 0), func(context.Context) error { return nil }
 	sim.o.OnError = func(e task.ErrorEvent) task.Decision {
 		calls[e.Offset]++
 		return decisions[e.Offset]

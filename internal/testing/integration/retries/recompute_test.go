@@ -251,3 +251,41 @@ func TestFailedRecordIsNewToTheOutputsThatAResetLeavesAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestRecordThatWasReplayedWithTheKeyOfAnotherTaskKeepsItsPlace(t *testing.T) {
+	r, began := newRig(t, 2, "out"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
+	v := simple(true, func(in words, check func(words) words) {
+		all := streams.GroupByKey(check(moved(in))).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
+		streams.ToStreamBy(all, func(w streams.Windowed[string], _ string) string {
+			return fmt.Sprint(w.Key, time.UnixMilli(w.Start).Sub(began).Hours())
+		}).To("out", text, text)
+	})
+	r.put("orders", "d", "1", began)
+	r.put("orders", "a", "bad", began.Add(time.Minute))
+	r.run(v)
+	r.replay(r.edit(r.wantLetter("bad order"), `"key": "d", "value": "2"`))
+	r.run(v)
+	r.put("orders", "d", "3", began.Add(2*time.Minute))
+	r.put("orders", "d", "4", began.Add(5*time.Hour))
+	for range 3 {
+		r.run(v)
+		r.run(v)
+		r.want("out", r.table("out"), "d0=1+2+3", "d5=4")
+		if letters := r.openLetters(); len(letters) > 0 {
+			t.Fatalf("open dead letters: %+v", letters)
+		}
+		r.reset()
+	}
+}
+
+func TestDeadLetterFromBeforeWhatAResetReadsCanReturn(t *testing.T) {
+	r, began := newRig(t, 1, "out"), time.Now().Add(-24*time.Hour)
+	define := func(in words, check func(words) words) { plain(moved(in), check) }
+	r.put("orders", "k", "bad", began)
+	r.put("orders", "k", "a", began.Add(2*time.Hour))
+	r.run(simple(true, define))
+	r.resetTo(inspect.Position{After: began.Add(time.Hour)})
+	r.replay(r.wantLetter("bad order"))
+	r.run(simple(false, define))
+	r.want("out", r.stream("out"), "k=a", "k=bad")
+}

@@ -14,7 +14,7 @@ import (
 
 // ErrClosed is the error in the dead letter of a record that has returned too late.
 var ErrClosed = errors.New("the record has returned after its window had closed, and does not count in it; " +
-	"a longer grace period leaves more time for retries. After a replay, reopen its first dead letter (weir dlq resolve --reopen) and reset the app")
+	"a longer grace period leaves more time for retries. After a replay, resolve this dead letter, reopen the first (weir dlq resolve --reopen) and reset the app")
 
 // The other reasons why a return becomes a dead letter again.
 var (
@@ -138,13 +138,19 @@ func (l *Ledger) check(f *failed) error {
 		return ErrClosed
 	case f.cleared:
 		return errProcessed
-	case t.TopicID != l.o.TopicID(t.Topic) && t.Partitions == l.o.Partitions[t.Topic] && !f.isRepeated(): // a resize replaces the topic too
+	case t.TopicID != l.o.TopicID(t.Topic) && t.Partitions == l.o.Partitions[t.Topic] && !f.isRepeated() && !l.isUnread(f): // a resize replaces the topic too
 		return errReset
 	case !l.Trail.Knows(t.Done):
 		return errBranches
 	default:
 		return nil
 	}
+}
+
+// isUnread reports whether no recomputation can have counted a record: the last has begun after it, and any other would have known its ID.
+func (l *Ledger) isUnread(f *failed) bool {
+	r := f.route()
+	return r != nil && f.ticket.Timestamp < l.o.Book.from && f.isFoundIn(r, l.routes)
 }
 
 // Next returns the first return that is released, or whose place has come, or nil.

@@ -64,6 +64,12 @@ func (f *failed) isHeld() bool {
 // isRepeated reports whether an earlier run has processed the return.
 func (f *failed) isRepeated() bool { return f.place != nil }
 
+// isMoved reports whether an edit has sent the return to another task than the one that reads its record. That one may be far behind in a later
+// run, so the task of the return holds it; see [Ledger.HoldMoved].
+func (f *failed) isMoved() bool {
+	return f.edited && f.place != nil && f.place.Partition != f.ticket.Partition
+}
+
 // Release says that the app has processed all input that existed when some returns were due.
 type Release struct {
 	// Times has, by sub-topology, the order time that the tasks downstream had reached.
@@ -86,6 +92,7 @@ type Book struct {
 	repeats int64            // how often a return has become pending again
 	awaited int64            // how often one has become pending that [Book.IsBusy] waits for
 	since   int64            // see [Book.IsBusy]
+	from    int64            // see [NewBook]
 	frozen  bool             // see [Book.Freeze]
 }
 
@@ -103,9 +110,9 @@ type Counter interface {
 	Load() uint64
 }
 
-// NewBook returns the book of an empty log, at a time of the wall clock.
-func NewBook(mu Lock, version Counter, now int64) *Book {
-	return &Book{since: now, mu: mu, version: version, records: map[retrylog.ID]*failed{}, pending: map[retrylog.ID]*failed{}}
+// NewBook returns the book of an empty log, at a time of the wall clock. The last reset has left the records before from alone.
+func NewBook(mu Lock, version Counter, now, from int64) *Book {
+	return &Book{since: now, from: from, mu: mu, version: version, records: map[retrylog.ID]*failed{}, pending: map[retrylog.ID]*failed{}}
 }
 
 // Apply adds the next record of the log, and keeps its slices. It reports whether that is an entry.
@@ -213,6 +220,18 @@ func (b *Book) lookUp(id retrylog.ID) (f failed, ok bool) {
 		return *found, true
 	}
 	return f, false
+}
+
+// moved returns copies of the records that are [failed.isMoved], and that a run from nothing has to take again.
+func (b *Book) moved() (all []*failed) {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	for _, f := range b.records {
+		if f.isMoved() && f.isHeld() && f.ticket.Timestamp >= b.from {
+			all = append(all, new(*f))
+		}
+	}
+	return all
 }
 
 func (b *Book) isEmpty() bool {

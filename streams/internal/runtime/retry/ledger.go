@@ -170,10 +170,26 @@ func (l *Ledger) holdAgain(e *retrylog.Entry) {
 	if f.closed && !f.returned {
 		m = nil
 	}
+	if f.isMoved() && f.ticket.Topic == e.Ticket.Topic {
+		return
+	}
 	if l.add(e, m, nil); f.isRepeated() {
 		f.ticket, f.release, f.original = e.Ticket, nil, &record{m.Key, m.Value, m.Headers}
 		l.schedule(f, true)
 	}
+}
+
+// HoldMoved brings back the returns that an edit has sent to this task, and reports whether there are any. It is for a task that has taken
+// no return since it has started from nothing.
+func (l *Ledger) HoldMoved() (hasAny bool) {
+	for _, f := range l.o.Book.moved() {
+		if task, problem := l.taskOf(&f.ticket, f.sent.key); task == l.o.Task && problem == nil {
+			l.add(&retrylog.Entry{Kind: retrylog.Held, Ticket: f.ticket}, nil, nil)
+			f.release, hasAny = nil, true
+			l.schedule(f, true)
+		}
+	}
+	return hasAny
 }
 
 func (l *Ledger) ticket(id retrylog.ID) retrylog.Ticket {

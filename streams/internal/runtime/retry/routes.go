@@ -69,19 +69,26 @@ func findPaths(x *graph.Index, writer *graph.Node, names map[*graph.Node]string,
 	return slices.Compact(paths)
 }
 
-// Unfindable returns the records from a time on that a run must leave to their returns, or out, and that a topology would not find. Their
+// Unfindable returns the records that a recomputation must leave to their returns, or out, and that a topology would not find. Their
 // tickets are in the order of the log.
-func (b *Book) Unfindable(app string, g *graph.Topology, from int64) (tickets []retrylog.Ticket) {
+func (b *Book) Unfindable(app string, g *graph.Topology) (tickets []retrylog.Ticket) {
 	routes, outputs := findRoutes(app, g, b.lastRoutes()), g.Sinks()
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	for _, f := range slices.SortedFunc(maps.Values(b.records), compareReturns) {
-		at := slices.IndexFunc(f.routes, func(r retrylog.Route) bool { return r.Topic == f.ticket.Topic })
-		if at >= 0 && f.isHeld() && f.ticket.Timestamp >= from && sharesAny(f.routes[at].Outputs, outputs) && !f.isFoundIn(&f.routes[at], routes) {
+		if r := f.route(); r != nil && f.isHeld() && f.ticket.Timestamp >= b.from && sharesAny(r.Outputs, outputs) && !f.isFoundIn(r, routes) {
 			tickets = append(tickets, f.ticket)
 		}
 	}
 	return tickets
+}
+
+// route returns that of the record's repartition topic, or nil.
+func (f *failed) route() *retrylog.Route {
+	if at := slices.IndexFunc(f.routes, func(r retrylog.Route) bool { return r.Topic == f.ticket.Topic }); at >= 0 {
+		return &f.routes[at]
+	}
+	return nil
 }
 
 // isFoundIn reports whether the record of an old route has its ID in one of some new ones. An edit also needs the same operators before it,

@@ -28,7 +28,7 @@ func newDelayFixture(t *testing.T, decide ErrorHandler) (*fixture, *refusingColl
 		b.AddStore(graph.Store{Name: "counts", Timestamped: true, Logged: true, Cached: true, Persistent: true}), b.Connect("count", "counts"), b.AddSink("sink", "out", "count"),
 	))
 	r.prog.Topology = b.Build()
-	r.o.Delay, r.o.Book = 5*time.Minute, retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0)
+	r.o.Delay, r.o.Book = 5*time.Minute, retry.NewBook(new(sync.RWMutex), new(atomic.Uint64), 0, 0)
 	r.open(t)
 	return r, out
 }

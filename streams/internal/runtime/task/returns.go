@@ -16,11 +16,15 @@ type returns struct {
 	ledger   *retry.Ledger // nil if the app has none
 	failures []*failure    // of the current record, which are filed when it ends
 
+	began    bool           // it has looked for returns
 	current  *retry.Return  // in progress, or nil
 	queue    *queue         // has only that
 	progress retry.Progress // scratch
 	sentAt   int64          // see [retry.Ledger.Position]; watermark.None for other records
 }
+
+// returnsMark is set once the task has had returns. A reset erases it; see [retry.Ledger.HoldMoved].
+const returnsMark = "weir.returns"
 
 func (t *Task) openLedger() {
 	if t.returns.sentAt = watermark.None; t.o.Book == nil {
@@ -57,6 +61,7 @@ func (t *Task) takeReturn(next *queue) (taken bool, err error) {
 		t.finish(q)
 	}
 	l.Taken(r, t.reached(r, nil))
+	t.commit.SetMark(returnsMark, 1)
 	rs.pending, t.returns.current, t.returns.queue = false, nil, nil
 	t.Wake()
 	return true, nil
@@ -67,7 +72,10 @@ func (t *Task) beginReturn(next *queue) bool {
 	if t.returns.queue != nil {
 		return true
 	}
-	if t.returns.ledger.Refresh() {
+	if !t.returns.began && t.commit.Marks[returnsMark] == 0 && t.returns.ledger.HoldMoved() {
+		t.commit.SetMark(returnsMark, 1)
+	}
+	if t.returns.began = true; t.returns.ledger.Refresh() {
 		t.Wake()
 	}
 	r := t.returns.ledger.Next(func(r *retry.Return) bool { return t.reached(r, next).HasCome(r) })
