@@ -186,9 +186,6 @@ func (a *App) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.retries.close()
-	if err := a.checkRetries(ctx, admin); err != nil {
-		return err
-	}
 	a.logs = runtime.NewLogWatch(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.log, func(topic string) error {
 		return a.losses.onSlowLoad(ctx, topic)
 	})
@@ -264,7 +261,12 @@ func (a *App) admit(ctx context.Context, admin *client.Admin, h *stateDir) (*run
 	if err := checkRetryTopic(ctx, admin, a.retryTopic); err != nil {
 		return nil, err
 	}
-	a.retries, err = a.openRetries(ctx, admin, setup)
+	if a.retries, err = a.openRetries(ctx, admin, setup); err != nil {
+		return nil, err
+	}
+	if err = a.checkRetries(ctx, admin); err != nil {
+		a.retries.close()
+	}
 	return setup, err
 }
 

@@ -60,7 +60,7 @@ func (h Host) Send(o host.Outgoing) error {
 		l.Identify(&t.work.sending)
 	}
 	t.stamp(&t.work.sending)
-	t.checkPlace(&t.work.sending)
+	t.place.Check(&t.work.sending, t.id.Partition)
 	err := t.o.Collector.Send(&t.work.sending)
 	t.work.sending = host.Outgoing{}
 	if errors.Is(err, ErrRefused) {

@@ -36,7 +36,9 @@ func (t *Task) OpenInput(in InputStart) (fetchFrom int64) {
 	t.setReplayEnd(q, &in)
 	m := commit.Decode(in.From.Metadata)
 	t.openSorter(q, &in, &m)
-	t.resumePlace(q, m.Writer, in.HasRun)
+	if t.o.App != nil && t.o.Transactional {
+		t.place.Resume(t.o.App, t.o.Partitions[q.tp.Topic], m.Writer, in.HasRun)
+	}
 	q.lost.from, q.lost.to = -1, min(m.Marks[gapMark(q.tp.Topic)], in.End)
 	q.lost.atStart = in.Start > 0 || in.From.Offset > 0 && !commit.HasMetadata(in.From.Metadata)
 	if t.o.App != nil && (m.Writer == nil || m.Writer.Sources != t.o.App.Sources) { // the readers of its output must find the application when they get its first record

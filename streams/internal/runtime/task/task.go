@@ -116,7 +116,7 @@ type Task struct {
 	orders    orders
 	misses    misses
 	returns   returns
-	place     outputPlace
+	place     commit.PlaceCheck
 
 	jobs      job.List
 	expiry    *job.Expiry // one of the jobs; nil if no store has a TTL
