@@ -86,6 +86,14 @@ func (g *groupedTable) aggregate(r tableAggregateSpec, opts []Option) *table {
 		return &table{}
 	}
 	x := g.begin(r.prefix, build.ForTable|build.DeleteWhen|build.Combine, opts)
+	t := g.addAggregation(x, r)
+	if !t.failed() && !x.Options.Has(build.DeleteWhen) {
+		g.b.Graph.SetKeepsEmpty(x.Name)
+	}
+	return t
+}
+
+func (g *groupedTable) addAggregation(x *tableAggregation, r tableAggregateSpec) *table {
 	r.value = cmp.Or(r.value, g.value)
 	r.funcs.Gone = build.Gone(x.Step, x.store, r.value.Type)
 	x.Require(!r.nilFunc, "the function is nil")

@@ -225,6 +225,8 @@ func (t *trial) doubtDifference(ctx context.Context, o *output, found Output) {
 	case o.doubt.until == never || len(o.upstream) == 0 || !t.isWritten(t.end, o.topic):
 	case t.isAtLeastOnce() && found.Changed+found.Added == 0:
 		o.doubt.raise(never, "without transactions, the records that only production has may be repeated, or another producer's")
+	case o.byKey && found.Changed == 0 && o.has(func(n *graph.Node) bool { return n.KeepsEmpty }):
+		o.doubt.raise(never, "an empty group has a row unless a cache has merged the changes that filled and emptied it; remove such rows with DeleteWhen")
 	case o.byKey && o.sharedKeys && t.hasMovingKeys(ctx, o.topic):
 		o.doubt.raise(never, "its keys are computed from the values of a table, whose cache merges some; use ToStream(streams.EveryVersion())")
 	}

@@ -402,3 +402,20 @@ func TestProductionThatIsRecomputing(t *testing.T) {
 	a.expect(plainTill(), trial.Options{}, "verdict: equal")
 	a.expect(till(func(in purchases) { writeTotals(sumSpending(doubled(in))) }), trial.Options{}, "verdict: differs")
 }
+
+func TestGroupThatHasBecomeEmpty(t *testing.T) {
+	a := newTill(t)
+	version := func(opts ...streams.Option) *streams.Topology {
+		return till(func(in purchases) {
+			byCustomer := func(_ string, p purchase) (string, int64) { return p.Customer, p.Cents }
+			groups := streams.GroupTableBy(in.ToTable(), byCustomer, serde.String(), serde.JSON[int64]())
+			groups.Count(opts...).ToStream().To("totals", serde.String(), serde.JSON[int64]())
+		})
+	}
+	for _, customer := range []string{"a", "b"} {
+		a.buy("k", purchase{customer, 1}, time.Now())
+		a.catchUp(version())
+	}
+	a.expect(version(), trial.Options{}, "verdict: cannot tell", "DeleteWhen")
+	a.expect(version(streams.DeleteWhen(func(n int64) bool { return n == 0 })), trial.Options{}, "verdict: differs")
+}

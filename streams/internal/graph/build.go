@@ -323,6 +323,9 @@ func (b *Builder) SetWallClock(node string) { b.nodes[node].WallClock = true }
 // SetCombines sets [Node.Combines].
 func (b *Builder) SetCombines(node string) { b.nodes[node].Combines = true }
 
+// SetKeepsEmpty sets [Node.KeepsEmpty].
+func (b *Builder) SetKeepsEmpty(node string) { b.nodes[node].KeepsEmpty = true }
+
 // SetCustom sets [Node.Custom].
 func (b *Builder) SetCustom(node string) { b.nodes[node].Custom = true }
 

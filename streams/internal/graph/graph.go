@@ -59,6 +59,7 @@ type Node struct {
 	Final       bool // it has the role Changes, and each row has only one
 	Merged      bool // it has the role Changes, and only the last of each row is a function of the input
 	Combines    bool // it holds partial aggregates until the next commit
+	KeepsEmpty  bool // it aggregates the rows of a table, and a group that has lost them all keeps its own
 	DeadLetters bool // it writes dead letters, even without an error handler
 }
 
