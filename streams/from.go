@@ -161,7 +161,7 @@ func tableSource(
 func tableOf(s *build.Step, in *flow, state *op.State, generated string) *table {
 	out := &flow{Name: s.Name}
 	wiring.Connect(in, out, func(a *assembly, next op.Next) (op.Next, error) {
-		return op.Table(a.Env, *state, next)
+		return op.InputTable(a.Env, *state, next)
 	})
 	return inputTable(s, out, state, generated)
 }

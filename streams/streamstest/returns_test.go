@@ -256,3 +256,20 @@ func TestChangeThatFailsInOneChildOfATableReachesTheOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestReturnDoesNotReplaceALaterRow(t *testing.T) {
+	t.Parallel()
+	for _, decision := range []streams.Decision{streams.Delay, streams.DeadLetter} {
+		for later, want := range map[int64]string{3: "out:ok", 1: "out:ok out:bad"} {
+			r := newReturning(t, decision, func(r *returning, b *streams.Builder) {
+				writeWords(r.check(readWords(b)).ToTable(streams.Store("rows")).ToStream(), "out")
+			})
+			r.pipe("bad", 2)
+			r.pipe("ok", later)
+			r.heal()
+			if got := r.output(); got != want || len(r.DeadLetters()) > 0 {
+				t.Errorf("%v, with a row of time %d: got %s, want %s", decision, later, got, want)
+			}
+		}
+	}
+}

@@ -22,6 +22,7 @@ const (
 	NoWindow
 	Duplicate
 	NoBranch
+	Replaced
 	NotRecomputed
 )
 
@@ -49,6 +50,7 @@ func (r Reason) explain() (label, advice string) {
 		NoWindow:       {"no_window", "the time of the row is before 1970, or is the zero time: filter such rows out if that is intended"},
 		Duplicate:      {"duplicate", "a record with the same id has passed within the time of Deduplicate"},
 		NoBranch:       {"no_branch", "no branch matches the record: add a default branch to keep it"},
+		Replaced:       {"replaced", "a later record has replaced the row while this one was waiting for its return, which is not a fault"},
 		NotRecomputed:  {"not_recomputed", "the last reset leaves the results of this time as they are, which is not a fault"},
 		NoRow: {"no_row", "the table had no row for the key at the time of the record: check that both sides encode and partition " +
 			"keys the same way, and that rows have older timestamps than the records that need them"},

@@ -184,12 +184,35 @@ func Table(e *Env, s State, next Next) (Next, error) {
 		return DropNullKeys(e, s.Operator, next), nil
 	}
 	table, err := OpenTable(e, s, next)
+	return DropNullKeys(e, s.Operator, table.put), err
+}
+
+// InputTable is [Table] for records. Later ones have overtaken one that returns after a failure, and it must not replace their row.
+func InputTable(e *Env, s State, next Next) (Next, error) {
+	if s.Store == "" || e.Trail() == nil {
+		return Table(e, s, next)
+	}
+	table, err := OpenTable(e, s, next)
 	return DropNullKeys(e, s.Operator, func(r Record) error {
-		e.Enter(s.Operator)
-		old, err := table.OldRow(r.Key)
-		if err != nil {
-			return err
+		if table.versions == nil && e.Trail().Returned() {
+			switch row, err := table.Get(r.Key); {
+			case err != nil:
+				return err
+			case row.OK && row.At > r.Timestamp:
+				e.Drop(s.Operator, Replaced)
+				return nil
+			}
 		}
-		return table.Put(r.Key, Row{Value: r.Value, OK: !r.NullValue, At: r.Timestamp}, old, r.Headers)
+		return table.put(r)
 	}), err
+}
+
+// put stores a record as the row of its key.
+func (t *Rows) put(r Record) error {
+	t.e.Enter(t.operator)
+	old, err := t.OldRow(r.Key)
+	if err != nil {
+		return err
+	}
+	return t.Put(r.Key, Row{Value: r.Value, OK: !r.NullValue, At: r.Timestamp}, old, r.Headers)
 }
