@@ -134,7 +134,7 @@ func connect(
 		if err != nil {
 			return nil, op.Fail(x.Name, processor.Process, err)
 		}
-		return late.around(a, x.store.Name, process)
+		return late.around(a, x.store.Name, op.KeepWindows(a.Env, x.Name, process))
 	}))
 	return k.table(x.Builder, x.Options, out, state)
 }

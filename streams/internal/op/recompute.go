@@ -10,6 +10,21 @@ func KeepInput(e *Env, node string, process Next) Next {
 	return keepFrom(e, node, e.Keeps(node).Input, process)
 }
 
+// KeepWindows returns the operator of an aggregation that notes when a failed record comes for a window that is left alone. A cache would
+// hide that record from [KeepOutput].
+func KeepWindows(e *Env, node string, process Next) Next {
+	first := e.Keeps(node).Windows
+	if first == 0 {
+		return process
+	}
+	return func(r Record) error {
+		if r.Timestamp < first {
+			e.Trail().NoteLeft(node)
+		}
+		return process(r)
+	}
+}
+
 // KeepOutput returns the operators behind a node without the results that it must not pass on. start is nil unless those have windows.
 func KeepOutput(e *Env, node string, start func(*Arena, Value) int64, next Next) Next {
 	keep := e.Keeps(node)

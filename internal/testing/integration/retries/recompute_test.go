@@ -289,3 +289,25 @@ func TestDeadLetterFromBeforeWhatAResetReadsCanReturn(t *testing.T) {
 	r.run(simple(false, define))
 	r.want("out", r.stream("out"), "k=a", "k=bad")
 }
+
+// The deduplication makes the recomputation read the record.
+func TestFailedRecordWhoseWindowAResetLeavesAloneIsADeadLetterAgain(t *testing.T) {
+	r, began := newRig(t, 1, "out"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
+	v := func(broken bool) version {
+		return func(b *streams.Builder, c *streams.Config) {
+			simple(broken, func(in words, check func(words) words) {
+				in = streams.Deduplicate(in, func(_, v string) string { return v }, time.Minute, streams.PerKey())
+				all := streams.GroupByKey(moved(check(in))).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
+				streams.ToStreamBy(all, func(w streams.Windowed[string], _ string) string { return w.Key }).To("out", text, text)
+			})(b, c)
+		}
+	}
+	r.put("orders", "k", "bad", began)
+	r.put("orders", "k", "a", began.Add(5*time.Hour))
+	r.run(v(true))
+	r.resetTo(inspect.Position{After: began.Add(4 * time.Hour)})
+	r.replay(r.wantLetter("bad order"))
+	r.run(v(false))
+	r.wantLetter("after its window had closed")
+	r.want("out", r.stream("out"), "k=a")
+}
