@@ -258,3 +258,40 @@ func TestDamagedListOfExpiredSegmentsStopsNoUpload(t *testing.T) {
 		s.wantSegments(5)
 	})
 }
+
+// The local log starts within the transaction, with a batch that both histories have.
+func TestTransactionThatACopyHasAbortedStaysCommitted(t *testing.T) {
+	for _, hasStray := range []bool{true, false} {
+		t.Run(fmt.Sprint(hasStray), func(t *testing.T) {
+			onTieredSite(t, 1, map[string]string{"log.local.retention.bytes": "4000"}, func(t *testing.T, s tieredSite) {
+				r := s.dial(0)
+				r.findTxn("tx")
+				p := r.initTxn("tx", nil)
+				wantCode(t, "produce", r.produceInTxn(12, p, 0, valueAt(0)).ErrorCode, nil)
+				s.write(0, 1, 10)
+				old := s.snapshot()
+				wantCode(t, "commit", r.endTxn("tx", 5, p, true).ErrorCode, nil)
+				s.settle()
+				if local := s.list(0, -4).Offset; local == 0 || local >= 10 {
+					t.Fatalf("the local log starts at %d", local)
+				}
+				s.replaceWith(old)
+				wantCode(t, "abort", old.dial(0).endTxn("tx", 5, p, false).ErrorCode, nil)
+				old.settle()
+				old.writeOther(3)
+				old.settle()
+				for _, name := range s.objects(".stray") {
+					if !hasStray {
+						s.check(s.bucket.Delete(t.Context(), name))
+					}
+				}
+				old.replaceWith(s)
+				s.settle()
+				s.list(0, 0) // waits for the download
+				if got := s.dial(0).fetchCommitted(0); len(got.AbortedTransactions) > 0 || hasStray && len(got.RecordBatches) == 0 {
+					t.Errorf("%d bytes, the error %d, and the aborted transactions %+v", len(got.RecordBatches), got.ErrorCode, got.AbortedTransactions)
+				}
+			})
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/broker/internal/tiered/format"
@@ -27,7 +28,7 @@ func (t *task) adopt(ctx context.Context, remote *remotelog.Log, others []*other
 		return nil, err
 	}
 	var unrefuted []*otherLog
-	for _, other := range others {
+	for _, other := range ownLast(others, remote, local) {
 		// An older manifest may fill a gap too, if it is proved: a leader that continues from its own local start moves the head back.
 		older := local > remote.End && !other.mayFollow(remote)
 		if !other.whole || older && remote.Empty() {
@@ -54,6 +55,13 @@ func (t *task) adopt(ctx context.Context, remote *remotelog.Log, others []*other
 		return emptyDraft(remote, local), nil
 	}
 	return nil, nil
+}
+
+// ownLast moves the logs to the end that have the head's own segments up to the local start, so that they win a tie.
+func ownLast(others []*otherLog, remote *remotelog.Log, local int64) []*otherLog {
+	isOwn := func(o *otherLog) bool { return o.endOfHead(&remote.RemoteLog) >= local }
+	isOther := func(o *otherLog) bool { return !isOwn(o) }
+	return slices.Concat(slices.DeleteFunc(slices.Clone(others), isOwn), slices.DeleteFunc(slices.Clone(others), isOther))
 }
 
 // storedObjects holds the names of a partition's objects. A manifest does not prove that they exist: a write that has failed may take
@@ -98,7 +106,7 @@ func deletedByLaterOwner(remote *remotelog.Log, others []*otherLog) bool {
 }
 
 // sharedEnd returns an offset before which another log is shown to have this log's records, or -1. refuted means that its batch at the
-// local start differs.
+// local start differs, or the outcome of a transaction there.
 func (t *task) sharedEnd(ctx context.Context, remote *remotelog.Log, other *otherLog, local int64) (end int64, refuted bool, _ error) {
 	if end = other.endOfHead(&remote.RemoteLog); end >= local {
 		return end, false, nil
@@ -124,7 +132,32 @@ func (t *task) sharedEnd(ctx context.Context, remote *remotelog.Log, other *othe
 	case b.BaseOffset() < local: // DeleteRecords has put the start within it
 		return b.NextOffset(), false, nil
 	}
+	if same, err := t.abortsTheSame(ctx, other, local); err != nil || !same {
+		return -1, true, err
+	}
 	return local, false, nil // not the batch itself: its transaction may have ended differently there
+}
+
+// abortsTheSame reports whether another log has aborted the same of the transactions that are open at the local start. A batch in common
+// proves the records before it, but not their outcome, and a segment is stored with that.
+func (t *task) abortsTheSame(ctx context.Context, other *otherLog, local int64) (bool, error) {
+	if local <= max(other.Start, other.All.Base) {
+		return true, nil
+	}
+	r, theirs, err := readBatches(ctx, other.Log, local-1, 1)
+	if r.Release(); remotelog.IsUnreadable(err) { // nobody reads its aborted transactions either
+		return true, nil
+	}
+	producers := func(txns []layout.AbortedTxn) (ids []int64) {
+		for _, txn := range txns {
+			if txn.First < local && txn.Last >= local {
+				ids = append(ids, txn.ProducerID)
+			}
+		}
+		slices.Sort(ids)
+		return ids
+	}
+	return slices.Equal(producers(theirs), producers(t.p.Log().AbortedIn(local, local))), err
 }
 
 // endsAtLocalStart reports whether another log is this one's past, and ends just where the local log starts. A follower is left with
