@@ -108,7 +108,7 @@ type Place struct {
 	Offsets   map[string]int64 `json:"offsets,omitempty"` // of the next records of the user's topics
 	Time      int64            `json:"time"`              // the order time of the last record
 	Origin    []byte           `json:"origin,omitempty"`  // of that record; if it is unknown, all of that time precede the place, except the returns from Batch on
-	OwnTime   int64            `json:"own_time"`          // the order time of the last record in the ticket's topic, or -1
+	OwnTime   int64            `json:"own_time"`          // the order time of the last record in or before the ticket's topic, or -1
 	Reached   int64            `json:"reached,omitempty"` // the event time of the ticket's partition, by which the return is late
 	SentAt    int64            `json:"sent_at"`           // the order time of the results in repartition topics
 	Batch     int64            `json:"batch"`             // orders the returns of that time

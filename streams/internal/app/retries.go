@@ -218,7 +218,7 @@ func (a *App) awaitInput(ctx context.Context, offsets runtime.Offsets, admin *cl
 			return nil, errors.Join(err, ctx.Err())
 		}
 	}
-	return &retry.Release{Times: a.downstreamTimes(commits)}, nil
+	return &retry.Release{Times: a.downstreamTimes(commits), Sources: a.sourceTimes(commits)}, nil
 }
 
 // downstreamTimes returns [retry.Release.Times].
@@ -236,6 +236,24 @@ func (a *App) downstreamTimes(commits map[TopicPartition]runtime.Offset) map[int
 			if at, ok := reached[graph.RepartitionTopic(a.config.ApplicationID, name)]; ok {
 				times[i] = max(times[i], at)
 			}
+		}
+	}
+	return times
+}
+
+// sourceTimes returns [retry.Release.Sources].
+func (a *App) sourceTimes(commits map[TopicPartition]runtime.Offset) map[string]int64 {
+	id, g, times := a.config.ApplicationID, a.topology.Graph(), map[string]int64{}
+	for i := range g.Subtopologies {
+		sub, reached := &g.Subtopologies[i], watermark.None
+		for tp, o := range commits {
+			if slices.Contains(sub.Sources, tp.Topic) && !sub.HasChanges(id, tp.Topic) {
+				reached = max(reached, commit.Decode(o.Metadata).Time)
+			}
+		}
+		for _, name := range g.RepartitionsBehind(sub) {
+			topic := graph.RepartitionTopic(id, name)
+			times[topic] = max(times[topic], reached)
 		}
 	}
 	return times

@@ -311,3 +311,34 @@ func TestFailedRecordWhoseWindowAResetLeavesAloneIsADeadLetterAgain(t *testing.T
 	r.wantLetter("after its window had closed")
 	r.want("out", r.stream("out"), "k=a")
 }
+
+// The corrected version passes on a record that is later than any which the task had got before the return.
+func TestReturnFollowsItsRowInAVersionThatPassesMoreRecords(t *testing.T) {
+	r, began := newRig(t, 1, "out"), time.Now().Add(-time.Hour)
+	v := func(broken bool) version {
+		return func(b *streams.Builder, c *streams.Config) {
+			simple(broken, func(in words, check func(words) words) {
+				joined := streams.LeftJoinTable(moved(check(in)), streams.TableFrom(b, "products", text, text), func(_, _ string, row *string) *string { return row })
+				streams.TryMapValues(joined, func(_ string, row *string) (string, error) {
+					if row == nil {
+						return "", errors.New("no row")
+					}
+					return *row, nil
+				}).To("out", text, text)
+			})(b, c)
+		}
+	}
+	r.put("products", "j", "old", began)
+	r.put("orders", "k", "a", began.Add(time.Minute))
+	r.run(v(true))
+	first := r.wantLetter("no row")
+	r.put("orders", "j", "b", began.Add(90*time.Second))
+	r.put("orders", "j", "bad", began.Add(2*time.Minute))
+	r.put("products", "k", "new", began.Add(3*time.Minute))
+	r.replay(first)
+	r.run(v(true))
+	r.want("out", r.stream("out"), "j=old", "k=new")
+	r.reset()
+	r.run(v(false))
+	r.want("out after a reset", r.stream("out"), "j=old", "j=old", "k=new")
+}

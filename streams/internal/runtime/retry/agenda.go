@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/retrylog"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -181,6 +182,9 @@ func (l *Ledger) Taken(r *Return, reached *Progress) {
 	if p == nil {
 		p = reached.place(r.ticket.Topic)
 		p.SentAt, p.Batch = r.release.Times[l.o.Task.Subtopology], r.release.batch
+		if at, ok := r.release.Sources[r.ticket.Topic]; ok && p.OwnTime != watermark.None { // another version may pass records on that this one has not
+			p.OwnTime = max(p.OwnTime, at)
+		}
 	}
 	l.add(&retrylog.Entry{Kind: retrylog.Taken, Ticket: retrylog.Ticket{ID: r.ticket.ID}, Place: p}, nil, nil)
 	l.remove(r)

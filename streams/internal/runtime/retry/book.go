@@ -74,6 +74,8 @@ func (f *failed) isMoved() bool {
 type Release struct {
 	// Times has, by sub-topology, the order time that the tasks downstream had reached.
 	Times map[int]int64
+	// Sources has, by repartition topic, the time that the streams upstream had reached.
+	Sources map[string]int64
 
 	batch int64 // the end of the log, which orders the releases
 }
