@@ -31,6 +31,8 @@ type Ticket struct {
 
 	// Done has the branches that have processed the record: for each edge, the ranges of its deliveries.
 	Done map[string][][2]int `json:"done,omitempty"`
+	// Way has the edges that lead to the failure.
+	Way []string `json:"way,omitempty"`
 
 	Edited bool   `json:"edited,omitempty"`
 	Late   bool   `json:"late,omitempty"`  // its window has closed, so a return only makes another dead letter

@@ -3,7 +3,7 @@ package op
 import "github.com/weirstream/weir/streams/internal/host"
 
 // After a reset, a task drops the records and windows whose results are to stay as they are; see package recompute. A record that the app
-// has never read passes whatever its timestamp, and so do a row of a fill and a record that had failed.
+// has never read passes whatever its timestamp, and so does a row of a fill.
 
 // KeepInput returns the operator of a node without the records that it must not get.
 func KeepInput(e *Env, node string, process Next) Next {
@@ -62,9 +62,11 @@ func keepFrom(e *Env, node string, from int64, next Next) Next {
 	}
 	keep := e.Keeps(node)
 	return func(r Record) error {
-		if r.Timestamp < from && e.isOld(&keep, from) && !e.Trail().PassesOld() {
-			e.Drop(node, NotRecomputed)
-			return nil
+		if r.Timestamp < from && e.isOld(&keep, from) {
+			if passes, err := e.Trail().AtOld(); !passes {
+				e.Drop(node, NotRecomputed)
+				return err
+			}
 		}
 		return next(r)
 	}

@@ -3,44 +3,64 @@ package route
 import "slices"
 
 // A recomputation leaves the results of old records alone. Those results lack a failed record, except in the branches that had processed
-// it. So it is old to those branches, and new to all others.
+// it. So the record stays held for the other branches that are left alone, and its return completes them. A task downstream cannot hold it,
+// and takes it for new.
 
-// IsNew reports whether no earlier run has taken the record where it is now.
-func (t *Trail) IsNew() bool { return t.Returned() && !t.plan.Repeated || t.IsRetried() }
+// IsNew reports whether the record stems from a return that no earlier run has processed.
+func (t *Trail) IsNew() bool { return t.Returned() && !t.plan.Repeated }
 
-// IsRetried reports whether the record is new here because it has failed in an earlier run.
-func (t *Trail) IsRetried() bool {
-	return t.Active() && (t.plan.Retried || t.plan.Failed && !t.isInEarlier())
+// Retry returns [Plan.Retried] and Awaited for what the record sends now.
+func (t *Trail) Retry() (retried, awaited bool) {
+	retried = t.Active() && (t.plan.Retried || t.plan.Failed && !t.isInEarlier())
+	return retried, retried && t.plan.Awaited
 }
 
-// PassesOld reports whether a record goes on at a point where old ones end. It then skips the branches below that had processed it.
-func (t *Trail) PassesOld() bool {
-	if !t.IsNew() {
-		return false
+// AtOld is for a point at which old records end. It reports whether the record goes on, and otherwise returns the result for the sender.
+func (t *Trail) AtOld() (passes bool, _ error) {
+	retried, _ := t.Retry()
+	if t.IsNew() || !retried {
+		return t.IsNew(), nil
 	}
-	for i, s := range slices.Backward(t.steps) {
+	if _, ok := t.Repeatable(); !ok || !t.plan.Failed {
+		return true, nil
+	}
+	way := t.way()
+	t.left = true
+	if t.Fail(); !t.plan.Limited && len(way) <= len(t.plan.Way) && slices.Equal(way, t.plan.Way[:len(way)]) {
+		return false, ErrEnd // nothing tells whether it would pass now, so the later branches do not get it
+	}
+	return false, nil
+}
+
+// IsLeft reports whether [Trail.AtOld] has kept a failed record from a branch that lacks it.
+func (t *Trail) IsLeft() bool { return t.left }
+
+// Way returns the names of the deliveries in which the record has failed, now or before.
+func (t *Trail) Way() []string {
+	if t.left || t.plan.Limited {
+		return t.plan.Way
+	}
+	return t.way()
+}
+
+func (t *Trail) way() (names []string) {
+	for _, s := range t.steps {
 		if s.isOpen() {
-			t.steps[i].old = true
-			return true
+			names = append(names, t.name(s.edge))
 		}
 	}
-	t.old = true
-	return true
+	return names
 }
 
-// NoteLeft says that an operator has dropped the record for a window that is left alone.
+// NoteLeft says that an operator drops the record for a window that is left alone. An open dead letter needs no second one for that.
 func (t *Trail) NoteLeft(operator string) {
-	if t.IsNew() {
+	if _, awaited := t.Retry(); awaited || t.IsNew() {
 		t.late = append(t.late, Late{Operator: operator})
 	}
-}
-
-func (t *Trail) isOld() bool {
-	return t.old || slices.ContainsFunc(t.steps, func(s step) bool { return s.old && s.isOpen() })
 }
 
 func (t *Trail) isInEarlier() bool {
 	return slices.ContainsFunc(t.steps, func(s step) bool { return s.had && s.isOpen() })
 }
 
-func (s *step) isOpen() bool { return !s.done && !s.left }
+func (s *step) isOpen() bool { return !s.done && !s.over }

@@ -33,7 +33,7 @@ type Trail struct {
 	keep   counter
 	had    counter
 	late   []Late
-	old    bool // see [Trail.PassesOld]
+	left   bool // see [Trail.IsLeft]
 }
 
 // Plan says which deliveries a record gets.
@@ -45,11 +45,13 @@ type Plan struct {
 	// Redelivered is set if the record itself has been here before. Returned is also set for what such a record has caused.
 	Redelivered, Returned bool
 	Repeated              bool // an earlier run has processed that return
-	// Failed is set if the record has failed in an earlier run, after the deliveries in Earlier.
+	// Failed is set if the record has failed in an earlier run, after the deliveries in Earlier, and within those in Way.
 	Failed  bool
 	Earlier Done
+	Way     []string
 	// Retried is set if it stems from such a record, and from none of those deliveries.
 	Retried bool
+	Awaited bool // that record has a return that is pending
 }
 
 // step is a delivery.
@@ -57,11 +59,10 @@ type step struct {
 	edge          *Edge
 	before, after uint64 // effects
 	done          bool
-	left          bool // its operator has returned, or was not called
+	over          bool // its operator has returned, or was not called
 	failed        bool // it is not done even if it returns without an error
 	kept          bool
 	had           bool // it is one of [Plan.Earlier]
-	old           bool // see [Trail.PassesOld]
 	onCut         func() error
 }
 
@@ -76,7 +77,7 @@ type Late struct {
 func (t *Trail) Begin(p Plan) {
 	clear(t.steps)
 	t.active, t.steps, t.start, t.inside, t.plan, t.late = true, t.steps[:0], t.Effects(), 0, p, nil
-	t.skip, t.keep, t.had, t.old = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
+	t.skip, t.keep, t.had, t.left = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
 }
 
 // End ends the record.
@@ -90,7 +91,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 	limited := t.plan.Limited && t.inside == 0
 	s.kept, s.had = limited && t.keep.take(e), len(t.had.left) > 0 && !t.isInEarlier() && t.had.take(e)
 	switch {
-	case t.skip.take(e), s.had && t.isOld():
+	case t.skip.take(e):
 		s.done = true
 		t.steps = append(t.steps, s)
 		return -1, nil
@@ -100,7 +101,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 		return -1, ErrEnd
 	case limited:
 		s.failed = true
-		if s.left = !t.keep.isBelow(e); s.left {
+		if s.over = !t.keep.isBelow(e); s.over {
 			t.steps = append(t.steps, s)
 			return -1, nil
 		}
@@ -112,7 +113,7 @@ func (t *Trail) Enter(e *Edge) (at int, _ error) {
 // Leave ends a delivery that has returned without an error.
 func (t *Trail) Leave(at int) {
 	s := &t.steps[at]
-	if s.left = true; s.kept {
+	if s.over = true; s.kept {
 		t.inside--
 	}
 	if !s.failed {
@@ -131,7 +132,16 @@ func (t *Trail) Fail() {
 }
 
 // Done returns the deliveries that the record and its earlier attempts have completed.
-func (t *Trail) Done() Done { return t.doneOf(t.steps) }
+func (t *Trail) Done() Done {
+	done := t.doneOf(t.steps)
+	if !t.left {
+		return done
+	}
+	for name, ranges := range t.plan.Earlier {
+		done[name] = slices.Concat(slices.DeleteFunc(done[name], func(r [2]int) bool { return slices.Contains(ranges, r) }), ranges)
+	}
+	return done
+}
 
 // Repeatable reports whether the record has had effects only in completed deliveries, so that a return repeats none. If not, keep has the
 // deliveries before the first operator that has had others.

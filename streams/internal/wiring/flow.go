@@ -70,7 +70,7 @@ func (f *Flow) Build(a *Assembly) (op.Next, error) {
 			if err != nil {
 				return nil, err
 			}
-			if n = explained(a, f.Name, c.node, op.KeepInput(a.Env, c.node, n)); a.ahead.nodes[f.Name] && !a.ahead.nodes[c.node] {
+			if n = explained(a, f.Name, c.node, n); a.ahead.nodes[f.Name] && !a.ahead.nodes[c.node] {
 				n = async.Postponed(a.ahead.preparer, n)
 			}
 			next = append(next, op.Gate(a.Env, f.Name, c.node, f.track(a, i, n)))

@@ -14,11 +14,11 @@ import (
 func (f *Flow) followed(a *Assembly, c child) (op.Next, error) {
 	trail := a.Env.Trail()
 	if trail == nil {
-		return c.build(a)
+		return c.kept(a)
 	}
 	outer := a.built
 	a.built = nil
-	next, err := c.build(a)
+	next, err := c.kept(a)
 	edge, nodes := new(route.Edge), []string{c.node}
 	for _, below := range a.built {
 		edge.Below, nodes = append(edge.Below, a.edges[below]...), append(nodes, below.Name)
@@ -33,6 +33,12 @@ func (f *Flow) followed(a *Assembly, c child) (op.Next, error) {
 	edge.Kind += " to " + strings.Join(a.graph.OutputsBehind(slices.Compact(nodes)...), ",")
 	trail.Add(edge)
 	return op.Followed(a.Env, edge, next), nil
+}
+
+// kept instantiates a child without the records that a reset leaves alone.
+func (c child) kept(a *Assembly) (op.Next, error) {
+	next, err := c.build(a)
+	return op.KeepInput(a.Env, c.node, next), err
 }
 
 // Marked returns next behind a branch that does nothing. A record that fails behind the flow has completed that branch, so every run takes it

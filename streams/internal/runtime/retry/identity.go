@@ -19,6 +19,7 @@ type Identity struct {
 	Returned bool        // it stems from a return
 	Repeated bool        // which an earlier run has processed
 	Retried  bool        // see [route.Plan.Retried]
+	Awaited  bool        // likewise
 }
 
 // idHeader has an [Identity]: the ID, and a byte of flags.
@@ -28,6 +29,7 @@ const (
 	isReturned = 1 << iota
 	isRepeated
 	isRetried
+	isAwaited
 )
 
 func flag(isSet bool, bit byte) byte {
@@ -55,7 +57,7 @@ func TakeIdentity(m *processor.Message) (i Identity) {
 		m.Headers = nil
 	}
 	flags := value[len(i.ID)]
-	return Identity{retrylog.ID(value), flags&isReturned != 0, flags&isRepeated != 0, flags&isRetried != 0}
+	return Identity{retrylog.ID(value), flags&isReturned != 0, flags&isRepeated != 0, flags&isRetried != 0, flags&isAwaited != 0}
 }
 
 // sink is the state of a repartition topic.
@@ -95,7 +97,8 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 		from.ID = retrylog.Named(fmt.Sprintf("%d %d %d %q %q %q", l.o.Task.Partition, r.Due, r.Start, r.Key, o.Key, o.Value))
 	case !o.Deferred && l.current.message != nil:
 		from = l.current.identity
-		from.ID, from.Retried = l.id(), l.Trail.IsRetried()
+		from.ID = l.id()
+		from.Retried, from.Awaited = l.Trail.Retry()
 	default:
 		return
 	}
@@ -105,7 +108,8 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 	}
 	id := from.ID.And(k.id).With(k.sent)
 	k.sent++
-	l.value = append(append(l.value[:0], id[:]...), flag(from.Returned, isReturned)|flag(from.Repeated, isRepeated)|flag(from.Retried, isRetried))
+	flags := flag(from.Returned, isReturned) | flag(from.Repeated, isRepeated) | flag(from.Retried, isRetried) | flag(from.Awaited, isAwaited)
+	l.value = append(append(l.value[:0], id[:]...), flags)
 	l.headers = append(append(l.headers[:0], o.Headers...), processor.Header{Key: idHeader, Value: l.value})
 	o.Headers = l.headers
 }

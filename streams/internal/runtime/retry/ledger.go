@@ -76,7 +76,7 @@ type Attempt struct {
 func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 	c := &l.current
 	*c = current{message: a.Message, timestamp: a.Timestamp, identity: a.Identity, from: a.Return}
-	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated, Retried: a.Identity.Retried}
+	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated, Retried: a.Identity.Retried, Awaited: a.Identity.Awaited}
 	if p.Redelivered = a.Return != nil || wasReplayed(a.Message); a.Return != nil {
 		p.Skip = a.Return.ticket.Done
 	}
@@ -92,7 +92,7 @@ func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 		lateAt = f.lateAt
 	}
 	if c.limited = p.Limited; c.before != nil && !c.before.noted {
-		p.Failed, p.Earlier = true, c.before.ticket.Done
+		p.Failed, p.Earlier, p.Way, p.Awaited = true, c.before.ticket.Done, c.before.ticket.Way, c.before.returned && !c.before.taken
 	}
 	l.Trail.Begin(p)
 	return !p.Limited || len(p.Keep) > 0, lateAt
@@ -137,7 +137,7 @@ func (l *Ledger) File(o Outcome) (*retrylog.Ticket, error) {
 		return l.fileNew(o)
 	case !o.Due.IsZero() && !before.returned && !before.closed: // the delay takes the place of a replay
 		return l.fileNew(o)
-	case o.Failed || l.current.limited:
+	case o.Failed || l.current.limited || l.Trail.IsLeft():
 		l.holdAgain(&retrylog.Entry{Kind: retrylog.Held, Ticket: l.ticket(l.id())})
 		return nil, l.Trail.Cut()
 	default:
@@ -204,7 +204,7 @@ func (l *Ledger) ticket(id retrylog.ID) retrylog.Ticket {
 	count := l.o.Partitions[m.Topic]
 	return retrylog.Ticket{
 		ID: id, Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: c.timestamp, TopicID: l.o.TopicID(m.Topic),
-		Partitions: count, ByKey: m.Key != nil && count > 0 && partitionOf(m.Key, count) == m.Partition, Done: l.Trail.Done(),
+		Partitions: count, ByKey: m.Key != nil && count > 0 && partitionOf(m.Key, count) == m.Partition, Done: l.Trail.Done(), Way: l.Trail.Way(),
 	}
 }
 
