@@ -23,7 +23,9 @@ func (t *trial) judge(ctx context.Context, o *output) (Output, error) {
 	if !all.differs() {
 		return c.withEvidence(ctx, rules, all), c.err
 	}
-	t.doubtDifference(ctx, o, all)
+	if t.doubtDifference(ctx, o, all); c.isAhead(ctx, rules, all) {
+		o.doubt.raise(never, "production's time was ahead of the input that it had committed, and only the last results differ; try again")
+	}
 	isBehind := t.isBehind(o.topic)
 	if o.doubt.until <= o.gone.until && !isBehind {
 		return all.limitedBy(o.gone), c.err

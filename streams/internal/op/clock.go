@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
+	"strings"
 
 	"github.com/weirstream/weir/streams/internal/watermark"
 )
@@ -59,6 +60,9 @@ func OpenClock(e *Env, mark string, nodes ...string) *Clock {
 
 // ClockMark returns the name under which the time of a store's operator is saved.
 func ClockMark(store string) string { return ShortMark('t', store) }
+
+// IsClockMark reports whether a name is a [ClockMark].
+func IsClockMark(name string) bool { return strings.HasPrefix(name, "t:") }
 
 // SeenMark returns the name under which a [Clock] with this mark saves the largest timestamp.
 func SeenMark(mark string) string { return ShortMark('s', mark) }
