@@ -290,12 +290,6 @@ func (r *trialRun) try(from, to *format.Point) {
 		return fate == "changed" || (from == nil || !same.ByKey) && (fate != "added" || r.hasTwins)
 	}
 	report, changed := r.trial(r.version(plant), o)
-	if same.Unknown > 0 && r.has("versioned table join") || changed.Unknown > 0 && r.has("MapValuesAsync") { // no row can be judged
-		if r.count("trials with unknown rows", 1); changed.CannotTell == "" && !report.Differs() {
-			r.t.Errorf("%s: the changed version passes:\n%s", name, shortened(report))
-		}
-		return
-	}
 	r.checkPlanted(name, changed, want, optional, plant)
 	total := 0
 	for _, n := range want {
