@@ -27,7 +27,7 @@ func (t *Trail) AtOld() (passes bool, _ error) {
 	way := t.way()
 	t.left = true
 	if t.Fail(); !t.plan.Limited && len(way) <= len(t.plan.Way) && slices.Equal(way, t.plan.Way[:len(way)]) {
-		return false, ErrEnd // nothing tells whether it would pass now, so the later branches do not get it
+		return false, ErrEnd // the operator that failed is skipped and might fail again, so later branches must not get the record
 	}
 	return false, nil
 }
