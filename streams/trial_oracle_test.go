@@ -275,6 +275,7 @@ func (r *trialRun) try(from, to *format.Point) {
 
 	// want has the rows of production for each key. In a table, a row that has come back to its old value need not be written again.
 	before, after, want, optional := r.written(from), r.written(to), map[string]int{}, map[string]bool{}
+	tombstones := 0 // that the changed version leaves as they are, since they have no value to change
 	if old, now := lastRows(before), lastRows(after); same.ByKey {
 		for key, value := range now {
 			want[key], optional[key] = 1, old[key] == value
@@ -282,7 +283,11 @@ func (r *trialRun) try(from, to *format.Point) {
 	} else {
 		for sign, records := range map[int][]*kgo.Record{-1: before, 1: after} {
 			for _, record := range records {
-				want[string(record.Key)] += sign
+				if record.Value == nil && fate(string(record.Key)) == "changed" {
+					tombstones += sign
+				} else {
+					want[string(record.Key)] += sign
+				}
 			}
 		}
 	}
@@ -291,7 +296,10 @@ func (r *trialRun) try(from, to *format.Point) {
 	}
 	report, changed := r.trial(r.version(plant), o)
 	r.checkPlanted(name, changed, want, optional, plant)
-	total := 0
+	if changed.Unknown > 0 && !r.has("MapValuesAsync") { // only another system's answers can explain them
+		r.t.Errorf("%s: %d planted rows are unknown", name, changed.Unknown)
+	}
+	total := tombstones
 	for _, n := range want {
 		total += n
 	}

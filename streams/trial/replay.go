@@ -137,7 +137,7 @@ func (r *replay) run(ctx context.Context, what string) error {
 	for {
 		select {
 		case err := <-done:
-			r.warnings = a.Warnings()
+			r.warnings = append(r.warnings, a.Warnings()...)
 			return err
 		case <-ticks:
 			r.showProgress(ctx, a, what)

@@ -49,7 +49,7 @@ type Output struct {
 	Pending int64 `json:"pending"`
 	// Unchecked are those of the pending rows that could not be compared with any record of production.
 	Unchecked int64 `json:"unchecked"`
-	// Unknown rows are not production's, but need not be without a change either.
+	// Unknown rows are not production's, but need not be without a change either. Examples says how they differ.
 	Unknown int64 `json:"unknown"`
 	// Since is the timestamp from which rows were compared, or zero for all.
 	Since time.Time `json:"since,omitzero"`
@@ -64,7 +64,7 @@ type Output struct {
 
 // Example is a row that is not equal. Keys and values are text, as weir consume shows them; a row that a version lacks is empty.
 type Example struct {
-	Kind       string `json:"kind"` // changed, added, missing, pending or unknown
+	Kind       string `json:"kind"` // changed, added, missing or pending
 	Key        string `json:"key"`
 	Production string `json:"production,omitempty"`
 	// Projected is set if production was still working on the row. One of the values is then what the new version makes of production's state.

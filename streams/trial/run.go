@@ -53,6 +53,7 @@ type trial struct {
 
 	from, end *state // from is nil if it starts from nothing
 	isWorking bool   // production may have yet to write results of the input that it has consumed
+	isAhead   bool   // production's time is ahead of the input that it has committed
 	// lacksReturns is set if a record that had failed before the start has returned since.
 	lacksReturns bool
 	outputs      map[string]*output
@@ -142,6 +143,9 @@ func (t *trial) runBoth(ctx context.Context) error {
 		}
 		return nil
 	} else if err != nil {
+		return err
+	}
+	if err := t.catchUp(ctx); err != nil {
 		return err
 	}
 	if t.rest != nil {
@@ -289,7 +293,7 @@ func (t *trial) copyEnd(ctx context.Context) error {
 // closesAll reports whether production may have closed windows without a record, or holds back changes for a time. Nothing tells which, so
 // both runs close all. Those that were open in production are then among the results of the second.
 func (t *trial) closesAll() bool {
-	return t.cfg.IdleTime > 0 || t.end.hasEnded() || len(calls(t.topology.Graph(), isTimeLimit)) > 0
+	return t.isAhead || t.cfg.IdleTime > 0 || t.end.hasEnded() || len(calls(t.topology.Graph(), isTimeLimit)) > 0
 }
 
 func isTimeLimit(n *graph.Node) bool { return n.Role == graph.Suppression }

@@ -63,7 +63,7 @@ func (o Output) writeExamples(b *strings.Builder) {
 	if !o.differs() && o.Unknown == 0 {
 		return
 	}
-	b.WriteString("\n" + o.Topic + "\n")
+	b.WriteString("\n" + o.Topic + map[bool]string{true: " (these rows can differ without a change)"}[o.Unknown > 0] + "\n")
 	for _, e := range o.Examples {
 		if e.Kind == "pending" {
 			continue

@@ -23,9 +23,7 @@ func (t *trial) judge(ctx context.Context, o *output) (Output, error) {
 	if !all.differs() {
 		return c.withEvidence(ctx, rules, all), c.err
 	}
-	if t.doubtDifference(ctx, o, all); c.isAhead(ctx, rules, all) {
-		o.doubt.raise(never, "production's time was ahead of the input that it had committed, and only the last results differ; try again")
-	}
+	t.doubtDifference(ctx, o, all)
 	isBehind := t.isBehind(o.topic)
 	if o.doubt.until <= o.gone.until && !isBehind {
 		return all.limitedBy(o.gone), c.err
@@ -52,11 +50,6 @@ func (o Output) limitedBy(gone limit) Output {
 func (o Output) inDoubt(reason string) Output {
 	o.Unknown, o.Changed, o.Added, o.Missing, o.hasLimit = o.Changed+o.Added+o.Missing, 0, 0, 0, true
 	o.CannotTell = fmt.Sprintf("%d rows are equal; %d differ, but can without a change: %s", o.checked, o.Unknown, reason)
-	for i := range o.Examples {
-		if e := &o.Examples[i]; e.Kind != "pending" {
-			e.Kind = "unknown"
-		}
-	}
 	return o
 }
 
