@@ -102,7 +102,7 @@ func (b *Builder) tableFrom(topic string, key, value *untyped.Serde, opts []Opti
 		return &table{}
 	}
 	state := &op.State{Operator: s.Name, Store: s.Options.Store, Key: key, Value: build.SourceValue(s.Builder, value)}
-	t := tableOf(s, in, state, generated)
+	t := tableOf(s, in, state, generated, op.Table)
 	t.out.Follow(in, wiring.FirstVersions(func(_ *op.Arena, row op.Value) (op.Value, bool) {
 		event, isEvent := reflect.TypeAssert[capability.Snapshot](value.Type.Elem(row).Addr())
 		return row, !isEvent || hasExisted(event)
@@ -158,10 +158,10 @@ func tableSource(
 
 // tableOf returns a table of the latest value of each key of in. If state has no store, one is added under the generated
 // name when a downstream operator needs lookups.
-func tableOf(s *build.Step, in *flow, state *op.State, generated string) *table {
+func tableOf(s *build.Step, in *flow, state *op.State, generated string, open func(*op.Env, op.State, op.Next) (op.Next, error)) *table {
 	out := &flow{Name: s.Name}
 	wiring.Connect(in, out, func(a *assembly, next op.Next) (op.Next, error) {
-		return op.InputTable(a.Env, *state, next)
+		return open(a.Env, *state, next)
 	})
 	return inputTable(s, out, state, generated)
 }

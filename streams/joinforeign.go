@@ -113,7 +113,7 @@ func joinForeign(left, right *table, extract op.Extractor, f joiner, opts []Opti
 	if st.Failed {
 		return &table{}
 	}
-	return tableOf(st, results, state, generated)
+	return tableOf(st, results, state, generated, op.Table)
 }
 
 // resolveSerdes picks the key and value serdes of both tables.

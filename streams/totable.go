@@ -47,7 +47,7 @@ func (s *stream) ToTable(opts ...Option) *table {
 		rows = in.resolveTombstones(st.Name)
 	}
 	state := &op.State{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}
-	t := tableOf(st, rows, state, name)
+	t := tableOf(st, rows, state, name, op.ToTable)
 	if !o.Has(build.TTL) { // a row that has expired must stay away until its next update
 		t.out.Follow(rows)
 		t.view.open = t.out.OrOldest(s.b.Graph, graph.AfterGap, state, t.view.open)

@@ -273,3 +273,35 @@ func TestReturnDoesNotReplaceALaterRow(t *testing.T) {
 		}
 	}
 }
+
+func TestReturnThatMayReplaceALaterChangeIsADeadLetter(t *testing.T) {
+	t.Parallel()
+	stored := []streams.Option{streams.Store("rows")}
+	for _, c := range []struct {
+		name    string
+		options []streams.Option
+		later   []byte
+		at      int64
+		counts  bool
+	}{
+		{"a later deletion", stored, nil, 3, false},
+		{"an earlier deletion", stored, nil, 1, true},
+		{"a row of the same time", stored, []byte("ok"), 2, false},
+		{"a later row without a store", nil, []byte("ok"), 3, false},
+		{"an earlier row without a store", nil, []byte("ok"), 1, true},
+	} {
+		for _, decision := range []streams.Decision{streams.Delay, streams.DeadLetter} {
+			r := newReturning(t, decision, func(r *returning, b *streams.Builder) {
+				writeWords(r.check(readWords(b)).ToTable(c.options...).ToStream(), "out")
+			})
+			r.pipe("bad", 2)
+			r.ok(r.PipeMessage(streams.Message{Topic: "in", Key: []byte("k"), Value: c.later, Timestamp: c.at}))
+			r.heal()
+			letters, got := r.DeadLetters(), r.output()
+			isRefused := len(letters) == 1 && strings.Contains(letters[0].Letter.Error.Message, "later change")
+			if strings.HasSuffix(got, "out:bad") != c.counts || isRefused == c.counts {
+				t.Errorf("%s, %v: got %q and the dead letters %+v", c.name, decision, got, letters)
+			}
+		}
+	}
+}

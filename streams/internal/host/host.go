@@ -102,6 +102,9 @@ type Task interface {
 	OldestRow(topic string, key []byte) (*processor.Message, error)
 }
 
+// ForgottenMark has the latest timestamp of the changes that have passed a ToTable of the task, and have left no row.
+const ForgottenMark = "weir.forgotten"
+
 // The marks of a recomputation.
 const (
 	LeftMark  = "weir.left"  // the end of the last session that it has left alone

@@ -50,7 +50,7 @@ func (r Reason) explain() (label, advice string) {
 		NoWindow:       {"no_window", "the time of the row is before 1970, or is the zero time: filter such rows out if that is intended"},
 		Duplicate:      {"duplicate", "a record with the same id has passed within the time of Deduplicate"},
 		NoBranch:       {"no_branch", "no branch matches the record: add a default branch to keep it"},
-		Replaced:       {"replaced", "a later record has replaced the row while this one was waiting for its return, which is not a fault"},
+		Replaced:       {"replaced", "a later record may have replaced the row while this one was waiting for its return; it is a dead letter again unless that is certain"},
 		NotRecomputed:  {"not_recomputed", "the last reset leaves the results of this time as they are, which is not a fault"},
 		NoRow: {"no_row", "the table had no row for the key at the time of the record: check that both sides encode and partition " +
 			"keys the same way, and that rows have older timestamps than the records that need them"},

@@ -187,26 +187,6 @@ func Table(e *Env, s State, next Next) (Next, error) {
 	return DropNullKeys(e, s.Operator, table.put), err
 }
 
-// InputTable is [Table] for records. Later ones have overtaken one that returns after a failure, and it must not replace their row.
-func InputTable(e *Env, s State, next Next) (Next, error) {
-	if s.Store == "" || e.Trail() == nil {
-		return Table(e, s, next)
-	}
-	table, err := OpenTable(e, s, next)
-	return DropNullKeys(e, s.Operator, func(r Record) error {
-		if table.versions == nil && e.Trail().Returned() {
-			switch row, err := table.Get(r.Key); {
-			case err != nil:
-				return err
-			case row.OK && row.At > r.Timestamp:
-				e.Drop(s.Operator, Replaced)
-				return nil
-			}
-		}
-		return table.put(r)
-	}), err
-}
-
 // put stores a record as the row of its key.
 func (t *Rows) put(r Record) error {
 	t.e.Enter(t.operator)

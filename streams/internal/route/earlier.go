@@ -9,16 +9,14 @@ import "slices"
 // IsNew reports whether the record stems from a return that no earlier run has processed.
 func (t *Trail) IsNew() bool { return t.Returned() && !t.plan.Repeated }
 
-// Retry returns [Plan.Retried] and Awaited for what the record sends now.
-func (t *Trail) Retry() (retried, awaited bool) {
-	retried = t.Active() && (t.plan.Retried || t.plan.Failed && !t.isInEarlier())
-	return retried, retried && t.plan.Awaited
+// Retried returns [Plan.Retried] for what the record sends now.
+func (t *Trail) Retried() bool {
+	return t.Active() && (t.plan.Retried || t.plan.Failed && !t.isInEarlier())
 }
 
 // AtOld is for a point at which old records end. It reports whether the record goes on, and otherwise returns the result for the sender.
 func (t *Trail) AtOld() (passes bool, _ error) {
-	retried, _ := t.Retry()
-	if t.IsNew() || !retried {
+	if t.IsNew() || !t.Retried() {
 		return t.IsNew(), nil
 	}
 	if _, ok := t.Repeatable(); !ok || !t.plan.Failed {
@@ -52,12 +50,17 @@ func (t *Trail) way() (names []string) {
 	return names
 }
 
-// NoteLeft says that an operator drops the record for a window that is left alone. An open dead letter needs no second one for that.
+// NoteLeft says that an operator drops the record for a window that is left alone.
 func (t *Trail) NoteLeft(operator string) {
-	if _, awaited := t.Retry(); awaited || t.IsNew() {
+	if t.IsNew() {
 		t.late = append(t.late, Late{Operator: operator})
+	} else if t.Retried() {
+		t.missed = true
 	}
 }
+
+// HasMissed reports whether [Trail.NoteLeft] was called for a failed record, which that window therefore still lacks.
+func (t *Trail) HasMissed() bool { return t.missed }
 
 func (t *Trail) isInEarlier() bool {
 	return slices.ContainsFunc(t.steps, func(s step) bool { return s.had && s.isOpen() })

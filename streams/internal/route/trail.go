@@ -34,6 +34,7 @@ type Trail struct {
 	had    counter
 	late   []Late
 	left   bool // see [Trail.IsLeft]
+	missed bool // see [Trail.HasMissed]
 }
 
 // Plan says which deliveries a record gets.
@@ -51,7 +52,6 @@ type Plan struct {
 	Way     []string
 	// Retried is set if it stems from such a record, and from none of those deliveries.
 	Retried bool
-	Awaited bool // that record has a return that is pending
 }
 
 // step is a delivery.
@@ -71,13 +71,14 @@ type Late struct {
 	Operator string
 	Time     int64 // by which it was late
 	Handled  bool  // the program has taken it from there
+	ForTable bool  // the operator is a table that may have had a later change of the row
 }
 
 // Begin starts a record.
 func (t *Trail) Begin(p Plan) {
 	clear(t.steps)
 	t.active, t.steps, t.start, t.inside, t.plan, t.late = true, t.steps[:0], t.Effects(), 0, p, nil
-	t.skip, t.keep, t.had, t.left = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false
+	t.skip, t.keep, t.had, t.left, t.missed = t.newCounter(p.Skip), t.newCounter(p.Keep), t.newCounter(p.Earlier), false, false
 }
 
 // End ends the record.
@@ -214,6 +215,11 @@ func (t *Trail) NoteLate(operator string, time int64) {
 	if t.Returned() {
 		t.late = append(t.late, Late{Operator: operator, Time: time})
 	}
+}
+
+// NoteOvertaken says that a table has dropped a returned record, and cannot tell whether it has had a later change of the row.
+func (t *Trail) NoteOvertaken(operator string) {
+	t.late = append(t.late, Late{Operator: operator, ForTable: true})
 }
 
 // HandleLate says that the program takes the record that was dropped last.

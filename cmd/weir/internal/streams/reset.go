@@ -154,7 +154,7 @@ func resultRows(r reset.Result) [][]string {
 	if r.From.IsZero() {
 		return [][]string{{"recompute", name, "all results" + deletes}}
 	}
-	recomputed, left := "results from "+from+" on", "earlier results"
+	recomputed, left := "results from "+from+" on", "earlier results, except those that a failed record adds"
 	if r.Windows {
 		recomputed, left = "windows that start at "+from+" or later", "earlier windows"
 	} else if r.Before.Before(r.From) {

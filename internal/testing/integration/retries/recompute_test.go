@@ -290,26 +290,33 @@ func TestDeadLetterFromBeforeWhatAResetReadsCanReturn(t *testing.T) {
 	r.want("out", r.stream("out"), "k=a", "k=bad")
 }
 
-// The deduplication makes the recomputation read the record.
+// Either the deduplication or the table makes the recomputation read the record. Only the table takes it beyond the repartition.
 func TestFailedRecordWhoseWindowAResetLeavesAloneIsADeadLetterAgain(t *testing.T) {
-	r, began := newRig(t, 1, "out"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
-	v := func(broken bool) version {
-		return func(b *streams.Builder, c *streams.Config) {
-			simple(broken, func(in words, check func(words) words) {
-				in = streams.Deduplicate(in, func(_, v string) string { return v }, time.Minute, streams.PerKey())
-				all := streams.GroupByKey(moved(check(in))).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
-				streams.ToStreamBy(all, func(w streams.Windowed[string], _ string) string { return w.Key }).To("out", text, text)
-			})(b, c)
-		}
+	for _, name := range []string{"replayed before", "replayed after", "with a table, replayed before", "with a table, replayed after"} {
+		t.Run(name, func(t *testing.T) {
+			r, began := newRig(t, 1, "out", "all"), time.Now().Add(-24*time.Hour).Truncate(time.Hour)
+			hasTable := strings.Contains(name, "table")
+			define := func(in words, check func(words) words) {
+				in = moved(check(streams.Deduplicate(in, func(_, v string) string { return v }, time.Minute, streams.PerKey())))
+				hours := streams.GroupByKey(in).WindowedBy(streams.Tumbling(time.Hour)).Reduce(concat)
+				if streams.ToStreamBy(hours, func(w streams.Windowed[string], _ string) string { return w.Key }).To("out", text, text); hasTable {
+					streams.GroupByKey(in).Reduce(concat).ToStream().To("all", text, text)
+				}
+			}
+			r.put("orders", "k", "bad", began)
+			r.put("orders", "k", "a", began.Add(5*time.Hour))
+			r.run(simple(true, define))
+			if r.resetTo(inspect.Position{After: began.Add(4 * time.Hour)}); strings.HasSuffix(name, "after") {
+				r.run(simple(false, define))
+			}
+			r.replay(r.wantLetter("bad order"))
+			r.run(simple(false, define))
+			r.wantLetter("after its window had closed")
+			if r.want("out", r.stream("out"), "k=a"); hasTable {
+				r.want("the table", r.table("all"), "k=bad+a")
+			}
+		})
 	}
-	r.put("orders", "k", "bad", began)
-	r.put("orders", "k", "a", began.Add(5*time.Hour))
-	r.run(v(true))
-	r.resetTo(inspect.Position{After: began.Add(4 * time.Hour)})
-	r.replay(r.wantLetter("bad order"))
-	r.run(v(false))
-	r.wantLetter("after its window had closed")
-	r.want("out", r.stream("out"), "k=a")
 }
 
 // The corrected version passes on a record that is later than any which the task had got before the return.

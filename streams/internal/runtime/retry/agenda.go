@@ -17,6 +17,10 @@ import (
 var ErrClosed = errors.New("the record has returned after its window had closed, and does not count in it; " +
 	"a longer grace period leaves more time for retries. After a replay, resolve this dead letter, reopen the first (weir dlq resolve --reopen) and reset the app")
 
+// ErrOvertaken is the error in the dead letter of a record that a table has dropped; see [route.Late.ForTable].
+var ErrOvertaken = errors.New("the record has returned to a table that may have had a later change of its row, so it does not count; " +
+	"a ToTable with Store and Versioned can tell. After a replay, resolve this dead letter, reopen the first (weir dlq resolve --reopen) and reset the app")
+
 // The other reasons why a return becomes a dead letter again.
 var (
 	errBranches = errors.New("the branches that had processed the record have changed since, so it could count twice; " +
@@ -46,7 +50,7 @@ func (r *Return) Identity() Identity {
 // Lineage returns nil if nothing is known of the earlier attempts.
 func (r *Return) Lineage() *Lineage { return r.lineage }
 
-// IsVoid reports whether nothing is left to do, since a recomputation has processed the record itself.
+// IsVoid reports whether no operator gets the return, since a recomputation has processed the record itself.
 func (r *Return) IsVoid() bool { return r.cleared && !r.edited }
 
 // agenda has the returns of a task.

@@ -1,6 +1,7 @@
 package retry
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -18,18 +19,18 @@ type Identity struct {
 	ID       retrylog.ID // zero if no header has given one
 	Returned bool        // it stems from a return
 	Repeated bool        // which an earlier run has processed
-	Retried  bool        // see [route.Plan.Retried]
-	Awaited  bool        // likewise
+	Retried  retrylog.ID // of the failed record of [route.Plan.Retried], or zero
 }
 
-// idHeader has an [Identity]: the ID, and a byte of flags.
+// IsRetried returns [route.Plan.Retried].
+func (i Identity) IsRetried() bool { return i.Retried != retrylog.ID{} }
+
+// idHeader has an [Identity]: the ID, a byte of flags, and [Identity.Retried] unless that is zero.
 const idHeader = "__streams.id"
 
 const (
 	isReturned = 1 << iota
 	isRepeated
-	isRetried
-	isAwaited
 )
 
 func flag(isSet bool, bit byte) byte {
@@ -44,6 +45,7 @@ const (
 	ofReturn = -1 - iota
 	ofLate
 	ofSteps
+	ofMiss
 )
 
 // TakeIdentity removes the header with the identity from a message of a repartition topic, without changing the slice of its headers.
@@ -57,7 +59,9 @@ func TakeIdentity(m *processor.Message) (i Identity) {
 		m.Headers = nil
 	}
 	flags := value[len(i.ID)]
-	return Identity{retrylog.ID(value), flags&isReturned != 0, flags&isRepeated != 0, flags&isRetried != 0, flags&isAwaited != 0}
+	i.ID, i.Returned, i.Repeated = retrylog.ID(value), flags&isReturned != 0, flags&isRepeated != 0
+	copy(i.Retried[:], value[len(i.ID)+1:])
+	return i
 }
 
 // sink is the state of a repartition topic.
@@ -97,8 +101,9 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 		from.ID = retrylog.Named(fmt.Sprintf("%d %d %d %q %q %q", l.o.Task.Partition, r.Due, r.Start, r.Key, o.Key, o.Value))
 	case !o.Deferred && l.current.message != nil:
 		from = l.current.identity
-		from.ID = l.id()
-		from.Retried, from.Awaited = l.Trail.Retry()
+		if from.ID = l.id(); l.Trail.Retried() {
+			from.Retried = l.retried()
+		}
 	default:
 		return
 	}
@@ -108,11 +113,15 @@ func (l *Ledger) Identify(o *host.Outgoing) {
 	}
 	id := from.ID.And(k.id).With(k.sent)
 	k.sent++
-	flags := flag(from.Returned, isReturned) | flag(from.Repeated, isRepeated) | flag(from.Retried, isRetried) | flag(from.Awaited, isAwaited)
-	l.value = append(append(l.value[:0], id[:]...), flags)
+	if l.value = append(append(l.value[:0], id[:]...), flag(from.Returned, isReturned)|flag(from.Repeated, isRepeated)); from.IsRetried() {
+		l.value = append(l.value, from.Retried[:]...)
+	}
 	l.headers = append(append(l.headers[:0], o.Headers...), processor.Header{Key: idHeader, Value: l.value})
 	o.Headers = l.headers
 }
+
+// retried returns the ID of the failed record that the current one is, or stems from.
+func (l *Ledger) retried() retrylog.ID { return cmp.Or(l.current.identity.Retried, l.id()) }
 
 // id returns the ID of the current record.
 func (l *Ledger) id() retrylog.ID {

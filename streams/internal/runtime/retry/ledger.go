@@ -76,7 +76,7 @@ type Attempt struct {
 func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 	c := &l.current
 	*c = current{message: a.Message, timestamp: a.Timestamp, identity: a.Identity, from: a.Return}
-	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated, Retried: a.Identity.Retried, Awaited: a.Identity.Awaited}
+	p := route.Plan{Limited: a.Undone, Keep: a.Keep, Returned: a.Identity.Returned, Repeated: a.Identity.Repeated, Retried: a.Identity.IsRetried()}
 	if p.Redelivered = a.Return != nil || wasReplayed(a.Message); a.Return != nil {
 		p.Skip = a.Return.ticket.Done
 	}
@@ -92,10 +92,21 @@ func (l *Ledger) Begin(a *Attempt) (runs bool, lateAt int64) {
 		lateAt = f.lateAt
 	}
 	if c.limited = p.Limited; c.before != nil && !c.before.noted {
-		p.Failed, p.Earlier, p.Way, p.Awaited = true, c.before.ticket.Done, c.before.ticket.Way, c.before.returned && !c.before.taken
+		p.Failed, p.Earlier, p.Way = true, c.before.ticket.Done, c.before.ticket.Way
 	}
 	l.Trail.Begin(p)
+	l.noteMiss()
 	return !p.Limited || len(p.Keep) > 0, lateAt
+}
+
+// noteMiss makes the current record late if it is a return, and the last reset has left a window alone that lacks its record. The task of
+// that window could not hold the record, and has noted the miss instead.
+func (l *Ledger) noteMiss() {
+	if r := l.current.from; r != nil && (r.Problem == nil || r.IsVoid()) {
+		if miss, ok := l.o.Book.lookUp(r.ticket.ID.With(ofMiss)); ok && miss.lateAt <= l.o.Book.from {
+			l.Trail.NoteLate(r.ticket.Topic, 0)
+		}
+	}
 }
 
 func wasReplayed(m *processor.Message) bool {
@@ -128,6 +139,9 @@ type Outcome struct {
 // File adds the outcome of the current record to the log. It returns the ticket for its dead letter, or nil if it must get none: it has had
 // its dead letter or its delay in an earlier run.
 func (l *Ledger) File(o Outcome) (*retrylog.Ticket, error) {
+	if l.Trail.HasMissed() {
+		l.add(&retrylog.Entry{Kind: retrylog.Noted, Ticket: retrylog.Ticket{ID: l.retried().With(ofMiss)}, Late: l.o.Book.from}, nil, nil)
+	}
 	before, isNew := l.current.before, o.Letter || !o.Due.IsZero()
 	switch {
 	case before == nil || before.noted:

@@ -21,7 +21,7 @@ func (h Host) DeadLetter(cause *processor.Error) error {
 	t.work.effects++
 	m, _, isResult := t.result()
 	if !isResult && t.returns.ledger.Following() {
-		return t.fileLate(cause, 0)
+		return t.fileLate(t.work.current, cause, 0)
 	} else if !isResult {
 		m = t.work.current
 	}

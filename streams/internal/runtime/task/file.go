@@ -108,7 +108,7 @@ func (t *Task) file(m *processor.Message, again bool, err error) error {
 		}
 	}
 	if err == nil {
-		err = t.fileClosed()
+		err = t.fileClosed(m)
 	}
 	if err != nil && len(failures) > 0 && !errors.Is(err, ErrRetry) {
 		return &FailureError{fmt.Errorf("task %s: %s: %w; %w", t.id, failures[0].location(), err, failures[0].Err), failures[0].cause(), false}
@@ -139,20 +139,25 @@ func (t *Task) outcome(m *processor.Message, failures []*failure) retry.Outcome 
 }
 
 // fileClosed makes the current record a dead letter if it has returned, and an operator has dropped it as late.
-func (t *Task) fileClosed() error {
+func (t *Task) fileClosed(m *processor.Message) error {
 	late, ok := t.returns.ledger.Trail.Late()
-	if ok && late.Handled {
+	switch {
+	case !ok:
+		return nil
+	case late.Handled:
 		t.returns.ledger.FileLate(late.Time)
-	} else if ok {
-		return t.fileLate(&processor.Error{Operator: late.Operator, Stage: processor.Process, Err: retry.ErrClosed}, late.Time)
+		return nil
+	case late.ForTable:
+		return t.fileLate(m, &processor.Error{Operator: late.Operator, Stage: processor.Process, Err: retry.ErrOvertaken}, 0)
+	default:
+		return t.fileLate(m, &processor.Error{Operator: late.Operator, Stage: processor.Process, Err: retry.ErrClosed}, late.Time)
 	}
-	return nil
 }
 
 // fileLate writes the dead letter of the current record, which was late by a time, unless an earlier run has.
-func (t *Task) fileLate(cause *processor.Error, at int64) error {
+func (t *Task) fileLate(m *processor.Message, cause *processor.Error, at int64) error {
 	if ticket := t.returns.ledger.FileLate(at); ticket != nil {
-		return t.fail(t.deadLetter(t.ownFailure(t.work.current, false, cause), ticket))
+		return t.fail(t.deadLetter(t.ownFailure(m, false, cause), ticket))
 	}
 	return nil
 }

@@ -91,7 +91,8 @@ func (t *Task) beginReturn(next *queue) bool {
 func (t *Task) runReturn(r *retry.Return, q *queue) (again bool, err error) {
 	m := q.first()
 	if r.IsVoid() {
-		return false, nil
+		t.begin(q, m, m.Timestamp)
+		return false, t.file(m, false, nil)
 	} else if r.Problem != nil {
 		t.begin(q, m, m.Timestamp)
 		f := t.ownFailure(m, false, &processor.Error{Operator: m.Topic, Stage: processor.Process, Err: r.Problem})
