@@ -17,6 +17,7 @@ type ConditionType struct {
 	Severity Severity
 	Doc      string // one sentence on the cause
 	Remedy   string // what to do, in whole sentences
+	Repair   Repair // the remedy, for programs
 	// Lasting marks [Advice] about something past, which a task cannot find again. Like [DataDiffers], it outlasts a restart by the user.
 	Lasting bool
 }

@@ -55,6 +55,10 @@ type Key struct {
 	// error, even when a stored connector starts. Use it for keys that filter, mask or protect data, which are not safe
 	// to ignore.
 	Refused string
+	// Former is the value that the key had when it was not set, before its default changed or began to follow from the facts. For a
+	// connector with offsets from that time, the worker records it once, and the connector then sees the key as set ([Config.Has]).
+	// Check sees it too. A new connector never gets it, and a key that the user sets wins. It is "" if the meaning has never changed.
+	Former string
 }
 
 // Check validates a value for the key.

@@ -54,7 +54,7 @@ func Complete(c plugin.TaskCondition, types []plugin.ConditionType) condition.Co
 		if whole.Lasting = types[i].Lasting; types[i].Severity == plugin.DataDiffers {
 			whole.Severity, whole.Lasting = condition.DataDiffers, true
 		}
-		if c.Remedy == "" {
+		if whole.Repair = string(types[i].Repair); c.Remedy == "" {
 			whole.Remedy = types[i].Remedy
 		}
 	}

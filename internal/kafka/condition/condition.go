@@ -14,12 +14,22 @@ const (
 	DataDiffers = "data_differs"
 )
 
+// The repairs; see plugin.Repair.
+const (
+	Resend    = "resend"
+	Rebuild   = "rebuild"
+	Skip      = "skip"
+	Configure = "configure"
+	Grant     = "grant"
+)
+
 // Condition is a plugin.TaskCondition with what the worker adds.
 type Condition struct {
 	ID
 	Severity string `json:"severity"`
 	Text     string `json:"text"`
 	Remedy   string `json:"remedy,omitempty"`
+	Repair   string `json:"repair,omitempty"`
 	Task     int    `json:"task"` // that has raised it
 	Lasting  bool   `json:"lasting,omitempty"`
 }

@@ -52,7 +52,7 @@ func repositoryRules() Rules {
 				"auth commitlog config/groupconfig config/topicconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
 			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/schemaformat internal/streamsmeta/grid"), in("streams/internal/", "capability fill host route untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host route watermark")...),
-			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate internal/schema/connecttext"),
+			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate internal/schema/connecttext internal/schema/exact"),
 			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
 
 			// The ground imports only the ground: see TestGroundImportsNothingAboveIt.
@@ -115,7 +115,7 @@ func purePackages() (paths []string) {
 		"connect/":                           "internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/internal/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `cluster/extension cluster/placement tools/backup/chain tools/bench/page jsontext kafka/rendezvous kafka/topicname logcopy/batch tools/mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/retrylog redelivery/unavailable
-			schema/connectjson schema/connecttext schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
+			schema/connectjson schema/connecttext schema/exact schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
 		"": "consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {
 		paths = append(paths, in(prefix, names)...)
