@@ -1,0 +1,143 @@
+package marks
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// Write appends records to the topic, which it creates if necessary. cl has no transactional id.
+func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
+	replicas, err := kafka.MaxReplicas(ctx, cl, 3)
+	if err == nil {
+		_, err = kafka.EnsureTopic(ctx, cl, kafka.Topic{
+			Name: Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
+		})
+	}
+	if err == nil {
+		err = kafka.Produce(ctx, cl, records...)
+	}
+	return explain(err, "Create, Read and Write")
+}
+
+// Denied reports whether an error is due to a missing ACL on a topic.
+func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) }
+
+func explain(err error, operations string) error {
+	switch {
+	case Denied(err):
+		return fmt.Errorf("topic %s: %w; grant the connector's user %s on it", Topic, err, operations)
+	case err != nil:
+		return fmt.Errorf("topic %s: %w", Topic, err)
+	}
+	return nil
+}
+
+// Entry is a mark with its offset in [Topic], which orders the marks and identifies one.
+type Entry struct {
+	Mark
+
+	Offset int64
+}
+
+// Reader holds the current marks and origins. It has no goroutine and no connection. The zero value is ready, and safe for concurrent use.
+type Reader struct {
+	mu      sync.Mutex
+	id      [16]byte // of the topic
+	next    int64
+	marks   map[string]map[key]Entry // by data topic
+	origins map[string]Origin
+}
+
+// Refresh reads what was written before the call, and is cheap if that is nothing. A missing topic has no marks. A source writes an open mark
+// before its rows, so a reader that has seen one of those finds the mark.
+func (r *Reader) Refresh(ctx context.Context, cl *kgo.Client) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return explain(r.refresh(ctx, cl), "Read")
+}
+
+func (r *Reader) refresh(ctx context.Context, cl *kgo.Client) error {
+	topics, err := kafka.DescribeTopics(ctx, cl, []string{Topic})
+	if err != nil || len(topics) == 0 || errors.Is(kerr.ErrorForCode(topics[0].ErrorCode), kerr.UnknownTopicOrPartition) {
+		return err
+	}
+	if err := kerr.ErrorForCode(topics[0].ErrorCode); err != nil {
+		return err
+	}
+	adm := kadm.NewClient(cl)
+	if r.marks == nil || r.id != topics[0].TopicID {
+		starts, err := kafka.Check(adm.ListStartOffsets(ctx, Topic))
+		if err != nil {
+			return err
+		}
+		r.id, r.next, r.marks, r.origins = topics[0].TopicID, starts[Topic][0].Offset, map[string]map[key]Entry{}, map[string]Origin{}
+	}
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, Topic))
+	if err != nil {
+		return err
+	}
+	var unreadable error
+	scanner := kafka.Scanner{Client: cl, Topic: Topic}
+	err = scanner.Scan(ctx, r.next, ends[Topic][0].Offset, func(record *kgo.Record) bool {
+		unreadable = r.apply(record)
+		return unreadable == nil
+	})
+	return cmp.Or(err, unreadable)
+}
+
+// apply stops at a record that it cannot read, since a sink that skipped a mark would keep deleted rows.
+func (r *Reader) apply(record *kgo.Record) error {
+	var k key
+	var v value
+	err := json.Unmarshal(record.Key, &k)
+	if err == nil && record.Value != nil {
+		v, err = parse(record.Value)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("the record at offset %d: %w", record.Offset, err)
+	case v.Origin != nil:
+		r.origins[k.Topic] = *v.Origin
+	case v.Mark != nil:
+		if r.marks[k.Topic] == nil {
+			r.marks[k.Topic] = map[key]Entry{}
+		}
+		r.marks[k.Topic][k] = Entry{Mark: *v.Mark, Offset: record.Offset}
+	case k.Kind == kindOrigin:
+		delete(r.origins, k.Topic)
+	default:
+		delete(r.marks[k.Topic], k)
+	}
+	r.next = record.Offset + 1
+	return nil
+}
+
+// Marks returns the open and the finished marks of a data topic, oldest first. The caller must compare their Log with the topic's.
+func (r *Reader) Marks(topic string) (found []Entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.marks[topic] {
+		found = append(found, e)
+	}
+	slices.SortFunc(found, func(a, b Entry) int { return cmp.Compare(a.Offset, b.Offset) })
+	return found
+}
+
+// Origin returns the last origin that was recorded for a topic's name. Its Log may be an earlier one.
+func (r *Reader) Origin(topic string) (o Origin, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o, found = r.origins[topic]
+	return o, found
+}
