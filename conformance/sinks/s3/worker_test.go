@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/conformance/rig"
@@ -22,6 +24,22 @@ func TestS3Kills(t *testing.T) {
 			"partition.duration.ms=1000", "path.format=HHmmss")
 	}})
 	s.wantOnce(t, name, len(sent))
+}
+
+func TestS3QuietTopicIsWrittenWithinItsRetention(t *testing.T) {
+	const name = "quiet"
+	s, p := startServer(t), sinks.Start(t)
+	rig.Eventually(t, "create the topic", func(ctx context.Context) error {
+		_, err := kadm.NewClient(rig.NewClient(t, []string{p.Broker})).CreateTopic(ctx, 1, 1, map[string]*string{"retention.ms": new("20000")}, name)
+		return err
+	})
+	p.Produce(name, sinks.Record(0), sinks.Record(1))
+	config := s.manualConfig(t, name)
+	config["topics"] = name
+	delete(config, "rotate.schedule.interval.ms")
+	p.Create(name, config)
+	p.AwaitCommitted(name, name)
+	s.wantOnce(t, name, 2)
 }
 
 // manualConfig returns the configuration in the manual, pointed at the server.

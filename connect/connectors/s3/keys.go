@@ -10,6 +10,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+const scheduleKey = "rotate.schedule.interval.ms"
+
 func keys() []plugin.Key {
 	return slices.Concat(
 		inGroup("Bucket", bucket.Keys()), inGroup("Format", format.Keys()), inGroup("Object names", partitioner.Keys()),
@@ -31,8 +33,9 @@ func objectKeys() []plugin.Key {
 			Doc: "Number of records after which the objects of a Kafka partition are written.",
 		},
 		{
-			Name: "rotate.schedule.interval.ms", Type: plugin.Long, Default: "-1", Importance: plugin.High,
-			Doc: "Interval at which objects are written, by the clock and counted from midnight; -1 for none.",
+			Name: scheduleKey, Type: plugin.Long, Former: "-1", Importance: plugin.High,
+			Doc: "Interval at which objects are written, by the clock and counted from midnight; -1 for none. " +
+				"Without it, an object is written after a quarter of the time that its topic still keeps its records, and within an hour.",
 		},
 		{
 			Name: "rotate.interval.ms", Type: plugin.Long, Default: "-1",

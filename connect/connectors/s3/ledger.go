@@ -87,6 +87,19 @@ func (l *ledger) recover(ctx context.Context, offset int64) (lost int, err error
 	return 0, err
 }
 
+// completeStaged settles the intents whose last object is missing, and leaves the ledger as it is for [ledger.recover]. It does not look
+// at the others, which the store refuses once the SSE-C settings have changed.
+func (l *ledger) completeStaged(ctx context.Context) error {
+	return parallel(ctx, len(l.Intents), func(ctx context.Context, i int) error {
+		in := &l.Intents[i]
+		exists, err := l.store.Exists(ctx, in.Uploads[len(in.Uploads)-1].Name)
+		if err == nil && !exists {
+			_, err = in.settle(ctx, l.store)
+		}
+		return err
+	})
+}
+
 // observe notes a record's timestamp, and reports whether the record is done. A truncated log keeps its topic id and reuses
 // offsets. The worker notices that by the anchor or the leader epoch. Where neither shows it, the new records give themselves away if
 // they are newer than all records before.

@@ -107,6 +107,12 @@ func (m *model) runTask(faulty bool) {
 	if faulty {
 		m.injectFault(x.client)
 	}
+	if _, err := x.Anchors(m.t.Context(), map[plugin.Place]string{orders: "cluster/first"}); err != nil {
+		if !faulty {
+			m.t.Error(err)
+		}
+		return
+	}
 	rest := slices.DeleteFunc(slices.Clone(m.log), func(r *plugin.Record) bool { return r.Offset < m.committed })
 	var rejected []int64
 	for len(rest) > 0 {

@@ -50,7 +50,8 @@ func (g *group) size() int64 {
 // the buffered records below some offset, which can be committed once they are written.
 type partition struct {
 	partitionID
-	ledger *ledger
+	ledger    *ledger
+	retention retention
 
 	start     int64 // the first offset that this task received
 	next      int64 // the offset after the last accepted record

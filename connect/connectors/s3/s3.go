@@ -66,10 +66,10 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return []plugin.Problem{{Key: "s3.bucket.name", Text: err.Error()}}
 	}
 	var warnings []plugin.Problem
-	if s.deadline(time.Now()).IsZero() {
+	if !s.followsRetention && s.deadline(time.Now()).IsZero() {
 		warnings = append(warnings, plugin.Problem{
-			Key: "rotate.schedule.interval.ms", Warning: true,
-			Text: "it is not set, so the last records of a partition are not written until more arrive",
+			Key: scheduleKey, Warning: true,
+			Text: "it is off, so the last records of a partition are not written until more arrive",
 		})
 	}
 	if !c.Flag("enable.conditional.writes") {

@@ -30,6 +30,8 @@ type settings struct {
 	maxBytes   int64
 	interval   time.Duration // rotate.interval.ms
 	schedule   time.Duration // rotate.schedule.interval.ms
+	// followsRetention says that the latter is not set, so that each topic's retention decides.
+	followsRetention bool
 }
 
 func newSettings(c plugin.Config) (*settings, error) {
@@ -40,7 +42,7 @@ func newSettings(c plugin.Config) (*settings, error) {
 	s := &settings{
 		names: names, tombstones: strings.ToLower(strings.TrimSpace(c.String("behavior.on.null.values"))),
 		flushSize: int(c.Int("flush.size")), maxBytes: c.Int("s3.buffer.bytes"),
-		interval: c.Duration("rotate.interval.ms"), schedule: c.Duration("rotate.schedule.interval.ms"),
+		interval: c.Duration("rotate.interval.ms"), schedule: c.Duration(scheduleKey), followsRetention: !c.Has(scheduleKey),
 	}
 	if s.tombstones == "write" && !c.Flag("store.kafka.keys") {
 		return nil, errors.New("behavior.on.null.values=write writes the keys of tombstones; set store.kafka.keys=true")

@@ -27,6 +27,9 @@ type sink struct {
 	now       func() time.Time
 	ledgerDir string
 
+	describeRetention func(ctx context.Context, topic string) (time.Duration, error) // nil outside of a worker
+	retentions        map[string]retention                                           // by topic
+
 	partitions map[partitionID]*partition
 	entries    []entry // of the current batch
 	encoded    []byte  // the data of entries
@@ -46,7 +49,7 @@ func newSink(t plugin.Task, store store, now func() time.Time) (*sink, error) {
 		return nil, err
 	}
 	return &sink{
-		settings: settings, store: store, log: t.Log, now: now, partitions: map[partitionID]*partition{},
+		settings: settings, store: store, log: t.Log, now: now, partitions: map[partitionID]*partition{}, retentions: map[string]retention{},
 		ledgerDir: settings.names.Root() + "_weir/" + url.PathEscape(t.Connector) + "/",
 	}, nil
 }
@@ -79,6 +82,9 @@ func (s *sink) encodeAll(ctx context.Context, records []*plugin.Record, now time
 		if id := (partitionID{r.Origin.Place, r.Origin.Log}); p == nil || p.partitionID != id {
 			if p, err = s.openPartition(ctx, id, r.Origin.Offset); err != nil {
 				return err
+			}
+			if s.followsRetention {
+				p.retention = s.retentionOf(ctx, p.Topic, now)
 			}
 		}
 		s.entries[i].partition = p
@@ -132,6 +138,11 @@ func (s *sink) buffer(r *plugin.Record, e *entry, now time.Time) {
 	} else if p.base.IsZero() {
 		p.base = e.time
 	}
+	if s.followsRetention {
+		if due := p.retention.deadline(r.Time, now); p.deadline.IsZero() || due.Before(p.deadline) {
+			p.deadline = due
+		}
+	}
 	p.add(r, e, s.encoded)
 	if p.records >= s.flushSize || len(p.open) >= maxOpenGroups {
 		p.seal()
@@ -142,30 +153,34 @@ func (s *sink) ledgerName(id partitionID) string {
 	return fmt.Sprintf("%s%s/%d-%s", s.ledgerDir, id.Topic, id.Partition, url.PathEscape(id.log))
 }
 
-// Anchors implements [sinkstate.AnchorStore].
+// Anchors implements [sinkstate.AnchorStore]. The worker calls it for each assignment, so it also completes the uploads that a crash has
+// left. They would expire while a quiet partition waits for its next record.
 func (s *sink) Anchors(ctx context.Context, logs map[plugin.Place]string) (map[plugin.Place]string, error) {
-	return mapLedgers(ctx, s, logs, func(l *ledger) string { return l.Anchor })
+	return mapLedgers(ctx, s, logs, func(l *ledger) (string, error) { return l.Anchor, l.completeStaged(ctx) })
 }
 
 // Ends implements [sinkstate.EndReporter].
 func (s *sink) Ends(ctx context.Context, logs map[plugin.Place]string) (map[plugin.Place]int64, error) {
-	return mapLedgers(ctx, s, logs, (*ledger).end)
+	return mapLedgers(ctx, s, logs, func(l *ledger) (int64, error) { return l.end(), nil })
 }
 
 // mapLedgers reads the ledgers of logs, and returns a value of each.
-func mapLedgers[T any](ctx context.Context, s *sink, logs map[plugin.Place]string, value func(*ledger) T) (map[plugin.Place]T, error) {
+func mapLedgers[T any](ctx context.Context, s *sink, logs map[plugin.Place]string, value func(*ledger) (T, error)) (map[plugin.Place]T, error) {
 	places := slices.Collect(maps.Keys(logs))
-	ledgers := make([]*ledger, len(places))
-	err := parallel(ctx, len(places), func(ctx context.Context, i int) (err error) {
-		ledgers[i], err = readLedger(ctx, s.store, s.ledgerName(partitionID{places[i], logs[places[i]]}))
+	found := make([]T, len(places))
+	err := parallel(ctx, len(places), func(ctx context.Context, i int) error {
+		l, err := readLedger(ctx, s.store, s.ledgerName(partitionID{places[i], logs[places[i]]}))
+		if err == nil {
+			found[i], err = value(l)
+		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	values := map[plugin.Place]T{}
-	for i, l := range ledgers {
-		values[places[i]] = value(l)
+	for i, place := range places {
+		values[place] = found[i]
 	}
 	return values, nil
 }

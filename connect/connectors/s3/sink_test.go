@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -41,7 +42,8 @@ func TestIdlePartitionRotatesByTheClock(t *testing.T) {
 		"rotate.schedule.interval.ms=3600000 timezone=+05:30":          10 * time.Minute,
 		"rotate.schedule.interval.ms=172800000":                        13*time.Hour + 40*time.Minute,
 		"rotate.schedule.interval.ms=3600000 rotate.interval.ms=60000": time.Minute,
-		"rotate.interval.ms=3600000":                                   time.Hour,
+		"rotate.schedule.interval.ms=-1 rotate.interval.ms=3600000":    time.Hour,
+		"rotate.interval.ms=60000":                                     time.Minute,
 	} {
 		x := startTask(t, newMemory(), strings.Fields(settings)...)
 		for round := range int64(2) {
@@ -55,6 +57,77 @@ func TestIdlePartitionRotatesByTheClock(t *testing.T) {
 			x.clock = x.clock.Add(24*time.Hour - wait)
 		}
 	}
+}
+
+func TestQuietTopicIsWrittenWithinItsRetention(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	for name, c := range map[string]struct {
+		retention, age, wait time.Duration
+		err                  error
+	}{
+		"a week":          {retention: week, wait: time.Hour},
+		"no limit":        {retention: -time.Millisecond, age: week, wait: time.Hour},
+		"short":           {retention: 20 * time.Second, wait: 5 * time.Second},
+		"about to expire": {retention: week, age: week - time.Hour, wait: 15 * time.Minute},
+		"overdue":         {retention: week, age: 2 * week, wait: 10 * time.Second},
+		"from the future": {retention: time.Hour, age: -week, wait: 15 * time.Minute},
+		"denied":          {err: errors.New("denied"), wait: 15 * time.Minute},
+	} {
+		x, records := startTask(t, newMemory()), numbers(0, 1)
+		x.UseRetention(func(context.Context, string) (time.Duration, error) { return c.retention, c.err })
+		records[0].Time, records[1].Time = x.clock, x.clock.Add(-c.age)
+		x.deliver(false, records...)
+		x.clock = x.clock.Add(c.wait - 1)
+		early := x.deliver(false)
+		x.clock = x.clock.Add(1)
+		if due := x.deliver(false); len(early) != 1 || len(due) != 0 {
+			t.Errorf("%s: pending %v, then %v", name, early, due)
+		}
+		wantObjects(t, x.client.memory, map[string]string{stem + "0.json": "0\n1\n"})
+	}
+}
+
+func TestLoweredRetentionAppliesUnlessTheScheduleIsSet(t *testing.T) {
+	for setting, objects := range map[string]int{"flush.size=1000": 1, "rotate.schedule.interval.ms=-1": 0} {
+		x, limit := startTask(t, newMemory(), setting), 24*time.Hour
+		x.UseRetention(func(context.Context, string) (time.Duration, error) { return limit, nil })
+		x.deliver(false, numbers(0)...)
+		limit, x.clock = time.Minute, x.clock.Add(time.Minute)
+		x.deliver(false, numbers(1)...)
+		x.clock = x.clock.Add(15 * time.Second)
+		if x.deliver(false); len(x.client.objects) != objects {
+			t.Errorf("%s: got the objects %q", setting, x.client.contents())
+		}
+	}
+}
+
+func TestStagedUploadsAreCompletedAtTheAssignment(t *testing.T) {
+	m, logs := newMemory(), map[plugin.Place]string{orders: "cluster/first"}
+	crashing := func() *testTask {
+		x := startTask(t, m, "store.kafka.keys=true")
+		x.client.intercept = func(request string, apply func() error) error {
+			if request == "complete" && len(m.objects) > 0 {
+				return errCrash
+			}
+			return apply()
+		}
+		return x
+	}
+	x := crashing()
+	x.deliver(false, numbers(0, 1)...)
+	_, err := x.Flush(t.Context(), true)
+	wantSystemError(t, err, "crash")
+	_, err = crashing().Anchors(t.Context(), logs)
+	wantSystemError(t, err, "crash")
+
+	x = startTask(t, m)
+	if _, err := x.Anchors(t.Context(), logs); err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{stem + "0.json": "0\n1\n", stem + "0.keys.json": "0\n1\n"}
+	wantObjects(t, m, want)
+	x.deliver(true, numbers(0, 1)...)
+	wantObjects(t, m, want)
 }
 
 func TestRotationByRecordTime(t *testing.T) {
@@ -289,7 +362,7 @@ func TestCheckAndOpen(t *testing.T) {
 	}))
 	defer server.Close()
 	for _, c := range []struct{ setting, checked, opened string }{
-		{"flush.size=1", "not written until more arrive", "ignores the conditions"},
+		{"rotate.schedule.interval.ms=-1", "not written until more arrive", "ignores the conditions"},
 		{"enable.conditional.writes=false", "stalled task", ""},
 		{"behavior.on.null.values=write", "store.kafka.keys", "store.kafka.keys"},
 		{"format.class=AvroFormat", "use JsonFormat", "use JsonFormat"},

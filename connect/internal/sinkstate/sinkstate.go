@@ -4,6 +4,7 @@ package sinkstate
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -51,6 +52,12 @@ type Ticker interface {
 // task reads any record. The function may be called during a write, and returns the zero value for an unknown topic.
 type LineageUser interface {
 	UseLineage(describe func(ctx context.Context, topic string) (kafka.Lineage, error))
+}
+
+// RetentionUser is a sink that buffers records, and must write them before their topic deletes them. The worker calls UseRetention once,
+// before the task reads any record. The function returns a topic's retention.ms, which is negative if there is no limit.
+type RetentionUser interface {
+	UseRetention(describe func(ctx context.Context, topic string) (time.Duration, error))
 }
 
 // Deduplicator is a sink that recognizes redelivered records by their offsets. A truncated log reuses offsets, so the worker

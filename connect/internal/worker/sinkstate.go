@@ -1,9 +1,12 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,12 +27,37 @@ type sinkState struct {
 // open opens a task of a sink, and gives it the store if it wants one.
 func (s sinkState) open(ctx context.Context, connector *plugin.Connector, info plugin.Task) (plugin.Sink, error) {
 	sink, err := connector.Sink(ctx, info)
+	if user, ok := sink.(sinkstate.RetentionUser); ok && err == nil {
+		user.UseRetention(func(ctx context.Context, topic string) (time.Duration, error) {
+			return s.w.retentionOf(ctx, info.Config.All(), topic)
+		})
+	}
 	if user, ok := sink.(sinkstate.User); ok && err == nil {
 		if err := user.UseState(ctx, s); err != nil {
 			return nil, errors.Join(err, sink.Close())
 		}
 	}
 	return sink, err
+}
+
+// retentionOf returns the retention.ms of a connector's topic.
+func (w *Worker) retentionOf(ctx context.Context, values map[string]string, topic string) (time.Duration, error) {
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
+	found, err := kadm.NewClient(cl).DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
+	described, err := found.On(topic, nil)
+	for _, c := range described.Configs {
+		if c.Key == "retention.ms" {
+			return time.Duration(min(parseNumber(c.MaybeValue()), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond, nil
+		}
+	}
+	return 0, cmp.Or(err, described.Err, errors.New("the broker does not report retention.ms"))
 }
 
 // statePartition returns the offset key for a state entry. It includes kafka_topic so that an offset reset deletes it
