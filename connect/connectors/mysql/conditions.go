@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
@@ -30,6 +31,9 @@ func conditionTypes() []plugin.ConditionType {
 func (s *source) report() {
 	if !s.cascadesShown && s.history != nil {
 		s.reportCascades()
+	}
+	if s.history != nil {
+		_, _ = s.repairer.Schedule(time.Now()) // without a worker it only notes that no gap is repaired
 	}
 	s.status.ShowQueue(&s.queue)
 	s.status.ShowSignals(s.signals.Problem())

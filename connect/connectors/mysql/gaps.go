@@ -53,11 +53,6 @@ func (s *source) oweSnapshots() {
 // settleGaps adjusts the gaps of the tables that a repeated snapshot has read.
 func (s *source) settleGaps() {
 	s.queue.SnapshotSkipped = false
-	for _, gap := range s.queue.Gaps {
-		if s.Snapshots.Includes(gap.Table) && s.Overrides.ForTable(gap.Table) == "" {
-			s.queue.Resend(gap.Table)
-		}
-	}
 }
 
 // forgetFormerTables clears the gaps and the changed values of the tables that were dropped or are no longer captured.

@@ -136,7 +136,7 @@ func (s *source) emitWindow() {
 	s.window, s.unsaved = nil, true
 	s.emitIncremental(w.rows.Rows()...)
 	end := debezium.ChunkEnd{Last: w.last, Columns: []string{w.Signature}, Final: w.Final}
-	n, _ := s.queue.Advance(s.Log, s.Config, s.out[first:], end)
+	n, _ := s.repairer.Advance(s.out[first:], end)
 	s.out = s.out[:first+n]
 }
 

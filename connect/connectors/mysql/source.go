@@ -62,6 +62,7 @@ type source struct {
 	naming   debezium.Naming
 	signals  *signaltopic.Topic
 	status   *debezium.Status
+	repairer *debezium.Repairer
 
 	snapshot *runningSnapshot
 	reader   *binlog.Reader
@@ -95,6 +96,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	offset := s.definitions.Offset(t, partition(t.Config))
 	s.naming = config.Strategies().Naming(t.Config, offset)
 	s.status = debezium.NewStatus(&t, s.naming)
+	s.repairer = debezium.NewRepairer(&t, &s.queue, func(name string) (debezium.Captured, bool) { return debezium.Captured{}, s.history.Tables[name] != nil })
 	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
 	if err = s.inspectServer(ctx); err == nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
@@ -63,6 +64,7 @@ func conditionTypes() []plugin.ConditionType {
 
 // report updates the gaps and the backlog in the task's status.
 func (s *source) report() {
+	_, _ = s.repairer.Schedule(time.Now()) // without a worker it only notes that no gap is repaired
 	s.status.ShowQueue(&s.at.queue)
 	s.status.ShowSignals(s.signals.topic.Problem())
 	s.Backlog(s.retained)

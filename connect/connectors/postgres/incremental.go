@@ -106,7 +106,7 @@ func (s *source) emitChunk(p *chunk) {
 		s.out = p.shape.Append(s.out, at, change.Read, nil, row)
 	}
 	s.chunk = nil
-	n, finished := s.at.queue.Advance(s.Log, s.settings.Config, s.out[first:], p.end)
+	n, finished := s.repairer.Advance(s.out[first:], p.end)
 	s.out, s.unsaved = s.out[:first+n], s.unsaved || finished
 	if finished {
 		s.report()

@@ -279,7 +279,6 @@ func (s *source) settleGaps(todo plan) {
 			s.addGap(t)
 		}
 		t.Cause, t.Copied, t.Doubts = "", len(t.Columns), nil
-		s.at.queue.Resend(t.Name)
 	}
 	if s.at.queue.SnapshotSkipped && s.String("snapshot.mode") == config.Initial {
 		s.at.queue.OweSnapshot(s.Log, read)

@@ -62,6 +62,7 @@ type source struct {
 	membership
 	migrations
 	status    *debezium.Status
+	repairer  *debezium.Repairer
 	retained  int64           // bytes of WAL that the slot retained at the last check
 	bareNames map[string]bool // unqualified names of all tables captured so far
 	toasted   map[string]bool // topics that have received the placeholder for an unchanged TOAST value
@@ -113,6 +114,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
 	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
 	s.status = debezium.NewStatus(&s.Task, s.naming)
+	s.repairer = debezium.NewRepairer(&s.Task, &s.at.queue, func(name string) (debezium.Captured, bool) { return debezium.Captured{}, !s.isUncaptured(name) })
 	s.layoutsField.Name = layoutsField
 	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)

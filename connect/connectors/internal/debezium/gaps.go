@@ -4,63 +4,123 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 )
 
-// Gap is a change to a table for which there are no records, such as a renamed column or an attached partition. Copies of the
-// table differ from it until they are rebuilt from a snapshot, so a gap is part of the offset until a snapshot of the table ends.
+// Gap is a change to a table for which there are no records, such as a renamed column or an attached partition. It is part of the
+// offset until a [Repairer] has repaired the table.
 type Gap struct {
 	Table string // as a signal names it
-	Cause string // a clause, such as "column a was renamed to b"; it has the words "may have" if copies can still be equal
+	Cause string // a clause for people, such as "column a was renamed to b"
+	Kind  GapKind
+	Scope *Scope // nil for the whole table
 
-	old bool // a50876c4 has stored it, whose causes lack those words
+	obstacle string    // why it is not repaired, or ""
+	retryAt  time.Time // its repair has failed, and is not tried before this time
 }
 
-// The causes that both connectors have. Offsets store their text.
+// GapKind says what may be done about a gap. Of two gaps that merge, the greater kind remains. Offsets store the numbers.
+type GapKind int
+
+// The kinds.
 const (
-	Truncated   = "it was truncated, and skipped.operations has t"
-	LostChanges = "changes were lost, and the snapshot after that sends no deletes"
-	resent      = "it changed without records, and the snapshot after that sends no deletes, so copies may have kept old rows"
-	unread      = "the connector started without a snapshot, and snapshot.mode takes none once it has an offset, so copies may have missed rows"
-	unlisted    = "it was added to " + SnapshotListKey + " after the snapshot, so copies may have missed rows"
+	// Minor is a gap that a copy is not known to need repaired, as after a column was dropped, which a sink follows by itself.
+	// Where no repair is possible, it is forgotten.
+	Minor GapKind = iota - 1
+	// Changed is an ordinary gap in the history that the connector has read.
+	Changed
+	// Unread is that of a table whose topic has none of its rows. A table without a key then needs no truncation.
+	Unread
+	// Lost is a gap after which the server may be another, or an older one. Only snapshot.mode=when_needed allows its repair.
+	Lost
+	// abandoned is left by an incomplete snapshot. A copy may have been emptied for that, which a repair of the topic does not help.
+	abandoned
+)
+
+// Scope selects the rows in which some columns have one of some values, such as the children of deleted parents.
+type Scope struct {
+	Columns []string
+	Values  [][]string // each has a text for each column, in a notation of the source
+}
+
+// maxScopeBytes limits a scope, since each offset has it. The gap of a larger one is about the whole table.
+const maxScopeBytes = 32 << 10
+
+// union returns the scope with the values of both, which have the same columns, or nil for the whole table.
+func (s *Scope) union(other *Scope) *Scope {
+	if s == nil || other == nil {
+		return nil
+	}
+	values := slices.Concat(s.Values, other.Values)
+	slices.SortFunc(values, slices.Compare)
+	values = slices.CompactFunc(values, slices.Equal)
+	size := 0
+	for _, row := range values {
+		size += len(strings.Join(row, `","`)) + len(`[""],`)
+	}
+	if size > maxScopeBytes {
+		return nil
+	}
+	return &Scope{Columns: s.Columns, Values: values}
+}
+
+// The causes that both connectors have.
+const (
+	Truncated   = "it was truncated"
+	LostChanges = "changes were lost"
 )
 
 // SnapshotListKey names the tables that a snapshot reads.
 const SnapshotListKey = "snapshot.include.collection.list"
 
-func (g Gap) isCertain() bool {
-	return !g.old && g.Cause != LostChanges && !strings.Contains(g.Cause, " may have ")
-}
-
-// AddGap records and logs a gap. A table keeps its first cause, unless only the new one is certain.
+// AddGap records a gap. If the table is being repaired, another repair follows.
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change
 		q.Requests = slices.Clone(q.Requests)
 		q.Requests[0].Outdated = true
 	}
-	log.Warn("a table changed without records; rebuild its copies from a snapshot", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
-	if old, found := q.gapOf(gap.Table); !found || gap.isCertain() && !old.isCertain() {
-		q.setGap(gap)
+	if gap.Scope == nil { // cascades are routine
+		log.Info("a table may have changed without records", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
 	}
+	q.merge(gap)
 }
 
-func (q *Queue) gapOf(table string) (gap Gap, found bool) {
-	if i := slices.IndexFunc(q.Gaps, func(g Gap) bool { return g.Table == table }); i >= 0 {
-		return q.Gaps[i], true
+// merge adds a gap, and joins it with those that one repair can serve as well. It takes the place of the first of them.
+func (q *Queue) merge(gap Gap) {
+	gap.Scope = gap.Scope.union(gap.Scope)
+	for _, old := range q.Gaps {
+		if gap.joins(old) {
+			gap.Scope = gap.Scope.union(old.Scope)
+		}
 	}
-	return Gap{}, false
+	at, kept := -1, make([]Gap, 0, len(q.Gaps)+1)
+	for _, old := range q.Gaps {
+		if !gap.joins(old) {
+			kept = append(kept, old)
+			continue
+		}
+		if at < 0 {
+			at = len(kept)
+		}
+		if old.Kind >= gap.Kind && gap.retryAt.IsZero() {
+			gap.Cause = old.Cause
+		}
+		if gap.Kind = max(gap.Kind, old.Kind); old.retryAt.After(gap.retryAt) {
+			gap.obstacle, gap.retryAt = old.obstacle, old.retryAt
+		}
+	}
+	if at < 0 {
+		at = len(kept)
+	}
+	q.Gaps = slices.Insert(kept, at, gap)
 }
 
-func (q *Queue) setGap(gap Gap) {
-	q.CloseGap(gap.Table)
-	q.Gaps = append(q.Gaps, gap)
-}
+// needsUser reports whether no repair is about to close a gap.
+func (g Gap) needsUser() bool { return g.obstacle != "" || g.Kind == abandoned }
 
-// Resend accounts for a snapshot that no signal has requested. It repairs the rows that a table has, but nobody has emptied the copies
-// for it, so the gap stays.
-func (q *Queue) Resend(table string) {
-	if g, found := q.gapOf(table); found && g.Cause != Truncated && g.Cause != LostChanges {
-		q.setGap(Gap{Table: table, Cause: resent})
-	}
+func (g Gap) joins(other Gap) bool {
+	return g.Table == other.Table && (g.Kind == abandoned) == (other.Kind == abandoned) &&
+		(g.Scope == nil || other.Scope == nil || slices.Equal(g.Scope.Columns, other.Scope.Columns))
 }
 
 // OweSnapshot gives tables a gap if the connector has started without a snapshot. It is called when snapshot.mode asks for one.
@@ -70,7 +130,7 @@ func (q *Queue) OweSnapshot(log *slog.Logger, tables []string) {
 	}
 	q.SnapshotSkipped = false
 	for _, table := range tables {
-		q.AddGap(log, Gap{Table: table, Cause: unread})
+		q.AddGap(log, Gap{Table: table, Cause: "the connector started without a snapshot"})
 	}
 }
 
@@ -79,7 +139,7 @@ func (q *Queue) FollowSnapshotList(log *slog.Logger, list string, tables []strin
 	before, _ := NewIncludeFilter(q.SnapshotList) // a task has accepted it
 	for _, table := range tables {
 		if !before.Includes(table) {
-			q.AddGap(log, Gap{Table: table, Cause: unlisted})
+			q.AddGap(log, Gap{Table: table, Cause: "it was added to " + SnapshotListKey + " after the snapshot"})
 			changed = true
 		}
 	}
@@ -92,31 +152,52 @@ func (q *Queue) FollowSnapshotList(log *slog.Logger, list string, tables []strin
 	return changed
 }
 
-// CloseGap forgets the gap of a table that a snapshot has read completely, or that no longer exists.
+// CloseGap forgets the gaps of a table that no longer exists.
 func (q *Queue) CloseGap(table string) {
 	q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool { return g.Table == table })
 }
 
-func encodeGaps(gaps []Gap) []any {
-	list := make([]any, len(gaps))
-	for i, g := range gaps {
-		fields := map[string]any{"table": g.Table, "cause": g.Cause}
-		if list[i] = fields; g.isCertain() {
-			fields["certain"] = true
-		}
-	}
-	return list
+// IsUnread reports whether the topic of a table has none of its rows, and is yet to get them.
+func (q *Queue) IsUnread(table string) bool {
+	unread := func(g Gap) bool { return g.Table == table && g.Kind == Unread }
+	return slices.ContainsFunc(q.Gaps, unread) || len(q.Requests) > 0 && q.Requests[0].Repair != nil && unread(*q.Requests[0].Repair)
 }
 
-func decodeGaps(value any) (gaps []Gap) {
-	items, _ := value.([]any)
-	for _, item := range items {
-		fields, _ := item.(map[string]any)
-		var g Gap
-		g.Table, _ = fields["table"].(string)
-		g.Cause, _ = fields["cause"].(string)
-		g.old = fields["certain"] == nil && g.isCertain()
-		gaps = append(gaps, g)
+func (g Gap) encode() map[string]any {
+	fields := map[string]any{"table": g.Table, "cause": g.Cause, "kind": int64(g.Kind)}
+	if g.Scope != nil {
+		values := make([]any, len(g.Scope.Values))
+		for i, row := range g.Scope.Values {
+			values[i] = EncodeStrings(row)
+		}
+		fields["scope_columns"], fields["scope_values"] = EncodeStrings(g.Scope.Columns), values
 	}
-	return gaps
+	return fields
+}
+
+func decodeGap(value any) (g Gap) {
+	fields, _ := value.(map[string]any)
+	g.Table, _ = fields["table"].(string)
+	g.Cause, _ = fields["cause"].(string)
+	if g.Kind = GapKind(DecodeInt(fields["kind"])); fields["kind"] == nil {
+		g.Kind = storedKind(g.Cause)
+	}
+	if rows, ok := fields["scope_values"].([]any); ok {
+		g.Scope = &Scope{Columns: DecodeStrings(fields["scope_columns"])}
+		for _, row := range rows {
+			g.Scope.Values = append(g.Scope.Values, DecodeStrings(row))
+		}
+	}
+	return g
+}
+
+// storedKind returns the kind of a gap from an offset of release e07592e2 or earlier, which had only causes. The last two have replaced
+// a cause that is no longer known.
+func storedKind(cause string) GapKind {
+	for _, lost := range []string{"changes were lost", "the slot did not continue", "it changed without records", "its snapshot was abandoned"} {
+		if strings.HasPrefix(cause, lost) {
+			return Lost
+		}
+	}
+	return Changed
 }

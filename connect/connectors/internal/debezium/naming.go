@@ -55,7 +55,8 @@ func (s Strategies) Naming(c plugin.Config, offset map[string]any) Naming {
 	case class != s.Unicode:
 		return Naming{Problem: NamingKey + " has no effect, because its class is not supported."}
 	case offset != nil && offset[namingField] == nil:
-		return Naming{Problem: NamingKey + " is not applied, so that the connector keeps its topics."}
+		return Naming{Problem: NamingKey + " is not applied, so that the connector keeps its topics. " +
+			`To apply it, reset the offsets, or add "` + namingField + `": "unicode" to the offset.`}
 	}
 	return Naming{Escapes: true}
 }

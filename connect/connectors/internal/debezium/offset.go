@@ -7,7 +7,11 @@ const countPrefix = "transaction_data_collection_order_"
 // AddTo adds the queue to an offset.
 func (q *Queue) AddTo(offset map[string]any) {
 	if len(q.Gaps) > 0 {
-		offset["snapshot_needed"] = encodeGaps(q.Gaps)
+		gaps := make([]any, len(q.Gaps))
+		for i, g := range q.Gaps {
+			gaps[i] = g.encode()
+		}
+		offset["snapshot_needed"] = gaps
 	}
 	if q.SnapshotSkipped {
 		offset["snapshot_skipped"] = true
@@ -30,14 +34,19 @@ func (q *Queue) AddTo(offset map[string]any) {
 		if r.Blocking {
 			fields["blocking"] = true
 		}
-		list[i] = fields
+		if list[i] = fields; r.Repair != nil {
+			fields["repair"] = r.Repair.encode()
+		}
 	}
 	offset["incremental_snapshot"], offset["incremental_snapshot_paused"] = list, q.Paused
 }
 
 // ParseQueue is the inverse of [Queue.AddTo].
 func ParseQueue(offset map[string]any) (q Queue) {
-	q.Gaps = decodeGaps(offset["snapshot_needed"])
+	gaps, _ := offset["snapshot_needed"].([]any)
+	for _, item := range gaps {
+		q.Gaps = append(q.Gaps, decodeGap(item))
+	}
 	q.SnapshotSkipped, _ = offset["snapshot_skipped"].(bool)
 	q.SnapshotList, _ = offset["snapshot_list"].(string)
 	q.Paused, _ = offset["incremental_snapshot_paused"].(bool)
@@ -50,6 +59,9 @@ func ParseQueue(offset map[string]any) (q Queue) {
 		r.Outdated, _ = fields["outdated"].(bool)
 		r.SurrogateKey, _ = fields["surrogate_key"].(string)
 		r.Blocking, _ = fields["blocking"].(bool)
+		if fields["repair"] != nil {
+			r.Repair = new(decodeGap(fields["repair"]))
+		}
 		q.Requests = append(q.Requests, r)
 	}
 	return q

@@ -5,12 +5,10 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/weirstream/weir/connect/plugin"
+	"time"
 )
 
-// Request is an incremental snapshot of one table, requested by a signal.
+// Request is an incremental snapshot of one table, which a signal has requested or a gap needs.
 type Request struct {
 	Table     string
 	Key       []string // key of the last row read, or nil
@@ -19,8 +17,13 @@ type Request struct {
 	Outdated  bool     // a [Gap] arose while the table was being read
 
 	SurrogateKey string // a column to read the table by, in place of its primary key
-	Blocking     bool   // the signal asked for a blocking snapshot, which needs no key
+	Blocking     bool   // it is a blocking snapshot, which needs no key
+
+	Repair *Gap // the gap that it repairs; nil if a signal has requested it
 }
+
+// Truncates reports whether a truncation must precede the rows. That is how a table without a key is repaired.
+func (r Request) Truncates() bool { return r.Repair != nil && r.Blocking && r.Repair.Kind != Unread }
 
 // Selection returns the request's row condition or, as in blocking snapshots, its whole statement.
 func (r Request) Selection() (condition, statement string) {
@@ -30,8 +33,8 @@ func (r Request) Selection() (condition, statement string) {
 	return r.Condition, ""
 }
 
-// Queue holds the pending incremental snapshots, of which the first is running, and the tables that need one. Its methods do not
-// affect copies.
+// Queue holds the pending incremental snapshots, of which the first is running, and the gaps that wait for one. Its methods do not
+// affect copies of it.
 type Queue struct {
 	Requests []Request
 	Gaps     []Gap
@@ -66,7 +69,7 @@ func (q *Queue) Execute(signal Signal, target SignalTarget) error {
 	case "execute-snapshot":
 		return q.add(&c, target)
 	case "stop-snapshot":
-		q.stop(log, func(r Request) bool { return len(c.Tables) == 0 || c.AppliesTo(r.Table) })
+		q.stop(log, func(r Request) bool { return r.Repair == nil && (len(c.Tables) == 0 || c.AppliesTo(r.Table)) })
 		target.DropChunk()
 	case "pause-snapshot":
 		q.Paused = true
@@ -83,7 +86,7 @@ func (q *Queue) Execute(signal Signal, target SignalTarget) error {
 // stop removes requests. One that has begun leaves a gap: the copy may have been emptied for it, and its changed values were forgotten.
 func (q *Queue) stop(log *slog.Logger, stopped func(Request) bool) {
 	if len(q.Requests) > 0 && q.Requests[0].Key != nil && q.Requests[0].Condition == "" && stopped(q.Requests[0]) {
-		q.AddGap(log, Gap{Table: q.Requests[0].Table, Cause: "its snapshot was stopped, so copies may have missed rows"})
+		q.AddGap(log, Gap{Table: q.Requests[0].Table, Cause: "its snapshot was stopped", Kind: abandoned})
 	}
 	q.Requests = slices.DeleteFunc(slices.Clone(q.Requests), stopped)
 }
@@ -120,47 +123,45 @@ type ChunkEnd struct {
 	Final   bool     // the table has no more rows
 }
 
-// Advance moves the running request past a chunk, given the records of its rows. It returns the number of records that
-// are to be emitted, and whether the request has ended.
-//
-// Unless errors.tolerance is all, a failed record abandons the request, and only the records before it are emitted. If it
-// were emitted it would fail the task, and do so on every restart, because the request is stored in the offset.
-func (q *Queue) Advance(log *slog.Logger, c plugin.Config, records []*plugin.Record, end ChunkEnd) (n int, finished bool) {
-	failed := slices.IndexFunc(records, func(r *plugin.Record) bool { return r.Failed != nil })
-	switch {
-	case failed >= 0 && !strings.EqualFold(c.String("errors.tolerance"), "all"):
-		q.Finish(log, records[failed].Failed)
-		return failed, true
-	case end.Final:
-		q.Finish(log, nil)
-	default:
-		q.ResumeAfter(end.Last, end.Columns)
-	}
-	return len(records), end.Final
-}
-
 // ResumeAfter sets the key after which the running request continues. A nil key restarts it.
 func (q *Queue) ResumeAfter(key, columns []string) {
 	q.Requests = slices.Clone(q.Requests)
-	q.Requests[0].Key, q.Requests[0].Columns = key, columns
+	r := &q.Requests[0]
+	if r.Key, r.Columns = key, columns; key == nil && r.Repair != nil {
+		r.Repair = new(*r.Repair) // the Repairer begins again for another pointer
+	}
 }
+
+// The delays before a failed repair is tried again. One that has begun may send its first rows again each time.
+const (
+	retryDelay      = 10 * time.Second
+	begunRetryDelay = time.Hour
+)
 
 // Finish removes the running request. failure is nil if it was completed.
 func (q *Queue) Finish(log *slog.Logger, failure error) {
 	r := q.Requests[0]
 	q.Requests = q.Requests[1:]
 	table := slog.String("table", r.Table)
-	if failure != nil {
-		log.Warn("incremental snapshot abandoned; fix the cause and send the signal again", table, slog.Any("error", failure))
-		cause := fmt.Sprint("its snapshot was abandoned: ", failure)
-		if old, found := q.gapOf(r.Table); !found || !old.isCertain() {
-			cause += "; copies may have missed rows"
+	switch {
+	case failure != nil && r.Repair != nil:
+		log.Warn("the repair of a table has failed, and will be retried", table, slog.Any("error", failure))
+		gap := *r.Repair
+		if gap.obstacle, gap.retryAt = fmt.Sprint("the last attempt has failed: ", failure), time.Now().Add(retryDelay); r.Key != nil {
+			gap.retryAt = time.Now().Add(begunRetryDelay)
 		}
-		q.setGap(Gap{Table: r.Table, Cause: cause})
-		return
+		q.merge(gap)
+	case failure != nil:
+		log.Warn("incremental snapshot abandoned; fix the cause and send the signal again", table, slog.Any("error", failure))
+		q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool { return g.Table == r.Table && g.Kind == abandoned })
+		q.merge(Gap{Table: r.Table, Cause: fmt.Sprint("its snapshot was abandoned: ", failure), Kind: abandoned})
+	case r.Repair != nil:
+		log.Debug("the repair of a table is complete", table)
+	default:
+		// The user has rebuilt the copies that no repair may touch. Other gaps still need their deletes.
+		q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool {
+			return g.Table == r.Table && r.Condition == "" && !r.Outdated && g.needsUser() && g.retryAt.IsZero()
+		})
+		log.Info("incremental snapshot of table completed", table)
 	}
-	if r.Condition == "" && !r.Outdated {
-		q.CloseGap(r.Table)
-	}
-	log.Info("incremental snapshot of table completed", table)
 }

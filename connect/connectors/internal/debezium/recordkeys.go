@@ -30,7 +30,9 @@ func RecordKeys() []plugin.Key {
 		Flag("tombstones.on.delete", "true", "Whether a tombstone follows a delete, so that compaction removes the key."),
 		{
 			Name: "skipped.operations", Type: plugin.Items, Default: "t",
-			Doc: "Operations to skip: c, u, d, t for truncate, or none.", Refuse: ValidateOperations,
+			Doc: "Operations to skip: c, u, d, t for truncate, or none. If it is not set, a truncation becomes deletes. " +
+				"If it is set and skips any, no table is repaired.",
+			Refuse: ValidateOperations,
 		},
 		Choice("binary.handling.mode", "How binary values are represented.", "bytes", "base64", "base64-url-safe", "hex"),
 		Choice("schema.name.adjustment.mode", "How characters that Avro does not allow are replaced in schema names.",
@@ -70,6 +72,11 @@ func SnapshotKeys() []plugin.Key {
 		{
 			Name: SnapshotListKey, Type: plugin.Items,
 			Doc: "Regular expressions for the tables to snapshot; all captured tables if empty.", Refuse: ValidateRegexes,
+		},
+		{
+			Name: KeylessKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Doc: "Whether a table without a key is sent again when it has changed without records. That needs skipped.operations=none, " +
+				"and otherwise fails the task. If false, the table only gets a condition.",
 		},
 		{Name: OverridesKey, Type: plugin.Items, Doc: "Tables, as schema.table, that a snapshot reads with a custom SELECT statement."},
 		{

@@ -2,6 +2,7 @@ package debezium
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,20 +14,17 @@ import (
 // The codes that both connectors raise.
 const (
 	copyDiffers       = "copy_differs"
-	copyMayDiffer     = "copy_may_differ"
-	truncationSkipped = "truncation_skipped"
-	deletesLost       = "deletes_may_be_lost"
 	snapshotRetried   = "snapshot_retried"
-	namingNotApplied  = "naming_not_applied"
+	keyNotApplied     = "setting_not_applied"
 	tooManyTables     = "too_many_tables"
 	keyShared         = "key_may_be_shared"
 	signalsUnreadable = "signals_unreadable"
 	tableDropped      = "table_dropped"
 )
 
-// Rebuild is the remedy for a gap.
-const Rebuild = "To rebuild a copy, let its sink catch up, drop or empty the copy, and send the signal execute-snapshot for the table. " +
-	conditions.WithoutCascades + " " + resetAll
+// Rebuild is the remedy for a gap that is not repaired.
+const Rebuild = "Remove the obstacle, and restart the task. Or let the sink catch up, drop or empty the copy, and send the signal execute-snapshot " +
+	"for the table. " + conditions.WithoutCascades
 
 // resetAll names all copies, since the snapshot after a reset lacks the deletes of every table since the connector was stopped.
 const resetAll = "Without a signal channel, stop the connector, let its sinks catch up, drop the copies of all its tables, and reset its offsets."
@@ -37,38 +35,29 @@ const rebuildForNewType = "Then let the sink catch up, drop the copy, and send t
 func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
 	return slices.Concat([]plugin.ConditionType{
 		{
-			Code: copyDiffers, Severity: plugin.DataDiffers, Remedy: Rebuild,
-			Doc: "A table has changed without records, as when a column is renamed, or it had rows before it was captured.",
+			Code: copyDiffers, Severity: plugin.DataDiffers, Remedy: Rebuild, Repair: plugin.Resend,
+			Doc: "A table may have changed without records, and the configuration forbids its repair, or that has failed.",
 		},
 		{
-			Code: copyMayDiffer, Severity: plugin.Advice, Remedy: Rebuild,
-			Doc: "A table may have changed without records, as when a column's type or the key changes, a partition is truncated, or its snapshot was abandoned.",
+			Code: snapshotRetried, Severity: plugin.Advice, Doc: "A repair or a requested snapshot makes no progress, because its query fails again and again.",
+			Remedy: "End the transaction that locks the table.",
 		},
 		{
-			Code: truncationSkipped, Severity: plugin.DataDiffers, Doc: "A table was truncated while skipped.operations has t, which is the default.",
-			Remedy: Rebuild + " To pass on later truncations, set skipped.operations=none, and truncate.enabled=true in the JDBC sink.",
-		},
-		{
-			Code: deletesLost, Severity: plugin.Advice, Remedy: Rebuild,
-			Doc: "A snapshot has replaced changes that were lost. It sends no deletes, so copies keep the rows that were deleted meanwhile.",
-		},
-		{
-			Code: snapshotRetried, Severity: plugin.Advice, Doc: "A requested snapshot makes no progress, because its query fails again and again.",
-			Remedy: "End the transaction that locks the table, or send the signal stop-snapshot.",
-		},
-		{
-			Code: namingNotApplied, Severity: plugin.Advice, Doc: NamingKey + " is not supported, or would change the topics of a connector that has run.",
-			Remedy: `Remove the key. To apply the Unicode strategy, reset the connector's offsets, or add "` + namingField + `": "unicode" to its offset.`,
+			Code: keyNotApplied, Severity: plugin.Advice, Doc: "A key is not applied, as when it would change the topics of a connector that has run.",
+			Remedy: "Remove the key, or take the step that the condition names.", Repair: plugin.Configure,
 		},
 		{
 			Code: tooManyTables, Severity: plugin.Advice, Doc: "The definitions of the captured tables exceed the 512 KiB that the offset has for them.",
-			Remedy: "Divide the tables among several connectors.",
+			Remedy: "Divide the tables among several connectors.", Repair: plugin.Configure,
 		},
 		conditions.Advice(keyShared, "message.key.columns names columns that no unique index covers, so two rows can get one key.",
 			"If the topic is compacted or a sink writes it by key, add the columns of the primary key, and rebuild the copy. "+
 				"If the columns are unique, create the index, make them NOT NULL, and restart the task."),
-		conditions.LastingAdvice(tableDropped, "A partition is gone, or a table whose topic a transform may share with others. That sends no deletes.",
-			"If a copy has the rows of several tables, such as partitions, delete those of this one from it. Then dismiss this condition."),
+		{
+			Code: tableDropped, Severity: plugin.Advice, Lasting: true, Repair: plugin.Resend,
+			Doc:    "A partition with its own topic is gone, or a table whose topic a transform may share with others. That sends no deletes.",
+			Remedy: "If a copy has the rows of several tables, such as partitions, delete those of this one from it. Then dismiss this condition.",
+		},
 		conditions.Advice(signalsUnreadable, "The signal topic cannot be read, so signals have no effect.",
 			"Check signal.kafka.bootstrap.servers, the keys signal.consumer.*, and the ACL Read on the topic."),
 		conditions.TopicInheritedType(),
@@ -87,15 +76,29 @@ type Status struct {
 	retries int
 	routes  bool   // the connector has a transform that changes topics
 	signals string // the problem that is shown
+
+	unapplied map[string]string // by key
 }
 
 // NewStatus returns the status of a task that has just started.
 func NewStatus(t *plugin.Task, n Naming) *Status {
 	set := conditions.Set{Conditions: t.Conditions}
-	set.Update(n.Problem != "", plugin.TaskCondition{Code: namingNotApplied, Text: n.Problem})
 	set.Replace(snapshotRetried)
 	set.Replace(signalsUnreadable)
-	return &Status{Set: set, Values: lossy.NewTracker(set, rebuildForNewType), routes: hasRouter(t.Config)}
+	// Earlier releases have raised these for gaps, which the offset still has.
+	set.ClearFunc(func(c plugin.TaskCondition) bool {
+		return slices.Contains([]string{"copy_may_differ", "truncation_skipped", "deletes_may_be_lost"}, c.Code)
+	})
+	s := &Status{Set: set, Values: lossy.NewTracker(set, rebuildForNewType), routes: hasRouter(t.Config), unapplied: map[string]string{}}
+	s.ShowUnapplied(NamingKey, n.Problem)
+	return s
+}
+
+// ShowUnapplied says in whole sentences why a key has no effect, or "" if it has.
+func (s *Status) ShowUnapplied(key, why string) {
+	s.unapplied[key] = why
+	all := slices.DeleteFunc(slices.Sorted(maps.Values(s.unapplied)), func(text string) bool { return text == "" })
+	s.Update(len(all) > 0, plugin.TaskCondition{Code: keyNotApplied, Text: strings.Join(all, " ")})
 }
 
 // ShowQueue makes the conditions follow the gaps and requests of a queue. It is cheap if those have not changed.
@@ -107,28 +110,15 @@ func (s *Status) ShowQueue(q *Queue) {
 		return
 	}
 	s.gaps, s.shown = q.Gaps, true
-	byCode := map[string][]plugin.TaskCondition{}
+	var found []plugin.TaskCondition
 	for _, g := range q.Gaps {
-		c := g.condition()
-		s.Raise(c) // before the one that it replaces is cleared
-		byCode[c.Code] = append(byCode[c.Code], c)
+		if text := fmt.Sprintf("Copies may differ from %s (%s)", g.Table, g.Cause); g.obstacle != "" {
+			found = append(found, plugin.TaskCondition{Table: g.Table, Text: text + ". It is not repaired, because " + g.obstacle + "."})
+		} else if g.needsUser() {
+			found = append(found, plugin.TaskCondition{Table: g.Table, Text: text + "."})
+		}
 	}
-	for _, code := range []string{copyDiffers, copyMayDiffer, truncationSkipped, deletesLost} {
-		s.Replace(code, byCode[code]...)
-	}
-}
-
-func (g Gap) condition() plugin.TaskCondition {
-	code, verb := copyMayDiffer, "may differ"
-	switch {
-	case g.Cause == Truncated:
-		code, verb = truncationSkipped, "differ"
-	case g.Cause == LostChanges:
-		code = deletesLost
-	case g.isCertain():
-		code, verb = copyDiffers, "differ"
-	}
-	return plugin.TaskCondition{Code: code, Table: g.Table, Text: fmt.Sprintf("Copies %s from %s (%s).", verb, g.Table, g.Cause)}
+	s.Replace(copyDiffers, found...)
 }
 
 // ShowFit says whether the definitions of the tables fit in the offset.

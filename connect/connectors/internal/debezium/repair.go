@@ -1,0 +1,258 @@
+package debezium
+
+import (
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/internal/sourcestate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// KeylessKey decides about the gaps of tables without a key.
+const KeylessKey = "repair.keyless.tables"
+
+// Captured describes a table for a [Repairer].
+type Captured struct {
+	Topic string
+	Keyed bool // its records have a key
+}
+
+// Repairer turns the gaps of a queue into requests, and runs those with the worker. A source reads their chunks as for a signal:
+//
+//	changed, err := r.Schedule(now)        // between transactions
+//	step, err := r.Next(now, describe)     // if a request is running, and no chunk is waiting for the stream
+//	n, finished := r.Advance(records, end) // when the stream has reached the chunk that the step asked for
+type Repairer struct {
+	config    plugin.Config
+	log       *slog.Logger
+	queue     *Queue
+	find      func(table string) (Captured, bool)
+	snapshots Filter
+	overrides Overrides
+	outboxes  []func(topic string) bool
+
+	worker  sourcestate.Repairs // nil until UseRepairs
+	handle  sourcestate.Repair  // nil unless a repair has begun
+	serves  *Gap                // the handle's
+	waitEnd time.Time
+
+	examined    []Gap // the queue's gaps after the last Schedule
+	examineTime time.Time
+}
+
+// NewRepairer returns the repairer of a task. find describes a table, unless it is no longer captured.
+func NewRepairer(t *plugin.Task, q *Queue, find func(table string) (Captured, bool)) *Repairer {
+	r := &Repairer{config: t.Config, log: t.Log, queue: q, find: find, outboxes: outboxes(t.Config)}
+	r.snapshots, _ = NewIncludeFilter(t.Config.String(SnapshotListKey)) // the task has accepted both
+	r.overrides, _ = NewOverrides(t.Config)
+	return r
+}
+
+// UseRepairs implements [sourcestate.TableSource].
+func (r *Repairer) UseRepairs(worker sourcestate.Repairs) { r.worker = worker }
+
+// KeepsRows helps to implement [sourcestate.TableSource]. It reports whether a table's topic may be compacted if its rows are whole.
+func (r *Repairer) KeepsRows(t Captured) bool {
+	return t.Keyed && slices.Contains(r.config.List("skipped.operations"), string(Truncate)) && !r.isOutbox(t.Topic)
+}
+
+// outboxes returns a test for each EventRouter, which accepts the topics that it may apply to.
+func outboxes(c plugin.Config) (all []func(topic string) bool) {
+	values := c.All()
+	for name := range strings.SplitSeq(values["transforms"], ",") {
+		transform := "transforms." + strings.TrimSpace(name)
+		if !strings.Contains(values[transform+".type"], "EventRouter") {
+			continue
+		}
+		predicate := "predicates." + strings.TrimSpace(values[transform+".predicate"])
+		pattern, err := regexp.Compile("^(?:" + strings.TrimSpace(values[predicate+".pattern"]) + ")$")
+		byTopic := err == nil && strings.Contains(values[predicate+".type"], "TopicNameMatches")
+		negated := strings.EqualFold(strings.TrimSpace(values[transform+".negate"]), "true")
+		all = append(all, func(topic string) bool { return !byTopic || pattern.MatchString(topic) != negated })
+	}
+	return all
+}
+
+func (r *Repairer) isOutbox(topic string) bool {
+	return slices.ContainsFunc(r.outboxes, func(applies func(string) bool) bool { return applies(topic) })
+}
+
+// Allows reports whether the configuration lets the connector send the rows of a table unasked.
+func (r *Repairer) Allows(table string) bool {
+	t, ok := r.find(table)
+	return ok && r.obstacle(Gap{Table: table}, t) == ""
+}
+
+// obstacle returns why a gap must not be repaired, or "".
+func (r *Repairer) obstacle(g Gap, t Captured) string {
+	mode, skipped := r.config.String("snapshot.mode"), r.config.List("skipped.operations")
+	switch {
+	case r.worker == nil:
+		return "the task runs without a worker"
+	case r.isOutbox(t.Topic):
+		return "that would send the events of an outbox again"
+	case slices.Contains([]string{"no_data", "never", "schema_only", "recovery", "schema_only_recovery"}, mode):
+		return "snapshot.mode is " + mode
+	case g.Kind == Lost && mode != "when_needed":
+		return "the server may be another or an older one, and snapshot.mode is not when_needed"
+	case r.config.Has("skipped.operations") && len(skipped) > 0 && !slices.Contains(skipped, "none"):
+		return "skipped.operations is set"
+	case !r.snapshots.Includes(g.Table):
+		return SnapshotListKey + " omits it"
+	case r.overrides.ForTable(g.Table) != "":
+		return OverridesKey + " chooses its rows"
+	case !t.Keyed && !r.config.Flag(KeylessKey):
+		return "it has no key, and " + KeylessKey + " is false"
+	}
+	return ""
+}
+
+// examineInterval is how often gaps that have not changed are examined again, for the repairs that are to be retried.
+const examineInterval = time.Second
+
+// Schedule makes a gap the running request if there is none, and notes why others cannot be repaired. It reports whether the offset or
+// the status has changed. It is cheap if the gaps have not.
+func (r *Repairer) Schedule(now time.Time) (changed bool, err error) {
+	q := r.queue
+	if r.handle != nil && (len(q.Requests) == 0 || q.Requests[0].Repair != r.serves) {
+		r.handle.Close()
+		r.handle, r.examineTime = nil, time.Time{}
+	}
+	if len(q.Gaps) == 0 || len(q.Gaps) == len(r.examined) && &q.Gaps[0] == &r.examined[0] && now.Before(r.examineTime) {
+		return false, nil
+	}
+	kept := make([]Gap, 0, len(q.Gaps))
+	for _, g := range q.Gaps {
+		t, captured := r.find(g.Table)
+		forget, err := r.examine(&g, t, now)
+		switch {
+		case !captured || forget:
+		case err != nil:
+			return false, err
+		case g.obstacle == "" && g.Kind != abandoned && len(q.Requests) == 0:
+			q.Requests = []Request{{Table: g.Table, Repair: &g, Blocking: !t.Keyed}}
+		default:
+			kept = append(kept, g)
+		}
+	}
+	changed = !slices.Equal(kept, q.Gaps)
+	q.Gaps, r.examined, r.examineTime = kept, kept, now.Add(examineInterval)
+	return changed, nil
+}
+
+// examine sets the obstacle of a gap. It fails if a table without a key needs a repair that no record can express.
+func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err error) {
+	if g.Kind == abandoned || now.Before(g.retryAt) {
+		return false, nil
+	}
+	g.obstacle, g.retryAt = r.obstacle(*g, t), time.Time{}
+	switch {
+	case g.Kind == Minor && (g.obstacle != "" || !t.Keyed):
+		return true, nil
+	case g.obstacle != "":
+		g.Scope = nil // it would only grow
+	case !t.Keyed && g.Kind != Unread && !slices.Contains(r.config.List("skipped.operations"), "none"):
+		return false, &plugin.TaskError{
+			Code: "keyless_table_changed", Table: g.Table, Repair: plugin.Configure,
+			Cause: fmt.Errorf("%s has changed without records (%s), and without a key no record can replace or delete its rows", g.Table, g.Cause),
+			Remedy: "set skipped.operations=none to send a truncation and all its rows, or " + KeylessKey +
+				"=false to continue with copies that differ",
+		}
+	case r.queue.Paused:
+		g.obstacle = "the signal pause-snapshot is in effect"
+	}
+	return false, nil
+}
+
+// Step is what a source does next for the running request.
+type Step struct {
+	Records  []*plugin.Record // to be returned by Read as they are
+	Read     *Request         // its next chunk is to be read; nil to wait until [Repairer.WaitEnd]
+	Finished bool             // the request has left the queue
+}
+
+// Next returns the next step of the running request. describe is called when a repair begins, and its error is returned as it is.
+func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table, error)) (Step, error) {
+	q := r.queue
+	want := q.Requests[0]
+	if want.Repair == nil || want.Blocking {
+		return Step{Read: &want}, nil
+	}
+	if r.handle == nil || r.serves != want.Repair {
+		if !r.mayBegin(*want.Repair) { // the configuration or the table has changed since it was scheduled
+			q.Requests = q.Requests[1:]
+			q.merge(*want.Repair)
+			return Step{Finished: true}, nil
+		}
+		q.ResumeAfter(nil, nil)
+		want = q.Requests[0]
+		table, err := describe(want)
+		if err != nil {
+			return Step{}, err
+		}
+		r.handle, r.serves, r.waitEnd = r.worker.Begin(table), want.Repair, time.Time{}
+	}
+	if now.Before(r.waitEnd) {
+		return Step{}, nil
+	}
+	next, err := r.handle.Next()
+	if err != nil {
+		return Step{}, fmt.Errorf("repair %s: %w", want.Table, err)
+	}
+	step := Step{Records: next.Records}
+	switch next.Action {
+	case sourcestate.Wait:
+		r.waitEnd = now.Add(next.Delay)
+	case sourcestate.ReadChunk:
+		if step.Read = &want; next.Whole {
+			want.Repair = &Gap{Table: want.Table, Cause: want.Repair.Cause, Kind: want.Repair.Kind}
+		}
+	case sourcestate.Done:
+		q.Finish(r.log, nil)
+		r.handle, r.examineTime, step.Finished = nil, time.Time{}, true
+	}
+	return step, nil
+}
+
+func (r *Repairer) mayBegin(g Gap) bool {
+	t, captured := r.find(g.Table)
+	return captured && t.Keyed && r.obstacle(g, t) == ""
+}
+
+// WaitEnd returns when [Repairer.Next] has more to do after a step without a chunk.
+func (r *Repairer) WaitEnd() time.Time { return r.waitEnd }
+
+// Advance moves the running request past a chunk, given the records of its rows. It returns the number of records that
+// are to be emitted, and whether the request has ended.
+//
+// Unless errors.tolerance is all, a failed record abandons the request. If it were emitted it would fail the task, and do so on every
+// restart, because the request is stored in the offset.
+func (r *Repairer) Advance(records []*plugin.Record, end ChunkEnd) (n int, finished bool) {
+	q := r.queue
+	want := q.Requests[0]
+	failed := slices.IndexFunc(records, func(r *plugin.Record) bool { return r.Failed != nil })
+	switch {
+	case failed >= 0 && !strings.EqualFold(r.config.String("errors.tolerance"), "all"):
+		if q.Finish(r.log, records[failed].Failed); want.Repair != nil {
+			return 0, true
+		}
+		return failed, true
+	case want.Repair == nil && end.Final:
+		q.Finish(r.log, nil)
+		return len(records), true
+	case want.Repair == nil:
+	case want.Repair != r.serves || want.Key != nil && !slices.Equal(want.Columns, end.Columns): // rows may have passed the cursor
+		q.ResumeAfter(nil, nil)
+		return 0, false
+	default:
+		r.handle.Rows(records, end.Final)
+	}
+	if !end.Final {
+		q.ResumeAfter(end.Last, end.Columns)
+	}
+	return len(records), false
+}
