@@ -270,3 +270,24 @@ func TestNewConnectorReportsTheRecordsOfADeletedOne(t *testing.T) {
 	u.want(201, "PUT", "/connectors/second/config", config)
 	send("second", true)
 }
+
+func TestConditionsOfAnEarlierRelease(t *testing.T) {
+	at, runs := startBroker(t), make(reporter)
+	u := startWorker(t, at, nil, runs.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Reporter"})
+	c := <-runs
+	for _, code := range []string{"lost", "past", "retired"} {
+		c.Raise(plugin.TaskCondition{Code: code})
+	}
+	u.stop()
+	later := runs.connector()
+	later.Conditions = later.Conditions[:1]
+	later.Conditions[0].Repair = plugin.Resend
+	u = startWorker(t, at, nil, later)
+	if got := codesOf(<-runs); got != "lost/ past/" {
+		t.Errorf("the task starts with the conditions %q", got)
+	}
+	if text := u.want(200, "GET", "/connectors/c/status", nil); !strings.Contains(text, `"repair":"resend"`) {
+		t.Errorf("the status is %s", text)
+	}
+}

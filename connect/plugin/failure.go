@@ -26,7 +26,7 @@ type TaskError struct {
 	Table string
 	// Topic is that of the records which cannot pass, before any transform. The worker sets it for a record that fails.
 	Topic string
-	// Position is where the task is stuck, in the notation of its log. The worker sets it for a sink's record that fails.
+	// Position is where the task is stuck, in the notation of its log. For a sink's record that fails, the worker sets PARTITION:OFFSET.
 	Position string
 	Cause    error  // what has happened, without advice
 	Remedy   string // what to do; it follows the cause after a semicolon

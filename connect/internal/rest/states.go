@@ -38,9 +38,10 @@ type stateInfo struct {
 	Trace  string         `json:"trace,omitempty"`
 	// Version is the connector's.
 	Version string `json:"version,omitempty"`
-	// Progress and Backlog are not in Kafka Connect's responses.
-	Progress *state.Progress `json:"progress,omitempty"`
-	Backlog  *state.Backlog  `json:"backlog,omitempty"`
+	// Failure, Progress and Backlog are not in Kafka Connect's responses.
+	Failure  *condition.Failure `json:"failure,omitempty"`
+	Progress *state.Progress    `json:"progress,omitempty"`
+	Backlog  *state.Backlog     `json:"backlog,omitempty"`
 	// Stalls are the causes that Trace lists. They are included only if the request has ?warnings=true.
 	Stalls []stall.Cause `json:"stalls,omitempty"`
 }
@@ -55,16 +56,17 @@ type status struct {
 	Connector stateInfo       `json:"connector"`
 	Tasks     []taskStateInfo `json:"tasks"`
 	Type      string          `json:"type"`
-	// Conditions are not in Kafka Connect's responses.
+	// Conditions and Former are not in Kafka Connect's responses.
+	Former     map[string]string     `json:"former_defaults,omitempty"`
 	Conditions []condition.Condition `json:"conditions,omitempty"`
 }
 
 func showState(s state.Status) stateInfo {
-	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Progress, s.Backlog, nil}
+	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Failure, s.Progress, s.Backlog, nil}
 }
 
 func showStatus(r *http.Request, s worker.Status) status {
-	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind, Conditions: s.Conditions}
+	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind, Conditions: s.Conditions, Former: s.Former}
 	for n, task := range s.Tasks {
 		shown.Tasks = append(shown.Tasks, taskStateInfo{n, showState(task)})
 		if isTrue(r, "warnings") {
@@ -88,7 +90,7 @@ func (a *API) restart(r *http.Request) (any, error) {
 	}
 	mark := func(s *state.Status) {
 		if !onlyFailed || s.State == state.StateFailed {
-			s.State, s.Trace, s.Stalls = state.StateRestarting, "", nil
+			s.State, s.Trace, s.Failure, s.Stalls = state.StateRestarting, "", nil, nil
 		}
 	}
 	mark(&before.Connector)

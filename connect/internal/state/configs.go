@@ -50,6 +50,7 @@ type Configs struct {
 	deferred   map[string]map[int]map[string]string // task configurations that are not committed yet
 	targets    map[string]Target                    // may include connectors whose configuration comes later in the topic
 	loggers    map[string]string
+	defaults   map[string]Defaults
 }
 
 // Names returns the connectors, sorted.
@@ -91,7 +92,8 @@ const (
 // Java workers, are ignored.
 func (c *Configs) Apply(key string, value []byte) (*Restart, error) {
 	if c.connectors == nil {
-		*c = Configs{connectors: map[string]*Connector{}, deferred: map[string]map[int]map[string]string{}, targets: map[string]Target{}, loggers: map[string]string{}}
+		c.connectors, c.deferred = map[string]*Connector{}, map[string]map[int]map[string]string{}
+		c.targets, c.loggers, c.defaults = map[string]Target{}, map[string]string{}, map[string]Defaults{}
 	}
 	for _, kind := range []struct {
 		prefix string
@@ -103,6 +105,7 @@ func (c *Configs) Apply(key string, value []byte) (*Restart, error) {
 		{targetKey, c.applyTarget},
 		{fencingKey, c.applyFencing},
 		{loggerKey, c.applyLogger},
+		{defaultsKey, c.applyDefaults},
 	} {
 		if name, ok := strings.CutPrefix(key, kind.prefix); ok {
 			if err := kind.apply(name, value); err != nil {

@@ -34,6 +34,8 @@ type Status struct {
 	Generation int      `json:"generation"`
 	Version    string   `json:"version,omitempty"` // of the connector
 
+	Failure *condition.Failure `json:"failure,omitempty"` // of a failed task, if its error is typed
+
 	Progress *Progress `json:"progress,omitempty"` // nil unless a long-running operation is in progress
 	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil if the external system retains no data for the task
 

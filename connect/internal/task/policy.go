@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
@@ -82,7 +83,7 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 		p.Logger.Warn("record failed", attrs...)
 	}
 	if !p.Tolerate {
-		return nil, fmt.Errorf("%s failed in %s (%s): %w%s", where, f.stage, f.class, f.err, skipAdvice(f.err))
+		return nil, f.taskError(fmt.Errorf("%s failed in %s (%s): %w", where, f.stage, f.class, f.err))
 	}
 	deadLetter := p.newDeadLetter(f)
 	window := &p.converted
@@ -114,12 +115,16 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 	return out, nil
 }
 
-// skipAdvice says how to skip a failed record, unless that would skip all later records too.
-func skipAdvice(err error) string {
-	if errors.Is(err, schemaformat.ErrRefused) {
-		return ""
+// taskError returns the error with which the record stops its task.
+func (f *failure) taskError(cause error) error {
+	e := &plugin.TaskError{Code: "record_failed", Topic: f.origin.Topic, Cause: cause}
+	if f.origin.Offset >= 0 {
+		e.Position = fmt.Sprintf("%d:%d", f.origin.Partition, f.origin.Offset)
 	}
-	return "; set errors.tolerance=all to skip such records, and errors.deadletterqueue.topic.name to keep them"
+	if !errors.Is(f.err, schemaformat.ErrRefused) { // skipping it would skip all later records too
+		e.Repair, e.Remedy = plugin.Skip, "set errors.tolerance=all to skip such records, and errors.deadletterqueue.topic.name to keep them"
+	}
+	return e
 }
 
 // excerpt truncates a key or value for logging.

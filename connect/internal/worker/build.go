@@ -23,7 +23,7 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 	if connector == nil {
 		return fmt.Errorf("connector class %s is not available on this worker", c.Config["connector.class"])
 	}
-	values, err := w.providers.Resolve(c.Config)
+	values, err := w.resolve(spec.connector, c.Config)
 	if err != nil {
 		return err
 	}
@@ -34,6 +34,11 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 	if err != nil {
 		return err
 	}
+	for key, value := range w.formerValues(w.defaultsOf(spec.connector, c.Config), c.Config) { // an earlier release may have generated the task
+		if _, isSet := own[key]; !isSet {
+			own[key] = value
+		}
+	}
 	log := w.log.With(slog.String("connector", spec.connector), slog.Int("task", spec.task))
 	redactor := w.redactor(c.Config)
 	log = slog.New(redactingHandler{log.Handler(), redactor})
@@ -43,6 +48,9 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 		return err
 	}
 	pipeline.History = w.history(ctx, spec.workItem, c.Config, len(pipeline.Stages) > 0)
+	if err := w.clearRetired(ctx, spec.workItem, connector.Conditions); err != nil {
+		return err
+	}
 	var done func()
 	pipeline.Conditions, done = w.conditions(ctx, spec.workItem, connector.Conditions, log, redactor.Text)
 	defer done()

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -170,6 +171,31 @@ func (w *Worker) clearAdvice(ctx context.Context, name string, restarts func(tas
 		return !c.Lasting && restarts(c.Task)
 	})
 	return err
+}
+
+// clearRetired clears the advice that an earlier release has raised under a code that is gone. No task would ever clear it.
+func (w *Worker) clearRetired(ctx context.Context, item workItem, types []plugin.ConditionType) error {
+	all := slices.Concat(types, conditions.Common())
+	isRetired := func(c condition.Condition) bool {
+		return !c.Lasting && c.Task == item.task && !slices.ContainsFunc(all, func(t plugin.ConditionType) bool { return t.Code == c.Code })
+	}
+	if len(types) == 0 || !slices.ContainsFunc(w.storedConditions(item.connector), isRetired) {
+		return nil
+	}
+	_, err := w.clearConditions(ctx, item.connector, isRetired)
+	return err
+}
+
+// withRepairs adds the repairs to conditions that were stored before their types had any.
+func (w *Worker) withRepairs(stored []condition.Condition, config map[string]string) []condition.Condition {
+	types := conditions.Common()
+	if connector := w.Catalog.Connector(config["connector.class"]); connector != nil {
+		types = append(types, connector.Conditions...)
+	}
+	for i, c := range stored {
+		stored[i].Repair = cmp.Or(c.Repair, conditions.Complete(conditions.Plain(c), types).Repair)
+	}
+	return stored
 }
 
 func anyTask(int) bool { return true }

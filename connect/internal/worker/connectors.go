@@ -83,33 +83,38 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 	if _, exists := w.state.connector(n.Name); exists {
 		return Info{}, conflict("Connector %s already exists", n.Name)
 	}
-	config, warnings, err := w.prepare(ctx, n.Name, n.Config, nil)
+	config, checked, err := w.prepare(ctx, n.Name, n.Config, nil)
 	if err != nil {
 		return Info{}, err
 	}
 	if err := w.clearAdvice(ctx, n.Name, anyTask); err != nil { // for an earlier connector with this name
 		return Info{}, err
 	}
+	store := func(records ...state.Record) error {
+		return w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
+			if _, exists := c.Connector(n.Name); exists {
+				return nil, conflict("Connector %s already exists", n.Name)
+			}
+			return append(changeDefaults(c, n.Name, checked.defaults), records...), nil
+		})
+	}
 	if len(n.Offsets) > 0 {
+		if err := store(); err != nil { // first, or a second attempt would take these offsets for those of an earlier release
+			return Info{}, err
+		}
 		if err := w.setInitialOffsets(ctx, n.Name, config, n.Offsets); err != nil {
 			return Info{}, err
 		}
 	}
-	err = w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
-		if _, exists := c.Connector(n.Name); exists {
-			return nil, conflict("Connector %s already exists", n.Name)
-		}
-		records := []state.Record{state.SetConnector(n.Name, config)}
-		if n.Target != "" {
-			records = append([]state.Record{state.SetTarget(n.Name, n.Target)}, records...)
-		}
-		return records, nil
-	})
-	if err != nil {
+	records := []state.Record{state.SetConnector(n.Name, config)}
+	if n.Target != "" {
+		records = append([]state.Record{state.SetTarget(n.Name, n.Target)}, records...)
+	}
+	if err := store(records...); err != nil {
 		return Info{}, err
 	}
 	info, err := w.Connector(n.Name)
-	info.Warnings = warnings
+	info.Warnings = checked.Warnings
 	return info, err
 }
 
@@ -120,7 +125,7 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 		info, err = w.Create(ctx, Request{Name: name, Config: config})
 		return info, err == nil, err
 	}
-	config, warnings, err := w.prepare(ctx, name, config, before.Config)
+	config, checked, err := w.prepare(ctx, name, config, before.Config)
 	if err != nil {
 		return info, false, err
 	}
@@ -129,14 +134,14 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 			return info, false, err
 		}
 	}
-	err = w.write(ctx, func(*state.Configs) ([]state.Record, error) {
-		return []state.Record{state.SetConnector(name, config)}, nil
+	err = w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
+		return append(changeDefaults(c, name, checked.defaults), state.SetConnector(name, config)), nil
 	})
 	if err != nil {
 		return info, false, err
 	}
 	info, err = w.Connector(name)
-	info.Warnings = warnings
+	info.Warnings = checked.Warnings
 	return info, false, err
 }
 
@@ -161,8 +166,8 @@ func (w *Worker) Patch(ctx context.Context, name string, changes map[string]*str
 // checkTimeout limits how long a connector may take to validate its configuration against its external system.
 const checkTimeout = 30 * time.Second
 
-// prepare restores the masked secrets of a configuration and validates it. It returns the result and the warnings.
-func (w *Worker) prepare(ctx context.Context, name string, config, before map[string]string) (map[string]string, []string, error) {
+// prepare restores the masked secrets of a configuration and validates it.
+func (w *Worker) prepare(ctx context.Context, name string, config, before map[string]string) (map[string]string, *validation, error) {
 	config = maps.Clone(config)
 	if config == nil {
 		config = map[string]string{}
@@ -185,15 +190,23 @@ func (w *Worker) prepare(ctx context.Context, name string, config, before map[st
 	if err := report.Err(config["connector.class"]); err != nil {
 		return nil, nil, invalid("%v", err)
 	}
-	return config, report.Warnings, nil
+	return config, report, report.undecided
+}
+
+// validation is the result of a check.
+type validation struct {
+	*catalog.Report
+
+	defaults  state.Defaults // with which the configuration was checked
+	undecided error          // why they are unknown, so that it cannot be stored
 }
 
 // check validates a configuration, including the connector's own checks.
-func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.Report, error) {
+func (w *Worker) check(ctx context.Context, config map[string]string) (*validation, error) {
 	if err := w.checkAccess(ctx, config); err != nil { // first, because validation opens files
 		return nil, err
 	}
-	report := w.inspect(config)
+	report := &validation{Report: w.inspect(config)}
 	group := "consumer.override.group.id"
 	if own := w.settings.Get("group.id"); w.kindOf(config) == "sink" && sinkGroup(config["name"], config) == own {
 		report.Warnings = append(report.Warnings, group+" conflicts with the Connect worker group")
@@ -209,7 +222,12 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	w.Catalog.CheckExternal(stall.WithRunning(ctx, w.hasRunningTask(config["name"])), values, report)
+	if report.Errors() == 0 {
+		report.defaults, report.undecided = w.chooseDefaults(ctx, config["name"], config)
+		report.undecided = w.redactor(config).Error(report.undecided)
+	}
+	values = w.withFormer(report.defaults, values)
+	w.Catalog.CheckExternal(stall.WithRunning(ctx, w.hasRunningTask(config["name"])), values, report.Report)
 	if w.kindOf(config) == "sink" && report.Errors() == 0 {
 		report.Warnings = append(report.Warnings, w.checkInput(ctx, values)...)
 	}
@@ -252,7 +270,11 @@ func (w *Worker) Validate(ctx context.Context, class string, config map[string]s
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	return w.check(ctx, unmasked)
+	checked, err := w.check(ctx, unmasked)
+	if err != nil {
+		return nil, err
+	}
+	return checked.Report, nil
 }
 
 // Delete removes a connector. Its offsets are kept, so it resumes if it is created again. If clean is set, Delete also
@@ -279,7 +301,7 @@ func (w *Worker) clean(ctx context.Context, name string, config map[string]strin
 	if connector == nil {
 		return nil
 	}
-	values, err := w.providers.Resolve(config)
+	values, err := w.resolve(name, config)
 	if err != nil {
 		return err
 	}
@@ -288,7 +310,15 @@ func (w *Worker) clean(ctx context.Context, name string, config map[string]strin
 			return w.redactor(config).Error(err) // keep the offsets as long as the resources exist
 		}
 	}
-	return w.deleteOffsets(ctx, name, config)
+	if err := w.deleteOffsets(ctx, name, config); err != nil {
+		return err
+	}
+	return w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
+		if _, exists := c.Connector(name); exists { // again
+			return nil, nil
+		}
+		return []state.Record{state.DeleteDefaults(name)}, nil
+	})
 }
 
 // Leftovers describes the resources that stay in the external system if a connector is deleted without cleanup. It returns

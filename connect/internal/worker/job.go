@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/condition"
 )
 
 // job is a running work item.
@@ -64,10 +66,14 @@ func (w *Worker) supervise(ctx context.Context, spec workSpec) {
 	case idle != "":
 		return
 	}
+	var typed atomic.Pointer[condition.Failure] // of the last run
 	once := func(ctx context.Context, started func()) error {
 		c, _ := w.state.connector(spec.connector)
 		redactor := w.redactor(c.Config) // before the run: a secret may be rotated during it
-		return redactor.Error(run(ctx, spec, started))
+		var err error
+		defer func() { typed.Store(describeFailure(err, redactor.Text)) }() // also after a panic
+		err = redactor.Error(run(ctx, spec, started))
+		return err
 	}
 	task.Supervise(ctx, &stats.Counts, once, func(s task.State) {
 		switch {
@@ -79,12 +85,12 @@ func (w *Worker) supervise(ctx context.Context, spec workSpec) {
 		case s.Err == nil:
 			stats.failure.Store(nil)
 		case s.Next.IsZero():
-			stats.failure.Store(new(fmt.Sprintf("%v\n\nRetrying now.", s.Err)))
+			stats.failure.Store(&failure{fmt.Sprintf("%v\n\nRetrying now.", s.Err), typed.Load()})
 		default:
 			stats.Retries.Add(1)
 			stats.progress.Store(nil)
 			w.log.Error("connector or task failed", slog.String("work_item", spec.String()), slog.Any("error", s.Err), slog.Time("next_attempt", s.Next))
-			stats.failure.Store(new(fmt.Sprintf("%v\n\nNext retry at %s.", s.Err, s.Next.UTC().Format(time.RFC3339))))
+			stats.failure.Store(&failure{fmt.Sprintf("%v\n\nNext retry at %s.", s.Err, s.Next.UTC().Format(time.RFC3339)), typed.Load()})
 		}
 		w.reportActive(spec.workItem)
 	})
@@ -115,8 +121,8 @@ func (w *Worker) reportActive(p workItem) {
 	stats.reporting.Lock()
 	defer stats.reporting.Unlock()
 	s := state.Status{State: state.StateRunning, Progress: stats.progress.Load(), Backlog: stats.backlog.Load()}
-	if trace := stats.failure.Load(); trace != nil {
-		s.State, s.Trace = state.StateFailed, *trace
+	if f := stats.failure.Load(); f != nil {
+		s.State, s.Trace, s.Failure = state.StateFailed, f.trace, f.typed
 	} else if stalls := stats.stalls.Load(); stalls != nil && len(*stalls) > 0 {
 		s.Trace, s.Stalls = stallTrace(*stalls), *stalls
 	} else if note := stats.note.Load(); note != nil {
@@ -170,14 +176,18 @@ func (w *Worker) runConnector(ctx context.Context, spec workSpec, started func()
 	if connector == nil {
 		return fmt.Errorf("connector class %s is not available on this worker", c.Config["connector.class"])
 	}
+	if err := w.recordDefaults(ctx, spec.connector); err != nil {
+		return err
+	}
+	written := w.withFormer(w.defaultsOf(spec.connector, c.Config), c.Config)
 	for regenerated := false; ; regenerated = true {
-		values, filled, err := w.providers.Lookup(c.Config)
+		values, filled, err := w.providers.Lookup(written)
 		if err != nil {
 			return err
 		}
 		var tasks []map[string]string
 		if spec.target != state.Stopped {
-			if tasks, err = w.taskConfigs(ctx, connector, c.Config, values, filled); err != nil {
+			if tasks, err = w.taskConfigs(ctx, connector, written, values, filled); err != nil {
 				return err
 			}
 		}

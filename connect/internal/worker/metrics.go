@@ -20,10 +20,10 @@ type taskStats struct {
 	reporting sync.Mutex                     // serializes the task's status updates
 	progress  atomic.Pointer[state.Progress] // nil unless a long-running operation is in progress
 	backlog   atomic.Pointer[state.Backlog]  // nil for none
-	failure   atomic.Pointer[string]         // the status trace, from a failure until the task recovers
-	note      atomic.Pointer[string]         // the trace of a running connector: why it has no tasks
-	stalls    atomic.Pointer[[]stall.Cause]  // why a running task moves no records
-	delivered atomic.Pointer[string]         // see state.Status.Delivered; nil keeps the stored mark
+	failure   atomic.Pointer[failure]
+	note      atomic.Pointer[string]        // the trace of a running connector: why it has no tasks
+	stalls    atomic.Pointer[[]stall.Cause] // why a running task moves no records
+	delivered atomic.Pointer[string]        // see state.Status.Delivered; nil keeps the stored mark
 }
 
 // statsRegistry holds the stats of all work items.

@@ -94,19 +94,19 @@ func (w *Worker) alterOffsets(ctx context.Context, name string, config map[strin
 		}
 		return w.alterSinkOffsets(ctx, name, config, to)
 	}
-	if err := w.checkOffsets(config, to); err != nil {
+	if err := w.checkOffsets(name, config, to); err != nil {
 		return err
 	}
 	return w.alterSourceOffsets(ctx, name, config, to)
 }
 
 // checkOffsets lets the connector validate that its tasks could resume from the given offsets.
-func (w *Worker) checkOffsets(config map[string]string, to []plugin.Position) error {
+func (w *Worker) checkOffsets(name string, config map[string]string, to []plugin.Position) error {
 	connector := w.Catalog.Connector(config["connector.class"])
 	if connector == nil || connector.CheckOffset == nil {
 		return nil
 	}
-	values, err := w.providers.Resolve(config)
+	values, err := w.resolve(name, config)
 	if err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func asInt64(v any) (int64, bool) {
 // alterTargetOffsets sets the offsets that a sink stores in its target system. A nil map deletes them all.
 func (w *Worker) alterTargetOffsets(ctx context.Context, name string, config map[string]string, next map[plugin.Place]int64) error {
 	if connector := w.Catalog.Connector(config["connector.class"]); connector != nil && connector.Move != nil {
-		values, err := w.providers.Resolve(config)
+		values, err := w.resolve(name, config)
 		if err != nil {
 			return err
 		}

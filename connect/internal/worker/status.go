@@ -20,6 +20,7 @@ type Status struct {
 	Tasks     []state.Status // by task number
 
 	Conditions []condition.Condition // sorted; also those of tasks that are stopped or gone
+	Former     map[string]string     // the former values that it runs with; see plugin.Key
 }
 
 // Status returns the status of a connector. A connector or task that no worker has started is UNASSIGNED.
@@ -47,7 +48,8 @@ func (w *Worker) Status(name string) (Status, error) {
 			s.Tasks = append(s.Tasks, task)
 		}
 	})
-	s.Conditions = w.storedConditions(name)
+	s.Conditions = w.withRepairs(w.storedConditions(name), c.Config)
+	s.Former = w.formerValues(w.defaultsOf(name, c.Config), c.Config)
 	return s, nil
 }
 

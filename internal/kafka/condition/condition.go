@@ -34,6 +34,17 @@ type Condition struct {
 	Lasting  bool   `json:"lasting,omitempty"`
 }
 
+// Failure is a plugin.TaskError as the status of a failed task has it.
+type Failure struct {
+	Code     string `json:"code"`
+	Table    string `json:"table,omitempty"`
+	Topic    string `json:"topic,omitempty"`
+	Position string `json:"position,omitempty"`
+	Cause    string `json:"cause"`
+	Remedy   string `json:"remedy,omitempty"`
+	Repair   string `json:"repair,omitempty"`
+}
+
 // ID identifies a condition within its connector.
 type ID struct {
 	Code   string `json:"code"`

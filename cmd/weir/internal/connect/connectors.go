@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -32,10 +33,12 @@ type connectorStatus struct {
 		Worker string `json:"worker_id"`
 		Trace  string `json:"trace,omitempty"`
 
-		Progress *taskProgress `json:"progress,omitempty"`
-		Backlog  *taskBacklog  `json:"backlog,omitempty"`
+		Failure  *condition.Failure `json:"failure,omitempty"`
+		Progress *taskProgress      `json:"progress,omitempty"`
+		Backlog  *taskBacklog       `json:"backlog,omitempty"`
 	} `json:"tasks"`
 	Conditions []condition.Condition `json:"conditions,omitempty"`
+	Former     map[string]string     `json:"former_defaults,omitempty"`
 }
 
 // taskBacklog is the data that the source system retains for a task. Only Weir's workers report it.
@@ -148,6 +151,9 @@ func connectShow(c *commands) *cobra.Command {
 					reason = strings.ReplaceAll(t.Trace, "\n", "; ")
 				}
 				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(reason, t.Progress.String(), t.Backlog.String())})
+			}
+			for _, key := range slices.Sorted(maps.Keys(shown.Status.Former)) {
+				rows = append(rows, []string{"former default", "", "", key + "=" + shown.Status.Former[key]})
 			}
 			if err := c.Print(shown, []string{"WHAT", "STATE", "WORKER", "DETAILS"}, rows); err != nil {
 				return err
