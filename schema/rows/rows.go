@@ -92,8 +92,8 @@ func (c Codec[T]) Decode(topic string, b []byte) (T, error) {
 	return c.DecodeWithHeaders(topic, b, nil)
 }
 
-// DecodeWithHeaders is like Decode, and also finds a schema id in the record's headers. header returns the last value
-// of a key, or nil.
+// DecodeWithHeaders is like Decode, and also reads the record's headers: a schema id, and the exact values that a connector
+// adds where a field loses digits. header returns the last value of a key, or nil.
 func (c Codec[T]) DecodeWithHeaders(topic string, b []byte, header func(key string) []byte) (T, error) {
 	if c.lossless {
 		if v, ok := fromEncodingJSON[T](b); ok {

@@ -36,7 +36,7 @@ type Serde[T any] interface {
 
 // HeaderDecoder is a serde that needs the headers of a record, for example because they hold its schema ID. Sources call
 // DecodeWithHeaders instead of Decode. Stores have no headers, and call Decode. For its values, a global table keeps only the
-// header __value_schema_id, or else weir.mongodb.lookup.
+// header __value_schema_id, or else weir.mongodb.lookup or weir.exact.
 type HeaderDecoder[T any] interface {
 	// DecodeWithHeaders is like Decode. header returns the value of the last header with the given key, or nil if there is none.
 	// It is valid only during the call.

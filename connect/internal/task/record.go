@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/exact"
 )
 
 // Pipeline holds the converters and transforms that records pass through between Kafka and an external system.
@@ -32,7 +33,7 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 	for i := range p.Stages {
 		s := &p.Stages[i]
 		tombstone := r.Value.IsNull() // dropping those is routine
-		next, err := s.Process(r)
+		next, err := process(s, r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
 			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
 			if raised := (conditions.RemarkError{}); errors.As(err, &raised) {
@@ -74,6 +75,12 @@ func (p *Pipeline) decode(ctx context.Context, from *kgo.Record, r *plugin.Recor
 		if isSchemaHeader(p.Converters.Key, h.Key) || isSchemaHeader(p.Converters.Value, h.Key) {
 			continue
 		}
+		if exact.IsHeader(h.Key) {
+			if text := exact.Unseal(h.Value, from.Value); text != "" {
+				r.Headers = append(r.Headers, plugin.Header{Name: h.Key, Value: plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: text}})
+			}
+			continue
+		}
 		v, err := p.decodeHeader(h)
 		if err != nil {
 			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
@@ -107,7 +114,7 @@ func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record)
 		if isSchemaHeader(p.Converters.Key, h.Name) || isSchemaHeader(p.Converters.Value, h.Name) {
 			continue // it names the schema of an earlier encoding, and readers would prefer it
 		}
-		text, err := p.encodeHeader(r, h)
+		text, err := p.encodeHeader(r, h, to.Value)
 		if err != nil {
 			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
 		}

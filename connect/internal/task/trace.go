@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
@@ -16,7 +17,10 @@ var errPanicked = errors.New("the task panicked")
 
 // encodeHeader converts a header of a source record. The W3C headers of a record that is part of a trace stay text, because no
 // tracer could read them otherwise.
-func (p *Pipeline) encodeHeader(r *plugin.Record, h plugin.Header) ([]byte, error) {
+func (p *Pipeline) encodeHeader(r *plugin.Record, h plugin.Header, value []byte) ([]byte, error) {
+	if text, ok := h.Value.Data.(string); ok && exact.IsHeader(h.Name) {
+		return p.encodeExact(h, text, value), nil
+	}
 	if text, ok := h.Value.Data.(string); ok && tracehook.IsHeader(h.Name) && slices.ContainsFunc(r.Headers, isTraceParent) {
 		return []byte(text), nil
 	}

@@ -68,6 +68,14 @@ func newCodec(t reflect.Type, isChange, readsKeys bool, options []Option) *Codec
 
 // Decode decodes a record into the zero value at the given address.
 func (c *Codec) Decode(topic string, record []byte, header Header, at Pointer) error {
+	err := c.decode(topic, record, header, at)
+	if err == nil && header != nil && record != nil {
+		c.target.storeExact(at, record, header)
+	}
+	return err
+}
+
+func (c *Codec) decode(topic string, record []byte, header Header, at Pointer) error {
 	switch {
 	case c.err != nil:
 		return c.err

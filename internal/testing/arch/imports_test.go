@@ -50,8 +50,8 @@ func repositoryRules() Rules {
 			"broker/internal/partition": append(list("internal/cluster/extension"), in("broker/internal/", "clocks commitlog isr machine metadata producer record tiered/remotelog")...),
 			"broker/internal/api": append(list("internal/cluster/extension internal/security/acl"), in("broker/internal/",
 				"auth commitlog config/groupconfig config/topicconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
-			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/schemaformat internal/streamsmeta/grid"), in("streams/internal/", "capability fill host route untyped watermark")...),
-			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host route watermark")...),
+			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/exact internal/schema/schemaformat internal/streamsmeta/grid"), in("streams/internal/", "capability fill host route untyped watermark")...),
+			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/exact internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host route watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate internal/schema/connecttext internal/schema/exact"),
 			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/marks connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
 

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -82,6 +83,12 @@ func (k *checksums) remove(headers []processor.Header, key, value []byte) []proc
 		k.headers = slices.DeleteFunc(append(k.headers[:0], headers...), func(h processor.Header) bool {
 			return h.Key == names.checksum || stale && h.Key == names.name
 		})
+		headers = k.headers
+	}
+	// Exact values carry their own checksum. Those of other bytes would only reveal columns that the app has left out.
+	isStale := func(h processor.Header) bool { return exact.IsHeader(h.Key) && exact.Unseal(h.Value, value) == "" }
+	if slices.ContainsFunc(headers, isStale) {
+		k.headers = slices.DeleteFunc(append(k.headers[:0], headers...), isStale)
 		headers = k.headers
 	}
 	return headers

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -15,7 +16,9 @@ import (
 // value. The checksum exposes the header of an earlier record, so that records without one need no extra write.
 
 // keptHeaders returns the names that the header may have, in the order of preference. The index of its name is added to the checksum.
-func keptHeaders() [2]string { return [...]string{schemaformat.ValueHeader, schemaformat.LookupHeader} }
+func keptHeaders() [3]string {
+	return [...]string{schemaformat.ValueHeader, schemaformat.LookupHeader, exact.Row}
+}
 
 // headerKey returns the key of a row's header. prefix is the length of the row key's prefix.
 func headerKey(rowKey []byte, prefix int) []byte {
