@@ -273,7 +273,9 @@ func TestNewConnectorReportsTheRecordsOfADeletedOne(t *testing.T) {
 
 func TestConditionsOfAnEarlierRelease(t *testing.T) {
 	at, runs := startBroker(t), make(reporter)
-	u := startWorker(t, at, nil, runs.connector())
+	earlier := runs.connector()
+	earlier.Conditions = append(earlier.Conditions, plugin.ConditionType{Code: "retired"})
+	u := startWorker(t, at, nil, earlier)
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Reporter"})
 	c := <-runs
 	for _, code := range []string{"lost", "past", "retired"} {

@@ -55,7 +55,7 @@ func (w *Worker) conditions(ctx context.Context, item workItem, types []plugin.C
 func (t *taskConditions) Raise(raised plugin.TaskCondition) {
 	raised.Remedy = t.shown(raised.Remedy) // the remedy of its type has no secrets, but may have a word that is a password
 	c := conditions.Complete(raised, t.types)
-	c.ID, c.Text, c.Task = validID(c.ID), t.shown(c.Text), t.item.task
+	c.ID, c.Text, c.Task, c.Undeclared = validID(c.ID), t.shown(c.Text), t.item.task, !isDeclared(c.Code, t.types)
 	old, exists, count := t.w.condition(t.item.connector, c.ID)
 	switch {
 	case exists && old.Text == c.Text && old.Remedy == c.Remedy:
@@ -177,13 +177,17 @@ func (w *Worker) clearAdvice(ctx context.Context, name string, restarts func(tas
 func (w *Worker) clearRetired(ctx context.Context, item workItem, types []plugin.ConditionType) error {
 	all := slices.Concat(types, conditions.Common())
 	isRetired := func(c condition.Condition) bool {
-		return !c.Lasting && c.Task == item.task && !slices.ContainsFunc(all, func(t plugin.ConditionType) bool { return t.Code == c.Code })
+		return !c.Lasting && !c.Undeclared && c.Task == item.task && !isDeclared(c.Code, all)
 	}
-	if len(types) == 0 || !slices.ContainsFunc(w.storedConditions(item.connector), isRetired) {
+	if !slices.ContainsFunc(w.storedConditions(item.connector), isRetired) {
 		return nil
 	}
 	_, err := w.clearConditions(ctx, item.connector, isRetired)
 	return err
+}
+
+func isDeclared(code string, types []plugin.ConditionType) bool {
+	return slices.ContainsFunc(types, func(t plugin.ConditionType) bool { return t.Code == code })
 }
 
 // withRepairs adds the repairs to conditions that were stored before their types had any.

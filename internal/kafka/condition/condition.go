@@ -32,6 +32,8 @@ type Condition struct {
 	Repair   string `json:"repair,omitempty"`
 	Task     int    `json:"task"` // that has raised it
 	Lasting  bool   `json:"lasting,omitempty"`
+	// Undeclared means that the connector had no type with this code when it raised the condition.
+	Undeclared bool `json:"undeclared,omitempty"`
 }
 
 // Failure is a plugin.TaskError as the status of a failed task has it.
