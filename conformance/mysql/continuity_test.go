@@ -165,7 +165,7 @@ func TestFailoverByGTIDs(t *testing.T) {
 	task.Stop()
 	promote(t, replica)
 	r.run("SET GLOBAL read_only = OFF", insertID(7), insertID(8))
-	d.run(insertID(6))
+	d.run(byFlavor("DO 0", "SET GLOBAL gtid_strict_mode = ON"), insertID(6))
 	task.Values["database.port"] = d.server.Port
 	wantInserted(t, task.MustStart(), 6)
 	task.Stop()
@@ -262,6 +262,22 @@ func TestRepeatedMariaDBGTIDs(t *testing.T) {
 	reopenTask(task)
 	d.run(insertID(5))
 	wantInserted(t, task, 5)
+}
+
+func TestFailoverNeedsStrictGTIDs(t *testing.T) {
+	t.Parallel()
+	if rig.IsMySQL() {
+		t.Skip("MySQL skips a transaction whose GTID it has")
+	}
+	d := openOn(t, startServer(t))
+	task := followIDs(d, nil)
+	task.Stop()
+	replica := startReplica(t, d.server, "--skip-gtid-strict-mode")
+	d.run(insertID(1))
+	catchUp(t, replica, d.server)
+	task.Values["database.port"] = replica.Port
+	setAdvisedOffset(t, task, "gtid_strict_mode=ON")
+	wantInserted(t, task, 1)
 }
 
 func TestMariaDBDomains(t *testing.T) {

@@ -50,6 +50,9 @@ func startServer(t *testing.T, settings ...string) *rig.Server {
 // startReplica starts a server that replicates the primary's whole binlog by GTID.
 func startReplica(t *testing.T, primary *rig.Server, settings ...string) *rig.Server {
 	t.Helper()
+	if !rig.IsMySQL() {
+		settings = append([]string{"--gtid-strict-mode"}, settings...)
+	}
 	replica := startServer(t, settings...)
 	connectTo(t, replica, "").run(fmt.Sprintf(byFlavor(
 		"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = %s, SOURCE_USER = '%s', SOURCE_AUTO_POSITION = 1",

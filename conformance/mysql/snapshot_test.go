@@ -56,13 +56,13 @@ func TestSnapshotResumesExactly(t *testing.T) {
 func TestResumedSnapshotKeepsOutboxEvents(t *testing.T) {
 	d := open(t)
 	d.createTens("a")
-	d.run("CREATE TABLE outbox LIKE a")
+	d.run("CREATE TABLE outbox LIKE a", "INSERT INTO outbox VALUES (1, 1), (2, 2)")
 	m := d.mirror(nil)
 	m.read(2)
 	m.Stop()
-	d.run("BEGIN", "INSERT INTO outbox VALUES (1, 1)", "DELETE FROM outbox", "COMMIT")
-	if m.wantEqual("a", "outbox"); m.count != 8 {
-		t.Errorf("got %d records, want six rows, an insert and a delete", m.count)
+	d.run("BEGIN", "INSERT INTO outbox VALUES (3, 3), (4, 4)", "DELETE FROM outbox WHERE id IN (1, 3)", "COMMIT")
+	if m.wantEqual("a", "outbox"); m.count != 12 {
+		t.Errorf("got %d records, want six rows, each of four events once, and two deletes", m.count)
 	}
 }
 
@@ -235,12 +235,38 @@ func TestSnapshotOfMyISAM(t *testing.T) {
 	d := open(t)
 	d.createTens("a", "b", "c")
 	d.run("ALTER TABLE b ENGINE = MyISAM", "ALTER TABLE a ENGINE = "+byFlavor("MEMORY", "Aria"))
-	m := d.mirror(nil)
+	m := d.mirror(config{"snapshot.locking.mode": "minimal"})
 	m.read(2)
 	m.exact = false
 	d.run("UPDATE b SET id = id + 1, v = -v", "DELETE FROM b WHERE id < 30")
 	m.wantEqual("a", "b", "c")
 	m.wantLog("not an InnoDB table")
+}
+
+func TestSnapshotLocksMyISAMUntilItIsRead(t *testing.T) {
+	t.Parallel()
+	d := openOn(t, startServer(t))
+	d.createTens("a", "b", "c")
+	d.run("ALTER TABLE b ENGINE = MyISAM", "ALTER TABLE c ENGINE = MyISAM",
+		"CREATE USER reader@'127.0.0.1'", "GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO reader@'127.0.0.1'")
+	cdc.WantError(t, d.task(config{"database.user": "reader"}).Failure(), "own.b", "LOCK TABLES", "snapshot.locking.mode=minimal")
+	d.run("GRANT LOCK TABLES ON *.* TO reader@'127.0.0.1'")
+	for _, user := range []string{"reader", d.server.Admin} { // table locks, then the global lock
+		m := d.mirror(config{"database.user": user})
+		m.read(2)
+		d.run("UPDATE a SET v = v + 1")
+		written := make(chan error, 1)
+		go func() { _, err := d.Exec("UPDATE c SET v = v + 1"); written <- err }()
+		rig.Wait(t, "blocked writer", func() bool {
+			return d.value("SELECT id FROM information_schema.processlist WHERE state LIKE 'Waiting for%lock'") != ""
+		})
+		m.read(12) // a is still being read
+		if err := <-written; err != nil {
+			t.Fatal(err)
+		}
+		m.wantEqual("a", "b", "c")
+		m.Stop()
+	}
 }
 
 func TestSnapshotModes(t *testing.T) {

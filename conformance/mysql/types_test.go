@@ -336,6 +336,21 @@ func TestDefaultsThatTheCatalogCannotShow(t *testing.T) {
 	}
 }
 
+func TestLabelsThatTheCatalogCannotShow(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE t (id int PRIMARY KEY, e enum('a', '😀') CHARSET utf8mb4)", "INSERT INTO t VALUES (1, '😀')")
+	task := db.task(nil).MustStart()
+	var got []string
+	for _, change := range []string{"DO 0", "UPDATE t SET e = 'a'"} { // the snapshot, and the binlog
+		db.run(change)
+		r := task.Next(1)[0]
+		after, _ := r.Value.Field("after")
+		got = append(got, cdc.Field(r, "after.e")+" "+after.Schema.Fields[1].Schema.Params["allowed"])
+	}
+	cdc.Equal(t, got, "😀 ", "a a,😀")
+}
+
 func TestDefaultOfATimestampIsTheSameInEveryTimeZone(t *testing.T) {
 	t.Parallel()
 	db := open(t)

@@ -3,6 +3,7 @@ package convert
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
@@ -36,6 +37,7 @@ func jsonFormat() plugin.Format {
 		New: func(c plugin.Config, _ plugin.Use) (plugin.Converter, error) {
 			return &jsonConverter{
 				schemas: c.Flag("schemas.enable"), cacheSize: int(c.Int("schemas.cache.size")),
+				undecided: c.String("decimal.format") == "",
 				codec: connectjson.Codec{
 					Numeric: foldEqual(c.String("decimal.format"), "NUMERIC"), Defaults: c.Flag("replace.null.with.default"),
 				},
@@ -47,6 +49,7 @@ func jsonFormat() plugin.Format {
 
 type jsonConverter struct {
 	schemas     bool // records include their schema
+	undecided   bool // the connector has left decimal.format without a default
 	codec       connectjson.Codec
 	cacheSize   int // capacity of each schema cache
 	encodeCache map[*plugin.Schema]*jsonEncoder
@@ -93,6 +96,9 @@ func (c *jsonConverter) encoderOf(s *plugin.Schema) (*jsonEncoder, error) {
 		}
 		return e, nil
 	}
+	if c.undecided && hasDecimal(s) {
+		return nil, errUndecided
+	}
 	e := &jsonEncoder{}
 	if c.schemas {
 		text, err := c.codec.AppendSchema([]byte(connectjson.BeforeSchema), s)
@@ -106,6 +112,17 @@ func (c *jsonConverter) encoderOf(s *plugin.Schema) (*jsonEncoder, error) {
 	}
 	c.encodeCache[s] = e
 	return e, nil
+}
+
+var errUndecided = &plugin.TaskError{
+	Code: "decimal_format_unset", Repair: plugin.Configure,
+	Cause:  errors.New(`without schemas, a decimal's bytes lack its scale, so that 19.99 and 199.9 are both "B88="`),
+	Remedy: "set decimal.format=NUMERIC for numbers, decimal.handling.mode=string for text, or decimal.format=BASE64 for those bytes",
+}
+
+func hasDecimal(s *plugin.Schema) bool {
+	return s != nil && (s.Name == plugin.DecimalName || hasDecimal(s.Elem) ||
+		slices.ContainsFunc(s.Fields, func(f plugin.Field) bool { return hasDecimal(f.Schema) }))
 }
 
 // errEnvelope starts with Kafka Connect's wording, which users search for.

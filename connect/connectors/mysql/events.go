@@ -86,14 +86,18 @@ func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 	if err != nil || t.shape == nil {
 		return err
 	}
+	var owed *rowChange
 	if s.snapshot != nil {
-		if err := s.filterChange(ctx, &c); err != nil || c.before == nil && c.after == nil {
+		if owed, err = s.filterChange(ctx, &c); err != nil || c.before == nil && c.after == nil {
 			return err
 		}
 	}
 	at := s.sourceOf(e)
 	if s.transactionTopic != "" {
 		at.Transaction = s.beginTransaction(e.Txn)
+	}
+	if owed != nil {
+		s.emit(at, *owed)
 	}
 	s.emit(at, c)
 	s.reconcileChange(c)

@@ -36,6 +36,31 @@ func (c *Catalog) inherit(values map[string]string, keys []plugin.Key) []plugin.
 	return keys
 }
 
+// decimalKey decides whether JSON has decimals as numbers or as bytes.
+const decimalKey = "decimal.format"
+
+// inheritDecimals returns the keys of a converter, with the default of [decimalKey] that a connector chooses by declaring that key. It
+// applies only without schemas, where bytes lack their scale: 19.99 and 199.9 are both "B88=". Some consumers of Debezium's classes
+// decode those, so such a connector has no default until it sets one of the two keys.
+func (c *Catalog) inheritDecimals(values map[string]string, keys []plugin.Key, own plugin.Config) []plugin.Key {
+	isDecimalKey := func(k plugin.Key) bool { return k.Name == decimalKey }
+	class := strings.ToLower(strings.TrimSpace(values["connector.class"]))
+	connector, i := c.Connector(values["connector.class"]), slices.IndexFunc(keys, isDecimalKey)
+	if connector == nil || i < 0 || !slices.ContainsFunc(connector.Keys, isDecimalKey) || own.String("schemas.enable") == "" || own.Flag("schemas.enable") {
+		return keys
+	}
+	keys = slices.Clone(keys)
+	switch set := plugin.NewConfig(connector.Keys, values); {
+	case set.Has(decimalKey):
+		keys[i].Default = set.String(decimalKey)
+	case strings.HasSuffix(class, "cdc"):
+		keys[i].Default = "NUMERIC"
+	case !set.Has("decimal.handling.mode"):
+		keys[i].Default = ""
+	}
+	return keys
+}
+
 // Converters serialize and deserialize the key, value and headers of records.
 type Converters struct{ Key, Value, Header plugin.Converter }
 
@@ -63,7 +88,8 @@ func (c *Catalog) Converters(connector, worker map[string]string) (Converters, e
 		if format == nil {
 			return converters, fmt.Errorf("%s=%s: there is no such converter. %s", part.key, class, c.ConverterChoices())
 		}
-		converter, err := format.New(c.config(values, part.key+".", c.inherit(connector, format.Keys)), part.use)
+		keys := c.inheritDecimals(connector, c.inherit(connector, format.Keys), c.config(values, part.key+".", format.Keys))
+		converter, err := format.New(c.config(values, part.key+".", keys), part.use)
 		if err != nil {
 			return converters, fmt.Errorf("%s: %w", part.key, err)
 		}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -47,6 +48,36 @@ func TestConvertersAndTransformsKeepNullsForAConnectorThatDoes(t *testing.T) {
 		}
 		if r, err := stages[0].Process(&plugin.Record{Value: row}); err != nil || r.Value.Data != x.transformed {
 			t.Errorf("%+v: the transform gives %v, %v", x, r, err)
+		}
+	}
+}
+
+func TestDecimalsWithoutSchemasKeepTheirScale(t *testing.T) {
+	t.Parallel()
+	c := New([]plugin.Connector{{Class: "io.Capture", Aliases: []string{"db-cdc"}, Keys: []plugin.Key{{Name: decimalKey}}}, {Class: "Other"}})
+	price, _ := plugin.ParseDecimal("19.99")
+	field := &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Params: map[string]string{"scale": "2"}}
+	row := plugin.Value{Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "p", Schema: field}}}, Data: plugin.Struct{price}}
+	const number, bytes = `{"p":19.99}`, `{"p":"B88="}`
+	for settings, want := range map[string]string{
+		"db-cdc": number, "db-cdc decimal.handling.mode=precise": number, "db-cdc decimal.format=BASE64": bytes, "Other": bytes,
+		"db-cdc value.converter.decimal.format=BASE64": bytes, "db-cdc value.converter.schemas.enable=true": bytes,
+		"io.Capture": "set decimal.format", "io.Capture decimal.format=numeric": number, "io.Capture decimal.handling.mode=precise": bytes,
+	} {
+		values := map[string]string{"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}
+		for setting := range strings.FieldsSeq("connector.class=" + settings) {
+			name, value, _ := strings.Cut(setting, "=")
+			values[name] = value
+		}
+		converters, err := c.Converters(values, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := converters.Value.Encode("t", plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32}, Data: int32(1)}); err != nil {
+			t.Errorf("%s: a record without a decimal fails: %v", settings, err)
+		}
+		if got, err := converters.Value.Encode("t", row); !strings.Contains(fmt.Sprint(string(got), err), want) {
+			t.Errorf("%s: got %s, %v", settings, got, err)
 		}
 	}
 }

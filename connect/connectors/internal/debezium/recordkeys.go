@@ -41,6 +41,11 @@ func RecordKeys() []plugin.Key {
 			"none", "avro", "avro_unicode"),
 		Flag("replace.null.with.default", "false",
 			"Whether converters and transforms replace a null with the column's default, unless their own key of this name is set."),
+		{
+			Name: "decimal.format", OneOf: []string{"BASE64", "NUMERIC"}, Former: "BASE64", Importance: plugin.Low,
+			Doc: "How JsonConverter without schemas writes decimals, unless its own key is set: NUMERIC for the class names that end in -cdc, " +
+				"while Debezium's need this key or decimal.handling.mode.",
+		},
 		Flag("include.schema.comments", "false", "Whether schemas include column comments."),
 		Flag("extended.headers.enabled", "true", "Whether records have headers that name the connector and its task."),
 		Flag("provide.transaction.metadata", "false",

@@ -188,6 +188,11 @@ func (c *checker) checkHistory(p Position, found evidence) error {
 			return err
 		}
 	}
+	if c.repeatsGTIDs && p.log.Server != "" && p.log.Server != c.id {
+		return lost(p, fmt.Sprintf("this is another server (%s instead of %s), and a failover needs gtid_strict_mode=ON, without which a GTID "+
+			"can name two transactions", c.id, p.log.Server),
+			"continue because no GTID was logged twice", Position{GTIDs: p.GTIDs, HasGTIDs: true, delivered: p.delivered})
+	}
 	return c.checkPurged(p, found)
 }
 

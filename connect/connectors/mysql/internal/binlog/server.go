@@ -93,6 +93,7 @@ type server struct {
 	major, minor   int
 	mariaDB        bool
 	gtidMode       bool // every new transaction has a GTID
+	repeatsGTIDs   bool // MariaDB without gtid_strict_mode
 	lowerCaseNames bool
 	replica        bool // it may still receive transactions
 
@@ -158,6 +159,7 @@ func (s *session) describe() (*server, error) {
 	if srv.mariaDB { // a replica that was loaded from a backup has the GTIDs of that only in gtid_slave_pos
 		purged, _ := s.gtidsAt(srv.files[0].name, firstPos)
 		srv.executed, srv.purged = s.gtids(s.value("SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)")), s.gtids(purged)
+		srv.repeatsGTIDs = s.value("SELECT @@global.gtid_strict_mode + 0") != "1"
 		return srv, s.err
 	}
 	// An error, as before 8.0.22, leaves read_only as the only sign of a replica.

@@ -19,6 +19,10 @@ import (
 // ErrNoTable is returned for a table that does not exist.
 var ErrNoTable = errors.New("the table does not exist, or the user has no privilege on it")
 
+// Select starts a query of a table. With an engine that locks tables, a plain one would queue behind a writer that waits for the
+// snapshot's lock.
+const Select = "SELECT HIGH_PRIORITY "
+
 // Querier is a *sql.DB or a *sql.Conn.
 type Querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
@@ -56,6 +60,9 @@ type Name struct{ Database, Table, Engine string }
 
 // String returns the name with its database.
 func (n Name) String() string { return n.Database + "." + n.Table }
+
+// IsInnoDB reports whether a transaction sees the table's rows as they were at its start.
+func (n Name) IsInnoDB() bool { return strings.EqualFold(n.Engine, "InnoDB") }
 
 // Tables returns all base tables, sorted by [Name.String].
 func (c *Catalog) Tables(ctx context.Context, q Querier) ([]Name, error) {

@@ -65,7 +65,7 @@ func defaultFromRow(ctx context.Context, q Querier, name string, column row) (te
 	if !isBinary(column) {
 		value = "CONVERT(" + value + " USING utf8mb4)"
 	}
-	found, err := query(ctx, q, "SELECT CAST("+value+" AS BINARY) AS value FROM "+name+" LIMIT 1")
+	found, err := query(ctx, q, Select+"CAST("+value+" AS BINARY) AS value FROM "+name+" LIMIT 1")
 	if len(found) > 0 {
 		text, ok = found[0]["value"]
 	}

@@ -70,8 +70,11 @@ func (s *Shape) Append(out []*plugin.Record, at *Source, op byte, before, after 
 		}
 		return append(out, s.failed(after, err))
 	}
-	s.checkValues(after)
-	return s.layout.Append(out, &c, func() (plugin.Struct, any) { return s.source(at), at.Transaction.Count(s.name) })
+	s.checkKey(after)
+	first := len(out)
+	out = s.layout.Append(out, &c, func() (plugin.Struct, any) { return s.source(at), at.Transaction.Count(s.name) })
+	s.addExact(out[first:], before, after)
+	return out
 }
 
 // EmitsRow reports whether Append emits the new row of a change.

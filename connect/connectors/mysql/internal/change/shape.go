@@ -18,7 +18,7 @@ import (
 // Builder builds the records of a task.
 type Builder struct {
 	*debezium.Events
-	Values *lossy.Tracker // gets the values that change on their way; may be nil
+	Values *lossy.Tracker // gets the keys that change on their way; may be nil
 
 	settings           *config.Settings
 	version, connector string
@@ -48,7 +48,8 @@ type Shape struct {
 	name         string // of the table, with its database
 	layout       *debezium.Layout
 	keys, fields []field
-	watches      []lossy.Watch[table.Cell]
+	inexact      []inexactField
+	watches      []lossy.Watch[table.Cell]                                 // of the key
 	constants    struct{ version, connector, server, database, table any } // of the source field, boxed once
 }
 
@@ -83,15 +84,17 @@ func (b *Builder) Shape(t *table.Table) (*Shape, error) {
 		}
 		edit := b.settings.Edits.ForColumn(names, length)
 		f := b.field(t, at, booleans, edit)
+		if c.MayLackCharacters() { // a key keeps the parameter, since its bytes choose the partition
+			delete(f.schema.Params, "allowed")
+		}
 		if c.Fill != nil && !edit.Masks() {
 			f.stateFill(b.fillValue(t, at, booleans, edit))
 		}
 		s.fields = append(s.fields, f)
 	}
 	s.layout = b.Layout(t.Database, t.Name, b.source, schemaFields(s.keys), schemaFields(s.fields))
-	if s.Topic = s.layout.Topic; b.Values != nil {
-		s.watch(b.Values)
-	}
+	s.Topic = s.layout.Topic
+	s.findLosses(b.Values)
 	k := &s.constants
 	k.version, k.connector, k.server, k.database, k.table = b.version, b.connector, b.Server, t.Database, t.Name
 	return s, nil

@@ -154,9 +154,12 @@ func snapshotKeys() []plugin.Key {
 				"(when_needed), once without streaming (initial_only), or not at all, starting at the end of the binlog (no_data) " +
 				"or at its beginning (never).",
 		},
-		debezium.Choice("snapshot.locking.mode",
-			"How long a snapshot may block writers: while it finds its position (minimal), until it ends (extended), or not at all.",
-			LockMinimal, LockExtended, LockNone, "minimal_percona", "minimal_percona_no_table_locks"),
+		{
+			Name: "snapshot.locking.mode", Default: LockMinimal, Former: LockMinimal,
+			OneOf: []string{LockMinimal, LockExtended, LockNone, "minimal_percona", "minimal_percona_no_table_locks"},
+			Doc: "How long a snapshot may block writers: while it finds its position (minimal), until it ends (extended), or not at all. " +
+				"If it is not set, tables of other engines than InnoDB also stay locked until they are read.",
+		},
 		{
 			Name: "snapshot.lock.timeout.ms", Type: plugin.Long, Default: "10000", Min: new(int64(0)), Importance: plugin.Low,
 			Doc: "Maximum time that a snapshot waits for a lock.",

@@ -92,6 +92,9 @@ func (s *Settings) HidesColumns() bool {
 	return len(s.Edits) > 0 || s.Has("column.include.list") || s.Has("column.exclude.list")
 }
 
+// LocksOtherEngines reports whether a snapshot locks the tables of engines such as MyISAM until it has read them.
+func (s *Settings) LocksOtherEngines() bool { return !s.Has("snapshot.locking.mode") }
+
 // IsMariaDBClass reports whether connector.class names Debezium's connector for MariaDB, in full or in short.
 func (s *Settings) IsMariaDBClass() bool {
 	return strings.Contains(strings.ToLower(s.String("connector.class")), "mariadb")

@@ -67,9 +67,14 @@ func (d *doctor) checkTable(ctx context.Context, name catalog.Name) {
 	if !hasAny(d.grants.global, "SELECT") && !d.mayRead(ctx, s) {
 		d.report(snapshot, userKey, "the user lacks the privilege to read all columns of %s. Run: GRANT SELECT ON %s TO %s", name, s, d.account)
 	}
-	if snapshot && !strings.EqualFold(name.Engine, "InnoDB") && d.LockingMode != config.LockExtended {
-		d.warn(tablesKey, "%s uses the engine %s, so its snapshot is consistent only with snapshot.locking.mode=extended. "+
+	switch {
+	case !snapshot || name.IsInnoDB() || d.LockingMode == config.LockExtended:
+	case d.LocksOtherEngines():
+		d.warn(tablesKey, "%s uses the engine %s, so its writers wait while the snapshot reads it, which needs the privilege LOCK TABLES. "+
 			"Run: ALTER TABLE %s ENGINE = InnoDB", name, name.Engine, s)
+	default:
+		d.warn(tablesKey, "%s uses the engine %s, so its snapshot is not consistent with snapshot.locking.mode=%s. "+
+			"Run: ALTER TABLE %s ENGINE = InnoDB", name, name.Engine, d.LockingMode, s)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
@@ -20,7 +19,7 @@ func (n *Snapshot) IsUnread(ctx context.Context, t *table.Table, row table.Row) 
 	if row == nil || p.repeated || p.finished.names[name] || p.unfiltered.names[name] {
 		return false, nil
 	}
-	if _, listed := n.tables[name]; !listed || n.mayBeOutbox(ctx, name) {
+	if _, listed := n.tables[name]; !listed {
 		p.unfiltered.set(name, true)
 		return false, nil
 	}
@@ -31,23 +30,6 @@ func (n *Snapshot) IsUnread(ctx context.Context, t *table.Table, row table.Row) 
 	p.unfiltered.set(name, true)
 	n.view.Log.Warn("the resumed snapshot cannot tell which changed rows it will read, so some may be emitted twice", slog.String("table", name))
 	return false, nil
-}
-
-// mayBeOutbox reports whether a table that has not been started is empty, or cannot be checked. The rows of an outbox are
-// deleted by the transaction that inserts them, so only its changes show them. The query runs outside the view, which would
-// keep the table's lock.
-func (n *Snapshot) mayBeOutbox(ctx context.Context, name string) bool {
-	if name == n.progress.cursor.table || n.hasRows[name] {
-		return false
-	}
-	query := n.view.DB.QueryRowContext
-	if n.scan != nil && n.scan.name == name { // already locked, so another connection could queue behind DDL
-		query = n.view.conn.QueryRowContext
-	}
-	ctx, cancel := context.WithTimeout(ctx, max(n.view.lockTimeout(), time.Second))
-	defer cancel()
-	n.hasRows[name] = query(ctx, "SELECT 1 FROM "+name+" LIMIT 1").Scan(new(int)) == nil
-	return !n.hasRows[name]
 }
 
 func (n *Snapshot) isAfterCursor(ctx context.Context, name string, t *table.Table, row table.Row) (bool, error) {

@@ -42,7 +42,7 @@ func quote(name catalog.Name) string { return config.Quote(name.Database, name.T
 // newScan takes a table's metadata lock, which blocks DDL until the transaction releases it, and reads its definition.
 func (s *Server) newScan(ctx context.Context, c *session, name catalog.Name, statement string) (x *scan, err error) {
 	x = &scan{name: quote(name), statement: statement}
-	if err := c.run(ctx, "SELECT 1 FROM "+x.name+" LIMIT 0"); err != nil {
+	if err := c.run(ctx, catalog.Select+"1 FROM "+x.name+" LIMIT 0"); err != nil {
 		return nil, err
 	}
 	if x.table, err = s.Catalog.Table(ctx, c, name.Database, name.Table); err != nil {
@@ -57,7 +57,7 @@ func (s *Server) newScan(ctx context.Context, c *session, name catalog.Name, sta
 
 // findOmitted finds the columns that the user's statement does not select.
 func (x *scan) findOmitted(ctx context.Context, c *session) error {
-	rows, err := c.QueryContext(ctx, "SELECT * FROM "+x.source()+" LIMIT 0")
+	rows, err := c.QueryContext(ctx, catalog.Select+"* FROM "+x.source()+" LIMIT 0")
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (x *scan) query(condition string) string {
 	if x.after != nil {
 		conditions = append(conditions, greater(operands, x.after))
 	}
-	query := "SELECT " + x.table.SelectList() + " FROM " + x.source()
+	query := catalog.Select + x.table.SelectList() + " FROM " + x.source()
 	if len(conditions) > 0 {
 		query += " WHERE " + strings.Join(conditions, " AND ")
 	}

@@ -61,7 +61,7 @@ func (s *Server) openSession(ctx context.Context, lockTimeout time.Duration, sta
 	}
 	c := &session{conn}
 	timeouts := fmt.Sprintf("SET lock_wait_timeout = %[1]d, innodb_lock_wait_timeout = %[1]d", max(1, int(lockTimeout.Seconds())))
-	if err := c.run(ctx, append(statements, timeouts)...); err != nil {
+	if err := c.run(ctx, append([]string{timeouts}, statements...)...); err != nil {
 		c.end()
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 
@@ -31,7 +30,6 @@ type Snapshot struct {
 	watcher  watcher
 	tables   map[string]catalog.Name // by quoted name
 	queue    []string                // the unfinished ones, in reading order
-	hasRows  map[string]bool         // see mayBeOutbox
 
 	scan      *scan     // of the first table in the queue; nil between tables
 	lookahead table.Row // needed to flag the last row; nil until the scan has started
@@ -50,7 +48,7 @@ type Row struct {
 
 // Open opens a view. The snapshot updates progress as it advances.
 func Open(ctx context.Context, s *Server, progress *Progress) (*Snapshot, error) {
-	n := &Snapshot{view: view{Server: s}, progress: progress, tables: map[string]catalog.Name{}, hasRows: map[string]bool{}}
+	n := &Snapshot{view: view{Server: s}, progress: progress, tables: map[string]catalog.Name{}}
 	n.first = len(progress.finished.names) == 0 && progress.cursor.table == ""
 	if err := n.open(ctx); err != nil {
 		n.Close()
@@ -60,6 +58,9 @@ func Open(ctx context.Context, s *Server, progress *Progress) (*Snapshot, error)
 }
 
 func (n *Snapshot) open(ctx context.Context) error {
+	if err := n.choosePinned(ctx); err != nil {
+		return err
+	}
 	if err := n.view.open(ctx); err != nil {
 		return err
 	}
@@ -69,7 +70,8 @@ func (n *Snapshot) open(ctx context.Context) error {
 		return err
 	}
 	at := n.progress.cursor
-	for _, t := range tables {
+	others := slices.DeleteFunc(slices.Clone(tables), n.view.isPinned)
+	for _, t := range append(slices.DeleteFunc(tables, func(t catalog.Name) bool { return !n.view.isPinned(t) }), others...) {
 		name := quote(t)
 		n.tables[name] = t
 		if name == at.table {
@@ -86,6 +88,16 @@ func (n *Snapshot) open(ctx context.Context) error {
 		n.restart(at.table)
 	}
 	return nil
+}
+
+// choosePinned finds the unread tables whose rows only a lock keeps still. A repeated snapshot sends changes twice anyway.
+func (n *Snapshot) choosePinned(ctx context.Context) error {
+	if !n.view.LocksOtherEngines() || n.progress.repeated {
+		return nil
+	}
+	tables, err := n.view.snapshotTables(ctx)
+	n.view.pinned = slices.DeleteFunc(tables, func(t catalog.Name) bool { return t.IsInnoDB() || n.progress.finished.names[quote(t)] })
+	return err
 }
 
 func (n *Snapshot) listTables(ctx context.Context) ([]catalog.Name, error) {
@@ -159,9 +171,9 @@ func (n *Snapshot) startTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t := n.tables[n.scan.name]; !strings.EqualFold(t.Engine, "InnoDB") && n.view.lock == nil {
+	if t := n.tables[n.scan.name]; !t.IsInnoDB() && n.view.lock == nil && !n.view.isPinned(t) {
 		n.view.Log.Warn("the table is not an InnoDB table, so changes may be emitted that its snapshot already includes; "+
-			"snapshot.locking.mode=extended prevents that", slog.String("table", t.String()), slog.String("engine", t.Engine))
+			"to prevent that, remove snapshot.locking.mode", slog.String("table", t.String()), slog.String("engine", t.Engine))
 	}
 	n.scan.warnOmitted(n.view.Log)
 	n.row.Number = 0
@@ -185,13 +197,16 @@ func (n *Snapshot) finishTable(ctx context.Context) error {
 	}
 	n.progress.finish(n.scan.name)
 	n.scan, n.queue = nil, n.queue[1:]
+	if n.view.pin != nil && !slices.ContainsFunc(n.queue, func(name string) bool { return n.view.isPinned(n.tables[name]) }) {
+		n.view.unpin()
+	}
 	return nil
 }
 
 // marker returns source.snapshot for the current row.
 func (n *Snapshot) marker(ctx context.Context) string {
 	mayHaveRows := func(name string) bool {
-		empty, err := n.view.conn.isEmpty(ctx, "SELECT 1 FROM "+name+" LIMIT 1")
+		empty, err := n.view.conn.isEmpty(ctx, catalog.Select+"1 FROM "+name+" LIMIT 1")
 		return !empty || err != nil // the error is reported when that table is read
 	}
 	switch {

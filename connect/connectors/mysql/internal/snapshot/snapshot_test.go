@@ -54,7 +54,7 @@ func TestScanResumesOnlyAfterValidKey(t *testing.T) {
 	if x.resumeAfter(key, "other") || x.resumeAfter(key[:1], x.signature()) || x.resumeAfter([]string{"1", "2 OR 1"}, x.signature()) {
 		t.Errorf("resumed after %q", x.after)
 	}
-	const want = "SELECT `a`, `b` FROM t WHERE (b < 9\n) AND (`a` > 1 OR `a` = 1 AND `b` > 2) ORDER BY `a`, `b`"
+	const want = "SELECT HIGH_PRIORITY `a`, `b` FROM t WHERE (b < 9\n) AND (`a` > 1 OR `a` = 1 AND `b` > 2) ORDER BY `a`, `b`"
 	if !x.resumeAfter(key, x.signature()) || x.query("b < 9") != want {
 		t.Errorf("got %s, want %s", x.query("b < 9"), want)
 	}

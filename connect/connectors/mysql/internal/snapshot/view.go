@@ -29,6 +29,10 @@ type view struct {
 	conn     *session
 	lock     *session // blocks writers; nil if none
 	position binlog.Position
+
+	// The transaction does not preserve the rows of other engines than InnoDB, so their writers are blocked until they are read.
+	pinned []catalog.Name
+	pin    *session // holds their locks; nil if none
 }
 
 // open starts the transaction. The caller closes the view, also after an error.
@@ -49,6 +53,10 @@ func (v *view) lockTimeout() time.Duration { return v.Duration("snapshot.lock.ti
 
 func (v *view) begin(ctx context.Context) error {
 	if v.LockingMode == config.LockExtended {
+		return v.beginLocked(ctx)
+	}
+	if len(v.pinned) > 0 {
+		defer v.unlock()
 		return v.beginLocked(ctx)
 	}
 	attempt := v.beginOnMySQL
@@ -135,13 +143,35 @@ func (v *view) beginLocked(ctx context.Context) (err error) {
 		return err
 	}
 	err = v.lock.run(ctx, "FLUSH TABLES WITH READ LOCK")
-	if config.IsDenied(err) || config.Code(err) == mysql.ER_ACCESS_DENIED_ERROR { // the latter on Amazon RDS
-		return v.beginWithTableLocks(ctx)
-	}
-	if err != nil {
+	denied := config.IsDenied(err) || config.Code(err) == mysql.ER_ACCESS_DENIED_ERROR // the latter on Amazon RDS
+	if err != nil && !denied {
 		return lockError(err)
 	}
+	if err := v.pinTables(ctx); err != nil { // after the global lock, which would wait for these
+		return err
+	}
+	if denied {
+		return v.beginWithTableLocks(ctx)
+	}
 	return v.beginAtEnd(ctx)
+}
+
+func (v *view) pinTables(ctx context.Context) (err error) {
+	if len(v.pinned) == 0 {
+		return nil
+	}
+	if v.pin, err = v.openSession(ctx, v.lockTimeout(), lockStatement(v.pinned)); err != nil {
+		return fmt.Errorf("lock %s, whose engine %s has no consistent reads: %w; it needs the privilege LOCK TABLES, and no long-running writer. "+
+			"To accept that changes may be sent twice, set snapshot.locking.mode=minimal", v.pinned[0], v.pinned[0].Engine, err)
+	}
+	return nil
+}
+
+func (v *view) isPinned(t catalog.Name) bool { return slices.Contains(v.pinned, t) }
+
+func (v *view) unpin() {
+	v.pin.end()
+	v.pin = nil
 }
 
 func (v *view) beginWithTableLocks(ctx context.Context) error {
@@ -149,8 +179,8 @@ func (v *view) beginWithTableLocks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(tables) > 0 {
-		if err := v.lock.run(ctx, lockStatement(tables)); err != nil {
+	if rest := slices.DeleteFunc(slices.Clone(tables), v.isPinned); len(rest) > 0 {
+		if err := v.lock.run(ctx, lockStatement(rest)); err != nil {
 			return lockError(err)
 		}
 	}
@@ -198,5 +228,6 @@ func (v *view) unlock() {
 
 func (v *view) close() {
 	v.unlock()
+	v.unpin()
 	v.conn.end()
 }

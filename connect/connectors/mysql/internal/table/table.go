@@ -174,6 +174,12 @@ func (c *Column) Signature() string {
 	}, strings.Join(c.Labels, ","))
 }
 
+// MayLackCharacters reports whether the labels are from the catalog, and may have question marks in place of characters such as emoji.
+func (c *Column) MayLackCharacters() bool {
+	set := c.Collation.Charset
+	return c.format == 0 && set != nil && set.MaxBytes == 4 && strings.Contains(strings.Join(c.Labels, ""), "?")
+}
+
 func (c *Column) loggedSignature() string {
 	logged := *c
 	logged.Type = c.Type.Logged()
