@@ -24,6 +24,7 @@ type poller struct {
 	offsets map[string]map[string]any // by table
 	note    string
 	last    plugin.Value
+	exact   map[string]string // of the last record
 	source  plugin.Source
 }
 
@@ -32,6 +33,7 @@ func (d *database) poller(pairs ...string) *poller {
 	p := &poller{db: d, offsets: map[string]map[string]any{}, values: map[string]string{
 		"timestamp.column.name": "at",
 		"poll.interval.ms":      "5",
+		"db.timezone":           "UTC",
 	}}
 	d.t.Cleanup(p.stop)
 	return p.set(pairs...)
@@ -85,6 +87,7 @@ func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err err
 	for _, r := range b.Records {
 		if data, ok := r.Value.Data.(plugin.Struct); ok {
 			p.last = r.Value
+			p.exact, _ = r.Exact()
 			rows = append(rows, fmt.Sprint(data[0]))
 		} else {
 			rows = append(rows, "failed")

@@ -24,13 +24,14 @@ func TestSourceOnAStandby(t *testing.T) {
 	primary.run("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz NOT NULL DEFAULT clock_timestamp())", "INSERT INTO t DEFAULT VALUES",
 		"CREATE USER reader", "GRANT SELECT ON t TO reader")
 	standby := primary.connectTo(server.Standby(t), "postgres")
-	const exact = "timestamp.granularity=micros_iso_datetime_string"
+	standby.poller("mode=timestamp").wantError("timestamp.delay.interval.ms: ")
+	const noDelay = "timestamp.delay.interval.ms=0"
 	var all []*poller
 	for _, mode := range []string{"incrementing", "timestamp", "timestamp+incrementing"} {
-		all = append(all, standby.poller("mode="+mode, "transaction.isolation.mode=SERIALIZABLE", exact,
+		all = append(all, standby.poller("mode="+mode, "transaction.isolation.mode=SERIALIZABLE", noDelay,
 			"connection.url=jdbc:postgresql://127.0.0.1:"+standby.server.Port+"/postgres?user=reader"))
 	}
-	all = append(all, standby.poller("mode=timestamp", "query=SELECT * FROM t", "topic.prefix=x", exact))
+	all = append(all, standby.poller("mode=timestamp", "query=SELECT * FROM t", "topic.prefix=x", noDelay))
 	each := func(do func(p *poller)) {
 		t.Helper()
 		for _, p := range all {
@@ -91,12 +92,17 @@ func TestSourceOnAMySQLReplica(t *testing.T) {
 	p.want(true, "1")
 	p.wantNote("")
 
+	db.run("CREATE TABLE timed (id int, at datetime NOT NULL)", "INSERT INTO timed VALUES (1, '2020-01-01')", "SET GLOBAL time_zone = '+02:00'")
+	db.poller("mode=timestamp", "table.whitelist=timed", "db.timezone=").wantError("db.timezone: ")
+	db.run("DROP TABLE timed")
+
 	change := "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = "
 	if db.isMySQL() {
 		change = "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = "
 	}
 	db.run(change+server.Port, "START REPLICA SQL_THREAD")
-	p.wantNote("set timestamp.delay.interval.ms")
+	p.wantError("is a replica")
+	p.set("timestamp.delay.interval.ms=0").wantNote("set timestamp.delay.interval.ms")
 
 	db.run("INSERT INTO t VALUES (3)")
 	p.set("timestamp.delay.interval.ms=3000")

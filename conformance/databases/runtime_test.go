@@ -33,7 +33,7 @@ func rejectedRowsWithSameTimestamp(t *testing.T, c *rig.Cluster) {
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": new("20000")}, "one-time"); err != nil {
 		t.Fatal(err)
 	}
-	w.startCopy(db, db, "one-time", config{"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "events", "batch.max.rows": 150},
+	w.startCopy(db, db, "one-time", config{"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "events", "batch.max.rows": 150, "db.timezone": "UTC"},
 		config{"table.name.format": "copies"})
 	w.waitForRows(t, "one-time", db, "SELECT count(*) AS rows, count(DISTINCT n) AS different FROM copies", "rows=998 different=998")
 	if deadLetters := w.deadLetters("one-time-source-dlq", 2); len(deadLetters) != 2 || !strings.Contains(deadLetters[0], "MESSAGE_TOO_LARGE") {

@@ -99,7 +99,7 @@ func TestADayIsSentOnceItIsOver(t *testing.T) {
 // firstNote returns the status note of a new task.
 func (d *database) firstNote(pairs ...string) string {
 	d.t.Helper()
-	p := d.poller("mode=incrementing", "incrementing.column.name=id", "validate.non.null=false",
+	p := d.poller("mode=incrementing", "incrementing.column.name=id", "validate.non.null=false", "timestamp.delay.interval.ms=0",
 		"table.types=TABLE,VIEW,MATERIALIZED VIEW,FOREIGN TABLE").set(pairs...)
 	defer p.stop()
 	if _, _, err := p.batch(0); p.source == nil {

@@ -10,7 +10,8 @@ func TestOldRowsDecideTheFill(t *testing.T) {
 	t.Parallel()
 	forEachDatabase(t, []string{"postgresql", "mariadb"}, func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, a int, z int)", "INSERT INTO t VALUES (1, 1, 1), (2, 2, 2)")
-		p := db.poller("mode=incrementing", "incrementing.column.name=id", "table.whitelist=t", "transaction.fence=false")
+		p := db.poller("mode=incrementing", "incrementing.column.name=id", "table.whitelist=t", "transaction.fence=false",
+			"missed.rows.action=report")
 		p.want(true, "1", "2")
 		db.run("ALTER TABLE t ADD dropped int NOT NULL DEFAULT 7, ADD changed decimal(5,1) DEFAULT 3, ADD f float4 DEFAULT 0.1, "+
 			"ADD day date DEFAULT '1970-01-02', ADD empty_ int", "ALTER TABLE t ALTER dropped DROP DEFAULT, ALTER changed SET DEFAULT 4, "+

@@ -26,6 +26,7 @@ func TestSourceContract(t *testing.T) {
 			t.Run(mode, func(t *testing.T) {
 				config := map[string]string{
 					"connection.url": db.url, "mode": mode, "timestamp.column.name": "changed", "incrementing.column.name": "id", "topic.prefix": "x-", "batch.max.rows": "1", "poll.interval.ms": "10",
+					"db.timezone": "UTC",
 				}
 				plugintest.Source(t, plugintest.SourceCase{Connector: sql.Source(), Want: want, Config: config})
 				config["query"] = "SELECT * FROM (SELECT id, item, changed FROM orders WHERE id < 6) AS q"

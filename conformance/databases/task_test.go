@@ -46,7 +46,9 @@ func (d *database) task(c plugin.Connector, values map[string]string) (plugin.Ta
 }
 
 func (d *database) source(values map[string]string) (plugin.Source, error) {
-	task, err := d.task(sql.Source(), values)
+	all := map[string]string{"db.timezone": "UTC"} // the servers are in other zones
+	maps.Copy(all, values)
+	task, err := d.task(sql.Source(), all)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,28 @@ func TestDataOfConnect(t *testing.T) {
 		p.awaitRecords(40)
 		p.expectCopies(40)
 		p.expect("weir_offsets", p.query(p.copies, "SELECT connector || ' ' || topic FROM weir_offsets"), "sink shop-orders")
+		p.expectFormerDefaults()
 	})
+}
+
+// expectFormerDefaults creates the source again, and backfills a column. That would stop a new source, whose records have no key.
+func (p *pipeline) expectFormerDefaults() {
+	var config object
+	p.call(p.api, http.MethodGet, "/connectors/source/config", nil, &config)
+	p.call(p.api, http.MethodDelete, "/connectors/source", nil, nil)
+	p.query(p.shop, "ALTER TABLE orders ADD twice INTEGER")
+	p.query(p.shop, "UPDATE orders SET twice = 2 * id")
+	p.query(p.shop, "INSERT INTO orders VALUES (41, 'item 41', 82)")
+	p.call(p.api, http.MethodPut, "/connectors/source/config", config, nil)
+	var status struct {
+		Former     map[string]string `json:"former_defaults"`
+		Conditions []struct{ Code string }
+	}
+	p.await("the condition", func() bool {
+		p.call(p.api, http.MethodGet, "/connectors/source/status", nil, &status)
+		return len(status.Conditions) > 0
+	})
+	p.expect("status", []string{status.Former["missed.rows.action"], status.Conditions[0].Code}, "report", "column_values_not_sent")
 }
 
 // recordConnect leaves rows at each stage: 1 to 10 are copied, 11 to 20 are in the topic while the sink is paused, and

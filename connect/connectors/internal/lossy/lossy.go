@@ -19,10 +19,17 @@ const (
 
 // Types returns the types of the codes. rebuild says how a table is sent again.
 func Types(rebuild string) []plugin.ConditionType {
-	remedy := "Change the setting that the condition names. " + rebuild
+	key := KeyType(rebuild)
 	return []plugin.ConditionType{
-		{Code: ValueChanged, Severity: plugin.DataDiffers, Doc: "A column has a value that its records cannot hold exactly.", Remedy: remedy},
-		{Code: KeyChanged, Severity: plugin.DataDiffers, Doc: "A column of the key has such a value, so two rows can get one key.", Remedy: remedy},
+		{Code: ValueChanged, Severity: key.Severity, Doc: "A column has a value that its records cannot hold exactly.", Remedy: key.Remedy, Repair: key.Repair}, key,
+	}
+}
+
+// KeyType is the only type of a source that sends the exact values of other columns in a header.
+func KeyType(rebuild string) plugin.ConditionType {
+	return plugin.ConditionType{
+		Code: KeyChanged, Severity: plugin.DataDiffers, Doc: "A column of the key has a value that its field cannot hold, so two rows can get one key.",
+		Remedy: "Change the setting that the condition names. " + rebuild, Repair: plugin.Configure,
 	}
 }
 
@@ -106,7 +113,7 @@ func (w *Watch[V]) Check(value V) {
 		Remedy: w.loss.Remedy + " " + w.tracker.rebuild,
 	}
 	if w.InKey {
-		c.Code, c.Text = KeyChanged, c.Text+" It is in the key, so two rows can get one key, and a copy keeps only one of them."
+		c.Code, c.Text = KeyChanged, c.Text+" It is in the key, so two rows can get one key, and a copy can lose one of them."
 	}
 	w.tracker.set.Raise(c)
 }

@@ -14,17 +14,12 @@ import (
 const (
 	columnNotSent    = "column_values_not_sent"
 	rowsSkipped      = "rows_skipped"
-	timesUnreadable  = "times_unreadable"
 	columnInvisible  = "column_invisible"
 	endsBeforeOffset = "table_ends_before_offset"
 	offsetOverrides  = "offset_predates_setting"
 	topicShared      = "topic_shared"
 	readsReplica     = "reads_replica"
-	remoteRows       = "remote_rows"
-	materializedRows = "materialized_view"
-	sequenceOrder    = "sequence_out_of_order"
-	subqueryLimit    = "subquery_limit"
-	numericTimes     = "numeric_times"
+	mayMissRows      = "rows_may_be_missed"
 	rowSecurity      = "row_security"
 	fenceWaits       = "waits_for_transaction"
 	bulkRepeats      = "bulk_pass_repeats"
@@ -33,39 +28,38 @@ const (
 const (
 	resend          = "stop the connector, delete the table's offset (weir connect offsets) and resume it"
 	separateSchemas = "Unless that is intended, read each schema with its own connector and topic.prefix."
+	delayRemedy     = "set " + delayKey + " to the longest transaction plus the replication lag, or read from the server that writes the rows"
 	resendNewType   = "Then drop the copy, " + resend + "."
 )
 
 func conditionTypes() []plugin.ConditionType {
-	const (
-		resendAll = "To send all rows again, " + resend + "; if the sink only inserts, empty its table first."
-		reread    = "To send them, stop the connector and lower or delete that offset (weir connect offsets)."
-		delay     = "Set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the server that writes the rows."
-	)
-	return slices.Concat(lossy.Types(resendNewType), []plugin.ConditionType{
-		conditions.DataDiffers(columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll),
-		conditions.DataDiffers(rowsSkipped, "A table has new rows with numbers up to its offset.", resendAll),
-		conditions.DataDiffers(timesUnreadable, "An SQLite table has rows whose time cannot be read.", "Set their time to the current time."),
-		conditions.Advice(columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
-			"If copies need it, make it visible or name it in a query. Then "+resend+"."),
-		conditions.Advice(endsBeforeOffset, "A table ends before its offset, as after a delete, a truncation or a restore.", reread),
-		conditions.Advice(offsetOverrides, "A setting that chooses the start or the order of rows has changed since the table's offset was stored.",
-			"To start from the setting, "+resend+". To keep the offset, dismiss this condition."),
-		conditions.Advice(topicShared, "Tables of the same name in different schemas share a topic.", separateSchemas),
-		conditions.Advice(readsReplica, "The server is a standby, a replica or a member of a cluster, so rows that commit late may be lost.", delay),
-		conditions.Advice(remoteRows, "A table is foreign, subscribed, FEDERATED, Spider, CONNECT or NDB, so rows that commit late may be lost.", delay),
-		conditions.Advice(materializedRows, "The refresh of a materialized view can add rows before the offset.", "Read the view's tables, or use mode=bulk."),
-		conditions.Advice(sequenceOrder, "The sequence of the incrementing column has a CACHE, cycles or counts down.",
-			"Run ALTER SEQUENCE with CACHE 1 NO CYCLE and a positive INCREMENT, or use a mode with a timestamp."),
-		conditions.Advice(subqueryLimit, "A subquery of the query has a LIMIT.", "To send all rows, move the limit to query.suffix."),
-		conditions.Advice(numericTimes, "A timestamp column in MySQL has a type for integers.",
-			"Use mode=incrementing, or a query that converts it with FROM_UNIXTIME."),
-		conditions.Advice(rowSecurity, "Row security may hide rows from the connector's user.", "To send all rows, give that user BYPASSRLS, then "+resend+"."),
+	const resendAll = "To send all rows again, " + resend + "; if the sink only inserts, empty its table first."
+	by := func(repair plugin.Repair, t plugin.ConditionType) plugin.ConditionType {
+		t.Repair = repair
+		return t
+	}
+	return []plugin.ConditionType{
+		lossy.KeyType(resendNewType),
+		by(plugin.Resend, conditions.DataDiffers(columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll)),
+		by(plugin.Resend, conditions.DataDiffers(rowsSkipped, "A table has new rows with numbers up to its offset, or with times that cannot be read.", resendAll)),
+		by(plugin.Configure, conditions.Advice(columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
+			"If copies need it, make it visible or name it in a query. Then "+resend+".")),
+		by(plugin.Resend, conditions.Advice(endsBeforeOffset, "A table ends before its offset, as after a delete, a truncation or a restore.",
+			"To send them, stop the connector and lower or delete that offset (weir connect offsets).")),
+		by(plugin.Resend, conditions.Advice(offsetOverrides, "A setting that chooses the start or the order of rows has changed since the table's offset was stored.",
+			"To start from the setting, "+resend+". To keep the offset, dismiss this condition.")),
+		by(plugin.Configure, conditions.Advice(topicShared, "Tables of the same name in different schemas share a topic.", separateSchemas)),
+		by(plugin.Configure, conditions.Advice(readsReplica, "Rows are written on another server and read without a delay, so those that commit late may be lost.",
+			"To cover that, "+delayRemedy+".")),
+		by(plugin.Configure, conditions.Advice(mayMissRows,
+			"A materialized view, a sequence, a LIMIT in a subquery or a time that is a number can put rows before the offset.", "Follow the condition's own remedy.")),
+		by(plugin.Grant, conditions.Advice(rowSecurity, "Row security may hide rows from the connector's user.",
+			"To send all rows, give that user BYPASSRLS, then "+resend+".")),
 		conditions.Advice(fenceWaits, "The source has waited a minute for open transactions, which may hold earlier rows.",
 			"End the transactions that the worker's log names."),
 		conditions.Advice(bulkRepeats, "A bulk pass without a key takes more than 45 seconds.",
 			"A pass over a table with a unique key, and without query.suffix, would be resumed."),
-	})
+	}
 }
 
 // status holds the conditions of a task. The tasks of a connector share them, so each changes only those of its own tables.
@@ -105,7 +99,7 @@ func (s *scan) resumeConditions() {
 	}
 	s.status.ClearFunc(func(c plugin.TaskCondition) bool {
 		switch c.Code {
-		case rowsSkipped, columnNotSent, offsetOverrides, timesUnreadable:
+		case rowsSkipped, columnNotSent, offsetOverrides:
 			return c.Table == s.name && starts
 		case endsBeforeOffset, fenceWaits, bulkRepeats:
 			return c.Table == s.name

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func (w *worker) wantCodes(want string) {
 	}
 }
 
-func TestChangedValuesLastUntilTheyAreSentExactly(t *testing.T) {
+func TestChangedKeysLastUntilTheyAreSentExactly(t *testing.T) {
 	t.Parallel()
 	db, url := newTestDB(t, "CREATE TABLE t (id INTEGER, taken TIMESTAMP PRIMARY KEY, day DATE)",
 		"INSERT INTO t VALUES (1, '2026-03-04 05:06:07.001', '2026-03-04')")
@@ -32,10 +33,10 @@ func TestChangedValuesLastUntilTheyAreSentExactly(t *testing.T) {
 	w.want(w.open(), "2")
 	w.values["timestamp.granularity"] = "micros_iso_datetime_string"
 	w.want(w.open(), "")
-	w.wantCodes("key_not_exact:t.taken value_changed:t.day")
+	w.wantCodes("key_not_exact:t.taken")
 	clear(w.offsets)
 	w.want(w.open(), "1 2")
-	w.wantCodes("value_changed:t.day")
+	w.wantCodes("")
 }
 
 func TestOffsetOfAnotherColumnIsReported(t *testing.T) {
@@ -57,14 +58,30 @@ func TestOffsetOfAnotherColumnIsReported(t *testing.T) {
 
 func TestConditionsOfFormerTablesAreCleared(t *testing.T) {
 	t.Parallel()
-	_, url := newTestDB(t, "CREATE TABLE t (at TIMESTAMP)", "CREATE TABLE u (id INTEGER)", "INSERT INTO t VALUES ('2026-03-04 05:06:07.0001')")
+	_, url := newTestDB(t, "CREATE TABLE t (at TIMESTAMP PRIMARY KEY)", "CREATE TABLE u (id INTEGER)", "INSERT INTO t VALUES ('2026-03-04 05:06:07.0001')")
 	w := newWorker(t, url, "mode=bulk", "table.whitelist=t")
 	w.conditions = &conditiontest.Set{}
 	if _, err := w.step(w.open()); err != nil {
 		t.Fatal(err)
 	}
-	w.wantCodes("value_changed:t.at")
+	w.wantCodes("key_not_exact:t.at")
 	w.values["table.whitelist"] = "u"
 	w.open()
 	w.wantCodes("")
+}
+
+func TestRecordsHaveTheValuesThatTheirFieldsLose(t *testing.T) {
+	t.Parallel()
+	_, url := newTestDB(t, "CREATE TABLE t (at TIMESTAMP, day DATE, opens TIME)", `INSERT INTO t VALUES
+		('2026-03-04 05:06:07.123456', '2026-03-04 10:00:00', '05:06:07.0001'), ('2026-03-04 05:06:07.123', '2026-03-04', '05:06:07')`)
+	w := newWorker(t, url, "mode=bulk")
+	b, err := w.step(w.open())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _ := b.Records[0].Exact()
+	want := map[string]string{"at": "2026-03-04T05:06:07.123456Z", "day": "2026-03-04T10:00:00Z", "opens": "05:06:07.0001"}
+	if !maps.Equal(got, want) || b.Records[1].Headers != nil || w.note != "" {
+		t.Errorf("got %v, then %v, and the note %q", got, b.Records[1].Headers, w.note)
+	}
 }

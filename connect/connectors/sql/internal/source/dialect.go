@@ -37,7 +37,11 @@ type dialect interface {
 	isNumber(c column) string
 	// counter returns the last value that an auto-increment column has generated, or nil if it is unknown.
 	counter(ctx context.Context, db *database.DB, t database.Table, column string) (*big.Int, error)
+	// file identifies the storage of a table, which a truncation replaces. It is "" if that is unknown, as for a view.
+	file(ctx context.Context, db *database.DB, t database.Table) (string, error)
 
+	// isUTC reports whether the server's own zone, in which now() fills a column, is UTC all year.
+	isUTC(ctx context.Context, db *database.DB) (bool, error)
 	// now returns the server's current time.
 	now(ctx context.Context, db *database.DB) (time.Time, error)
 	// timeExpr wraps a time expression so that it sorts chronologically.

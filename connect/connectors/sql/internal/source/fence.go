@@ -30,22 +30,28 @@ type server struct {
 	replayedUntil *time.Time
 }
 
-// server queries the server's role, and raises a condition if the fence is incomplete there.
+// server queries the server's role. Where the fence is incomplete, it demands a delay.
 func (s *scan) server(ctx context.Context) (server, error) {
 	role, err := s.db.role(ctx, s.db.DB)
 	if err != nil {
 		return role, err
 	}
-	s.db.standby = role.standby
-	c := plugin.TaskCondition{
-		Code: readsReplica, Text: "The server is a replica, which does not know the open transactions of its source, so rows that commit late may be lost.",
+	var why string
+	switch s.db.standby = role.standby; {
+	case !s.fenced:
+	case role.standby:
+		why = "the server is a standby, which does not know a transaction that has taken its time or number and writes only later"
+	case role.replica:
+		why = "the server is a replica, which does not know the open transactions of its source"
+	case s.origin.remote != "":
+		why = "its rows are written on another server (table " + s.origin.remote + "), whose open transactions the source cannot see"
 	}
-	if role.standby {
-		c.Text = "The server is a standby: the source waits for transactions that have written on the primary, but cannot see one " +
-			"that has taken its time or number and writes only later."
+	if why != "" && !s.config.Has(delayKey) {
+		cause := fmt.Errorf("rows of %s that commit late could be lost: %s", s.name, why)
+		return role, keyError{&plugin.TaskError{Code: readsReplica, Table: s.name, Cause: cause, Remedy: delayRemedy, Repair: plugin.Configure}, delayKey}
 	}
-	c.Remedy = "To cover that, set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary."
-	s.status.Update(s.fenced && s.delay <= 0 && role.replica, c)
+	s.status.Clear(plugin.TaskCondition{Code: readsReplica}) // earlier releases had one for all tables
+	s.update(readsReplica, why != "" && s.delay <= 0, "Rows of %s that commit late may be lost: %s.", s.name, why)
 	role.replica = role.replica || s.origin.remote != ""
 	return role, nil
 }

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -39,6 +40,11 @@ type sentColumn struct {
 	Fill  string    `json:"fill,omitempty"`     // their value, from encodeValue; "" if unknown
 	Type  string    `json:"type,omitempty"`     // of Fill
 	Cause string    `json:"differs,omitempty"`
+	// Blank is the number of sampled old rows that still had Fill, or else null, when the table was sent again for this column.
+	// Others is the number of the rest. Rewound marks each column that had old rows then.
+	Blank   int  `json:"blank,omitempty"`
+	Others  int  `json:"others,omitempty"`
+	Rewound bool `json:"rewound,omitempty"`
 
 	moved bool // it follows a column that it used to precede
 }
@@ -55,6 +61,7 @@ type history struct {
 	columns  []sentColumn   // nil if unknown, as for the offsets of earlier releases
 	settings map[string]any // see scan.startSettings; they are fields beside the columns
 	stored   string
+	rewound  bool      // the scan has gone back to the first row by itself
 	changed  bool      // columns may differ from stored
 	checked  time.Time // the scan's describedAt
 }
@@ -158,18 +165,38 @@ func renumbered(before sentColumn, c database.Column, now []database.Column) boo
 		!slices.ContainsFunc(now, func(o database.Column) bool { return o.Number == before.Number })
 }
 
-// observe updates an added column from the distinct values that a sample of its old rows has. usable means that a schema can state the
-// first of them.
-func (c *sentColumn) observe(values []string, columnType string, usable bool) {
+// sampled describes a column in a sample of rows.
+type sampled struct {
+	values        []string // up to two distinct ones
+	blank, others int      // the rows that have the column's fill, or else null, and the rest
+}
+
+// observe updates an added column from a sample of its old rows. usable means that a schema can state the first value.
+//
+// A backfill may still run when the table is sent again. So it is sent once more whenever half of the blank rows have been filled. That
+// includes the end of the backfill, and bounds what ordinary updates of those rows can cause.
+func (c *sentColumn) observe(s sampled, columnType string, usable bool) {
 	switch {
-	case len(values) == 0: // they were all sent again, or deleted
-		c.Old, c.Cause = nil, ""
+	case len(s.values) == 0: // they were all sent again, or deleted
+		*c = sentColumn{Name: c.Name, Number: c.Number}
 	case c.Cause != "":
-	case len(values) > 1, !usable, c.Fill != "" && c.Type == columnType && c.Fill != values[0]:
+	case c.Blank > 0:
+		if s.blank <= c.Blank/2 && s.others > c.Others {
+			c.Cause = causeValues
+		}
+	case len(s.values) > 1, !usable, c.Fill != "" && c.Type == columnType && c.Fill != s.values[0]:
 		c.Cause = causeValues
 	default:
-		c.Fill, c.Type = values[0], columnType
+		c.Fill, c.Type = s.values[0], columnType
 	}
+}
+
+// blankValue returns the value of an old row that no backfill has reached.
+func (c *sentColumn) blankValue() string { return cmp.Or(c.Fill, nullValue) }
+
+// isUnsent reports whether the last records of the old rows lack a value other than null.
+func (c *sentColumn) isUnsent() bool {
+	return c.Cause != "" || c.Old != nil && c.Blank == 0 && c.blankValue() != nullValue
 }
 
 const nullValue = "null"

@@ -1,6 +1,8 @@
 package source
 
 import (
+	"slices"
+
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -13,8 +15,16 @@ const (
 	both         = "timestamp+incrementing"
 )
 
+// The keys that some servers make necessary.
+const (
+	zoneKey  = "db.timezone"
+	delayKey = "timestamp.delay.interval.ms"
+)
+
 func keys() []plugin.Key {
 	all := database.Keys()
+	zone := &all[slices.IndexFunc(all, func(k plugin.Key) bool { return k.Name == zoneKey })]
+	zone.Former, zone.Doc = zone.Default, zone.Doc+" It must be set if rows are found by such times, and the server is not in UTC."
 	for _, group := range []struct {
 		name string
 		keys []plugin.Key
@@ -53,8 +63,13 @@ func modeKeys() []plugin.Key {
 			Doc: "Time in milliseconds after which a new source starts; -1 for now.",
 		},
 		{
-			Name: "timestamp.delay.interval.ms", Type: plugin.Long, Default: "0",
-			Doc: "Delay before rows are read, to cover clock skew. On a replica it also covers invisible transactions, in any mode.",
+			Name: delayKey, Type: plugin.Long, Default: "0", Former: "0",
+			Doc: "Delay before rows are read, to cover clock skew. On a replica it must be set, and covers invisible transactions, in any mode.",
+		},
+		{
+			Name: missedKey, OneOf: []string{resendRows, stopTask, reportOnly}, Former: reportOnly,
+			Doc: "What happens when a migration or a reload changes rows behind the offset. If unset, records with keys are sent again after a migration, " +
+				"and otherwise the task stops.",
 		},
 		{
 			Name: "transaction.fence", Type: plugin.Flag, Default: "true",

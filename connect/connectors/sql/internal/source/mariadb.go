@@ -124,6 +124,27 @@ func (m *mariadb) counter(ctx context.Context, db *database.DB, t database.Table
 	return next.Sub(next, big.NewInt(1)), nil
 }
 
+// file needs the privilege PROCESS, as the fence does. It knows InnoDB's tables, unless their names have characters that a file name escapes.
+func (m *mariadb) file(ctx context.Context, db *database.DB, t database.Table) (id string, err error) {
+	dictionary := "innodb_tables"
+	if db.Kind == database.MariaDB {
+		dictionary = "innodb_sys_tables"
+	}
+	err = db.QueryRowContext(ctx, "SELECT coalesce(sum(table_id), '') FROM information_schema."+dictionary+
+		" WHERE substring_index(name, '#', 1) = concat(coalesce(nullif(?, ''), database()), '/', ?)", t.Schema, t.Name).Scan(&id)
+	if m.errorCode(err) != "" {
+		return "", nil
+	}
+	return id, err
+}
+
+// isUTC asks for the global zone, because the source's own sessions are in UTC.
+func (*mariadb) isUTC(ctx context.Context, db *database.DB) (utc bool, err error) {
+	err = db.QueryRowContext(ctx, `SELECT convert_tz(now(), '+00:00', @@global.time_zone) <=> now()
+		AND convert_tz(now() + INTERVAL 6 MONTH, '+00:00', @@global.time_zone) <=> now() + INTERVAL 6 MONTH`).Scan(&utc)
+	return utc, err
+}
+
 func (*mariadb) now(ctx context.Context, db *database.DB) (time.Time, error) {
 	return queryTime(ctx, db, "SELECT now(6)")
 }

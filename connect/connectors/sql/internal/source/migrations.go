@@ -27,6 +27,7 @@ func (s *scan) resumeHistory(stored func(map[string]any) map[string]any) {
 	offset := stored(historyPartition(s.name))
 	s.history.columns = parseHistory(offset) // without them, tracking starts with the present columns
 	s.history.stored, _ = offset[historyField].(string)
+	s.witness.resume(stored(witnessPartition(s.name)))
 	s.reportSettings(offset)
 	s.reportGaps()
 }
@@ -47,7 +48,7 @@ func (s *scan) followColumns(ctx context.Context) error {
 		return nil
 	}
 	before := s.history.columns
-	if s.saved == nil {
+	if s.saved == nil && !s.history.rewound {
 		before = nil
 	}
 	after := reconcile(before, now, s.boundary())
@@ -56,11 +57,46 @@ func (s *scan) followColumns(ctx context.Context) error {
 			return err
 		}
 	}
+	action := s.onMigration()
+	if i := slices.IndexFunc(after, func(c sentColumn) bool { return c.Cause != "" }); i >= 0 && action == stopTask {
+		cause := fmt.Errorf("column %s of %s %s", after[i].Name, s.name, after[i].explain())
+		return s.missedError(columnNotSent, cause, "To go on without those values, set it to report")
+	}
 	s.history.columns, s.history.changed, s.history.checked = after, true, s.describedAt
+	if action == resendRows {
+		if err := s.resendColumns(ctx, now); err != nil {
+			return err
+		}
+	}
 	if s.saved != nil { // otherwise they are stored with the first offset
 		s.unsaved = append(s.unsaved, s.history.unsaved(s.name)...)
 	}
 	s.reportGaps()
+	return nil
+}
+
+// resendColumns sends the table again if the old rows have values that no record had.
+func (s *scan) resendColumns(ctx context.Context, now []database.Column) error {
+	columns := slices.Clone(s.history.columns)
+	first := slices.IndexFunc(columns, func(c sentColumn) bool { return c.isUnsent() })
+	if first < 0 {
+		return nil
+	}
+	for i := range now {
+		c := &columns[i]
+		if c.Rewound = c.Old != nil; !c.isUnsent() {
+			continue
+		}
+		found, err := s.sample(ctx, now[i], c.Old, c.blankValue())
+		if err != nil {
+			return err
+		}
+		if c.Cause, c.Blank, c.Others = "", found.blank, found.others; c.Blank == 0 {
+			*c = sentColumn{Name: c.Name, Number: c.Number}
+		}
+	}
+	s.history.columns = columns
+	s.rewind("its old rows have new values in column " + columns[first].Name)
 	return nil
 }
 
@@ -91,23 +127,23 @@ func (s *scan) selectedColumns(ctx context.Context) ([]database.Column, error) {
 // examine updates the history of a column from the rows that were sent without it.
 func (s *scan) examine(ctx context.Context, sent *sentColumn, c database.Column) error {
 	if sent.moved && s.query == "" { // one value in all rows distinguishes a new column from one that was only moved
-		values, err := s.sample(ctx, c, s.boundary())
+		found, err := s.sample(ctx, c, s.boundary(), nullValue)
 		if err != nil {
 			return err
 		}
-		if len(values) == 1 {
+		if len(found.values) == 1 {
 			*sent = sentColumn{Name: c.Name, Old: s.boundary(), Cause: causeReadded}
 		}
 	}
 	if sent.Old == nil {
 		return nil
 	}
-	if at, ok := s.positionAt(sent.Old); ok && s.isBefore(at) { // a user has lowered the offset
+	if at, ok := s.positionAt(sent.Old); ok && s.isBefore(at) && !sent.Rewound { // a user has lowered the offset
 		sent.Old = s.boundary()
 	}
-	values, err := s.sample(ctx, c, sent.Old)
+	found, err := s.sample(ctx, c, sent.Old, sent.blankValue())
 	if err == nil {
-		sent.observe(values, fmt.Sprint(c.Kind, " ", c.Declared), len(values) > 0 && s.canFill(c, values[0]))
+		sent.observe(found, fmt.Sprint(c.Kind, " ", c.Declared), len(found.values) > 0 && s.canFill(c, found.values[0]))
 	}
 	return err
 }
@@ -151,11 +187,11 @@ func (s *scan) isBefore(at position) bool {
 	return s.pos.number.Cmp(at.number) < 0
 }
 
-// sample returns up to two distinct values that a column has in the first and the last rows up to a boundary.
-func (s *scan) sample(ctx context.Context, c database.Column, upTo *boundary) (values []string, err error) {
+// sample examines a column in the first and the last rows up to a boundary.
+func (s *scan) sample(ctx context.Context, c database.Column, upTo *boundary, blank string) (all sampled, err error) {
 	at, ok := s.positionAt(upTo)
 	if !ok {
-		return nil, nil
+		return all, nil
 	}
 	last := s.timeOperand(at)
 	if !s.timed() {
@@ -175,16 +211,25 @@ func (s *scan) sample(ctx context.Context, c database.Column, upTo *boundary) (v
 			fmt.Sprintf("%s%s\nORDER BY %s %s LIMIT %d", statement, f.where(), last.expr, direction, sampleRows), f.args...)
 		found, err := database.Collect(rows, err, func(r *sql.Rows, _ *struct{}) error {
 			value, err := scanColumn(r, c.Name)
-			if encoded := encodeValue(value); len(values) < 2 && !slices.Contains(values, encoded) {
-				values = append(values, encoded)
-			}
+			all.add(encodeValue(value), blank)
 			return err
 		})
-		if err != nil || len(values) > 1 || len(found) < sampleRows {
-			return values, err
+		if err != nil || len(found) < sampleRows {
+			return all, err
 		}
 	}
-	return values, nil
+	return all, nil
+}
+
+func (s *sampled) add(value, blank string) {
+	if len(s.values) < 2 && !slices.Contains(s.values, value) {
+		s.values = append(s.values, value)
+	}
+	if value == blank {
+		s.blank++
+	} else {
+		s.others++
+	}
 }
 
 // scanColumn returns a row's value in the named column, or in its only one.
@@ -204,14 +249,18 @@ func (s *scan) reportGaps() {
 		name = s.db.defaultDB + "." + name
 	}
 	for _, c := range s.history.columns {
-		cause := map[string]string{
-			causeValues: "was added or renamed, and its values in the rows already sent were not sent", causeReadded: "was dropped and added again",
-		}[c.Cause]
-		if cause != "" {
-			texts[c.Name] = fmt.Sprintf("Copies differ from %s (column %s %s).", name, c.Name, cause)
+		if c.Cause != "" {
+			texts[c.Name] = fmt.Sprintf("Copies differ from %s (column %s %s).", name, c.Name, c.explain())
 		}
 	}
 	s.replace(columnNotSent, texts)
+}
+
+func (c *sentColumn) explain() string {
+	if c.Cause == causeReadded {
+		return "was dropped and added again"
+	}
+	return "was added or renamed, and its values in the rows already sent were not sent"
 }
 
 // startSettings returns the settings that give an offset its meaning, as they apply to the scan.

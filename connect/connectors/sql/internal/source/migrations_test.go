@@ -45,7 +45,7 @@ func TestMigrationsOfRowsThatWereSent(t *testing.T) {
 		for _, stopped := range []bool{false, true} {
 			db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, a INT, at DATETIME NOT NULL)",
 				"INSERT INTO t VALUES (1, 1, '2026-01-01 00:00:00'), (2, 2, '2026-01-01 00:00:00')")
-			w := newWorker(t, url, "mode="+c.mode, "table.poll.interval.ms=1")
+			w := newWorker(t, url, "mode="+c.mode, "table.poll.interval.ms=1", missedKey+"="+reportOnly)
 			s := w.open()
 			w.drain(s)
 			for _, step := range append(c.steps, "INSERT INTO t (id, at) VALUES (3, '2026-01-03 00:00:00')") {
@@ -92,7 +92,7 @@ func TestNewColumnOfAQuery(t *testing.T) {
 	t.Parallel()
 	for _, query := range []string{"SELECT * FROM t", "SELECT * FROM t WHERE id > 0"} {
 		db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)")
-		w := newWorker(t, url, "mode=incrementing", "incrementing.column.name=id", "query="+query)
+		w := newWorker(t, url, "mode=incrementing", "incrementing.column.name=id", "query="+query, missedKey+"="+reportOnly)
 		w.want(w.open(), "1 2")
 		if _, err := db.Exec("ALTER TABLE t ADD c INT DEFAULT 3; ALTER TABLE t ADD d INT; UPDATE t SET d = id; " +
 			"INSERT INTO t (id) VALUES (3)"); err != nil {
@@ -126,7 +126,7 @@ func TestNoteEndsWithTheBackfill(t *testing.T) {
 	t.Parallel()
 	db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, a INT, at DATETIME NOT NULL)",
 		"INSERT INTO t VALUES (1, 1, '2026-01-01 00:00:00'), (2, 2, '2026-01-01 00:00:00')")
-	w := newWorker(t, url, "mode=timestamp")
+	w := newWorker(t, url, "mode=timestamp", missedKey+"="+reportOnly)
 	s := w.open()
 	w.drain(s)
 	for i, step := range []string{"ALTER TABLE t RENAME a TO c", "UPDATE t SET at = '2026-01-02 00:00:00'"} {

@@ -280,7 +280,7 @@ func TestTableThatEndsBeforeItsOffset(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w := newWorker(t, url, "mode=incrementing")
+	w := newWorker(t, url, "mode=incrementing", missedKey+"="+reportOnly)
 	s := w.open()
 	w.want(s, "1 2 3")
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -54,7 +53,7 @@ type pass struct {
 
 	types     []*sql.ColumnType // nil to use rows.ColumnTypes
 	fields    []decode.Field
-	watches   []lossy.Watch[decode.Conversion]
+	watches   []watch
 	recordKey recordKey
 	numberAt  int   // index in a row, -1 for none
 	timesAt   []int // the first that is not null is used

@@ -214,6 +214,9 @@ func (s *scan) planByNumber(ctx context.Context, p *plan) (*plan, error) {
 		return nil, err
 	}
 	if err := s.checkEnd(ctx, last); err != nil || s.failed != nil || last == nil || last.Cmp(s.pos.number) <= 0 {
+		if s.saved != nil { // otherwise the witness is stored with the next offset
+			s.unsaved = append(s.unsaved, s.witness.unsaved(s.name)...)
+		}
 		return nil, err
 	}
 	p.add(s.numberOperand(s.pos.number), ">")

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/big"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,15 +41,12 @@ type position struct {
 
 // resume restores the position from the stored offset.
 func (s *scan) resume(ctx context.Context, stored func(map[string]any) map[string]any) error {
-	s.pos.number = s.initialNumber()
-	if initial := s.config.String("timestamp.initial"); initial == "-1" && s.timed() {
+	if s.pos = s.initialPosition(); s.config.String("timestamp.initial") == "-1" && s.timed() {
 		now, err := s.db.now(ctx, s.db.DB)
 		if err != nil {
 			return err
 		}
 		s.pos.time, s.pos.timed = decode.InZone(now.In(s.clock), s.local), true
-	} else if initial != "" {
-		s.pos.time, s.pos.timed = time.UnixMilli(s.config.Int("timestamp.initial")).UTC(), true
 	}
 	offset := s.load(stored)
 	if s.mode == bulk {
@@ -60,7 +58,10 @@ func (s *scan) resume(ctx context.Context, stored func(map[string]any) map[strin
 	}
 	s.resumeTime(offset)
 	if end := parseInteger(offset[endField]); end != nil && s.mode == incrementing {
-		return s.beyondEnd(end)
+		if s.onReuse() != resendRows {
+			return s.beyondEnd(end)
+		}
+		s.pos = s.initialPosition()
 	}
 	if offset != nil && (len(s.unsaved) > 0 || s.inDefaultDB() && offset[databaseField] != s.db.defaultDB) {
 		if s.saved = maps.Clone(offset); s.inDefaultDB() {
@@ -69,6 +70,15 @@ func (s *scan) resume(ctx context.Context, stored func(map[string]any) map[strin
 		s.unsaved = append(s.unsaved, plugin.Position{Partition: s.partition, Offset: s.saved})
 	}
 	return nil
+}
+
+// initialPosition returns the position before the first row that is wanted.
+func (s *scan) initialPosition() position {
+	at := position{number: s.initialNumber()}
+	if initial := s.config.String("timestamp.initial"); initial != "" && initial != "-1" {
+		at.time, at.timed = time.UnixMilli(s.config.Int("timestamp.initial")).UTC(), true
+	}
+	return at
 }
 
 func (s *scan) resumeTime(offset map[string]any) {
@@ -170,7 +180,7 @@ func (s *scan) moveTo(at position) []plugin.Position {
 	if s.saved = offset; len(offset) == 0 {
 		s.saved = nil
 	}
-	return append(s.history.unsaved(s.name), plugin.Position{Partition: s.partition, Offset: s.saved})
+	return slices.Concat(s.history.unsaved(s.name), s.witness.unsaved(s.name), []plugin.Position{{Partition: s.partition, Offset: s.saved}})
 }
 
 // sameOffset does not use ==, which panics on the lists and objects that a stored offset may have.

@@ -78,6 +78,17 @@ func (postgres) counter(ctx context.Context, db *database.DB, t database.Table, 
 		THEN coalesce(pg_sequence_last_value(s::regclass), 0) END FROM pg_get_serial_sequence($1, $2) s`, database.Quoted(db, t), column)
 }
 
+func (postgres) file(ctx context.Context, db *database.DB, t database.Table) (id string, err error) {
+	err = db.QueryRowContext(ctx, `SELECT coalesce(sum(pg_relation_filenode(id)::bigint)::text, '')
+		FROM (SELECT to_regclass($1) AS id UNION SELECT relid FROM pg_partition_tree(to_regclass($1))) AS t`, database.Quoted(db, t)).Scan(&id)
+	return id, err
+}
+
+func (postgres) isUTC(ctx context.Context, db *database.DB) (utc bool, err error) {
+	err = db.QueryRowContext(ctx, `SELECT bool_and(extract(timezone FROM now() + n * interval '1 month') = 0) FROM generate_series(0, 11) n`).Scan(&utc)
+	return utc, err
+}
+
 func (postgres) now(ctx context.Context, db *database.DB) (time.Time, error) {
 	return queryTime(ctx, db, "SELECT clock_timestamp()")
 }

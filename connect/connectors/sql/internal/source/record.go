@@ -84,12 +84,42 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 	return s.locate(p)
 }
 
+// watch looks for a loss in a field.
+type watch struct {
+	decode.Loss
+
+	at  int
+	key []lossy.Watch[decode.Conversion] // a key is compared by its bytes, so there the exact value does not make up for the loss
+}
+
 // watch looks for changed values in the next field of a pass.
 func (s *scan) watch(p *pass, f *decode.Field) {
-	if losses := s.decoder.Losses(f); losses != nil {
-		column := lossy.Column{Table: s.name, Name: f.Name, At: len(p.fields), InKey: inKey(s.config, f.Column)}
-		p.watches = append(p.watches, lossy.Watches(s.status.values, column, losses)...)
+	for _, loss := range s.decoder.Losses(f) {
+		w := watch{Loss: loss, at: len(p.fields)}
+		if inKey(s.config, f.Column) {
+			column := lossy.Column{Table: s.name, Name: f.Name, At: w.at, InKey: true}
+			w.key = lossy.Watches(s.status.values, column, []lossy.Loss[decode.Conversion]{loss.Loss})
+		}
+		p.watches = append(p.watches, w)
 	}
+}
+
+// exactValues returns the values of a row that its fields do not hold, or nil.
+func (p *pass) exactValues(values, data []any) (exact map[string]string) {
+	for i := range p.watches {
+		w := &p.watches[i]
+		c := decode.Conversion{Raw: values[w.at], Value: data[w.at]}
+		if c.Raw == nil || !w.Affects(c) {
+			continue
+		}
+		if exact == nil {
+			exact = map[string]string{}
+		}
+		if exact[p.fields[w.at].Name] = w.Exact(c); w.key != nil {
+			w.key[0].Check(c)
+		}
+	}
+	return exact
 }
 
 // locate finds the number and the times in the rows of a pass.
@@ -130,11 +160,7 @@ func (s *scan) record(p *pass, values []any, r *plugin.Record) *plugin.Record {
 			schema = withOptional(schema, i)
 		}
 	}
-	for i := range p.watches {
-		if w := &p.watches[i]; values[w.At] != nil {
-			w.Check(decode.Conversion{Raw: values[w.At], Value: data[w.At]})
-		}
-	}
+	r.SetExact(p.exactValues(values, data), nil)
 	r.Key, r.Value = p.recordKey.of(data), plugin.Value{Schema: schema, Data: p.values.Struct(data)}
 	return r
 }

@@ -39,6 +39,7 @@ type scan struct {
 	origin      origin
 	defaults    defaults
 	history     history
+	witness     witness
 	describedAt time.Time // zero if the layout has to be read again
 
 	partition map[string]any
@@ -78,7 +79,7 @@ type column struct {
 func newScan(db *conn, c plugin.Config, t database.Table, log *slog.Logger, status *status) *scan {
 	s := &scan{
 		db: db, config: c, log: log, status: status, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
-		pollInterval: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
+		pollInterval: c.Duration("poll.interval.ms"), delay: c.Duration(delayKey), fenced: c.Flag("transaction.fence"),
 		decoder: decode.New(db.DB, c),
 	}
 	if s.mode == bulk || s.mode == incrementing && db.Kind == database.SQLite { // SQLite serializes its writers
@@ -127,14 +128,13 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := s.server(ctx); err != nil {
-		return err
-	}
-	if err := s.checkRowSecurity(ctx); err != nil {
-		return err
-	}
 	s.layout = l
-	if err := s.checkOrder(ctx); err != nil {
+	for _, check := range []func(context.Context) error{s.checkZone, s.checkRowSecurity, s.checkOrder} {
+		if err := check(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err := s.server(ctx); err != nil {
 		return err
 	}
 	s.describedAt = time.Now()

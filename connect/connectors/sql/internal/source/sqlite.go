@@ -65,6 +65,10 @@ func (sqlite) counter(ctx context.Context, db *database.DB, t database.Table, _ 
 	return queryNumber(ctx, db, "SELECT seq FROM sqlite_sequence WHERE name = ?", t.Name)
 }
 
+func (sqlite) file(context.Context, *database.DB, database.Table) (string, error) { return "", nil }
+
+func (sqlite) isUTC(context.Context, *database.DB) (bool, error) { return true, nil }
+
 func (sqlite) now(ctx context.Context, db *database.DB) (time.Time, error) {
 	return queryTime(ctx, db, "SELECT strftime('%Y-%m-%d %H:%M:%f', 'now')")
 }

@@ -12,9 +12,9 @@ import (
 // tableEnd tracks a table that ends before the scan's position. That is harmless if its last rows were deleted, but rows
 // are lost if the table was truncated, re-created or restored and now reuses numbers.
 //
-// Only the table's auto-increment counter distinguishes the two cases. If it has moved back, the task stops and marks its
-// offset. Without the mark, the error would disappear, along with the rows, once the table had grown past the position.
-// In all other cases the task raises a condition.
+// The second case shows when the table's auto-increment counter has moved back, when rows appear up to the position, or by the
+// [witness]. The task then stops and marks its offset. Without the mark, the error would disappear, along with the rows, once the table
+// had grown past the position.
 type tableEnd struct {
 	lowest  *big.Int // lowest end seen; nil while the table reaches the position
 	reset   bool     // the counter was before the position
@@ -23,31 +23,44 @@ type tableEnd struct {
 
 // checkEnd compares the position in incrementing mode with last, the table's largest number (nil if it is empty).
 func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
-	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
-	if !short && s.end.lowest == nil {
-		return nil
-	}
-	refilled, err := s.refilled(ctx, last)
+	reused, err := s.wasReloaded(ctx, last)
 	if err != nil {
 		return err
 	}
-	reset := false
-	if short {
-		if reset, err = s.counterReset(ctx, last); err != nil {
-			return err
-		}
+	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
+	if !reused && !short && s.end.lowest == nil {
+		return nil
 	}
-	switch {
-	case last != nil && (reset || refilled && s.end.reset):
+	refilled, err := s.refilled(ctx, last)
+	reset := false
+	if err == nil && short {
+		reset, err = s.counterReset(ctx, last)
+	}
+	if err != nil {
+		return err
+	}
+	certain := last != nil && (reset || refilled && s.end.reset)
+	if s.noteEnd(short, reset, last); certain || reused || refilled {
+		s.handleReuse(last, certain)
+	}
+	return nil
+}
+
+// handleReuse acts on rows that have numbers up to the position. If the counter has moved back, all new rows would be lost for a time,
+// which a condition does not make acceptable.
+func (s *scan) handleReuse(last *big.Int, counterReset bool) {
+	switch action := s.onReuse(); {
+	case action == resendRows:
+		s.status.Clear(plugin.TaskCondition{Code: endsBeforeOffset, Table: s.name})
+		s.rewind("it reuses numbers")
+	case action == reportOnly && !counterReset: // it lasts until the offset is deleted
+		s.update(rowsSkipped, true, "%s has new rows with numbers up to its offset, which are not sent.", s.name)
+	default:
 		offset := s.offset(s.pos)
 		offset[endField] = last.String()
-		s.unsaved, s.failed = []plugin.Position{{Partition: s.partition, Offset: offset}}, s.beyondEnd(last)
-		return nil
-	case refilled: // it lasts until the offset is deleted
-		s.update(rowsSkipped, true, "%s has new rows with numbers up to its offset, which are not sent.", s.name)
+		s.unsaved = append(s.unsaved, plugin.Position{Partition: s.partition, Offset: offset})
+		s.failed = s.beyondEnd(last)
 	}
-	s.noteEnd(short, reset, last)
-	return nil
 }
 
 func (s *scan) noteEnd(short, reset bool, last *big.Int) {
@@ -92,9 +105,10 @@ func (s *scan) counterReset(ctx context.Context, last *big.Int) (bool, error) {
 }
 
 func (s *scan) beyondEnd(end *big.Int) error {
-	return fmt.Errorf("table %s was truncated, re-created or restored: it reuses numbers that are not after its offset %v, "+
-		"and those rows would be skipped. Stop the connector and change that offset (weir connect offsets): delete it to send all "+
-		`rows, or set it to {"incrementing": N} to send those after N; the table ended at %v`, s.name, s.pos.number, end)
+	cause := fmt.Errorf("table %s was truncated, re-created or restored: it reuses numbers that are not after its offset %v, "+
+		"and those rows would be skipped; the table ended at %v", s.name, s.pos.number, end)
+	return s.missedError(rowsSkipped, cause, "Or stop the connector and change that offset (weir connect offsets): delete it to send all "+
+		`rows, or set it to {"incrementing": N} to send those after N`)
 }
 
 // checkTimes is checkEnd for the timestamp modes. New rows get new timestamps, so it only reports that old rows would be
@@ -114,7 +128,10 @@ func (s *scan) checkTimes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.update(timesUnreadable, invalid, "%s has rows whose time is neither ISO 8601 text nor a number, which are not sent.", s.name)
+		s.status.Update(invalid, plugin.TaskCondition{
+			Code: rowsSkipped, Table: s.name, Column: s.times[0].Name, Remedy: "Set their time to the current time.",
+			Text: s.name + " has rows whose time is neither ISO 8601 text nor a number, which are not sent.",
+		})
 	}
 	s.end.checked = time.Now()
 	return nil

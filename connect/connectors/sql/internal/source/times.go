@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // chooseTimes finds the timestamp columns, and the expression that orders the rows by them.
@@ -93,9 +94,50 @@ func (s *scan) convertZones(ctx context.Context, l *layout, instant, local colum
 	return nil
 }
 
+// checkZone demands the zone of the wall-clock times that the source compares with its clock. The server's zone is only a guess: the
+// application may write UTC.
+func (s *scan) checkZone(ctx context.Context) error {
+	i := slices.IndexFunc(s.times, func(c column) bool { return !c.Zoned && (c.Kind == "date" || database.IsTimestamp(c.Kind)) })
+	if i < 0 || s.config.Has(zoneKey) {
+		return nil
+	}
+	if utc, err := s.db.isUTC(ctx, s.db.DB); err != nil || utc {
+		return err
+	}
+	return keyError{&plugin.TaskError{
+		Code: "time_zone_unknown", Table: s.name, Repair: plugin.Configure,
+		Cause:  fmt.Errorf("column %s of %s has times without a zone, and the server is not in UTC, so rows could be late or lost", s.times[i].Name, s.name),
+		Remedy: "set " + zoneKey + " to the zone in which the rows are written, also in a JDBC sink that copies them",
+	}, zoneKey}
+}
+
+// earliestClock returns the instant from t on at which the clocks of t's zone show the least. That is t, except in the hour before they
+// go back. Rows of that hour thus wait for its repetition, and are sent once, among those that are written then.
+func earliestClock(t time.Time) time.Time {
+	if _, end := t.ZoneBounds(); !end.IsZero() && wallClock(end).Before(wallClock(t)) {
+		return end
+	}
+	return t
+}
+
+// earliestReading returns the earliest instant that a server can take a time for that is written from t on in a zone.
+func earliestReading(t time.Time, zone *time.Location) time.Time {
+	t = earliestClock(t.In(zone))
+	start, _ := t.ZoneBounds()
+	_, before := start.Add(-time.Second).In(zone).Zone()
+	_, offset := t.Zone()
+	if first := t.Add(time.Duration(offset-before) * time.Second); !start.IsZero() && first.Before(start) { // the same time before the change
+		return first.UTC()
+	}
+	return t.UTC()
+}
+
 // horizon returns the earliest time that a row which is written from now on can get. For a date that is the start of the day.
 func (s *scan) horizon(now time.Time) time.Time {
-	t := now.Add(-s.delay - s.tick).In(s.clock)
+	t := earliestClock(now.Add(-s.delay - s.tick).In(s.clock))
+	if s.mixed {
+		t = earliestReading(t, s.db.Zone)
+	}
 	if !slices.ContainsFunc(s.times, func(c column) bool { return c.Kind == "date" }) {
 		return t
 	}
