@@ -110,34 +110,42 @@ const pageStart = `# JDBC URLs
 The JDBC source and sink of [Connect](guide.md) accept the URLs of the Java drivers. Set a parameter in the URL, or in a key
 such as ~connection.sslmode~ or ~hibernate.connection.sslmode~. If it is in both, the URL wins, except with ~jdbc:mysql:~.
 
-| effect | meaning |
-|---|---|
-| supported | It works as described. |
-| rejected | It is unsupported, and ignoring it could weaken security or change results. The connector does not start. |
-| ignored | It is harmless. Creating the connector gives a warning, as it does for a name that is not listed. |
+A *rejected* parameter keeps the connector from starting, since ignoring it could weaken security or change results. All others that are not
+*supported* are ignored with a warning, among them those for the drivers' tuning and diagnostics. *Silent* values cause no message.
 
 A URL may list several hosts: ~//one:5432,two:5432/shop~. A task uses the first reachable, suitable host, and stays on it until it
 restarts. With a ~replication:~ URL, only the primary is used.
 `
 
-func TestReferencePage(t *testing.T) {
-	t.Parallel()
+func capitalized(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
+
+func describeRule(r rule) string {
 	code := func(words string) string {
 		return "`" + strings.Join(strings.Fields(strings.ReplaceAll(words, "/", " ")), "`, `") + "`"
 	}
+	text := r.text
+	if r.effect != supported {
+		text += "."
+	}
+	if r.noopValues != "" {
+		text += " Silent: " + code(r.noopValues) + "."
+	}
+	return "- " + code(r.names) + ": " + text + "\n"
+}
+
+func TestReferencePage(t *testing.T) {
+	t.Parallel()
 	var page strings.Builder
 	page.WriteString(strings.ReplaceAll(pageStart, "~", "`"))
 	for _, part := range [][2]string{{"PostgreSQL", schemePostgres}, {"MySQL and MariaDB", schemeMySQL}, {"SQLite", schemeSQLite}} {
-		fmt.Fprintf(&page, "\n## %s\n\n| parameters | effect | notes |\n|---|---|---|\n", part[0])
-		for _, r := range rulesOf(part[1]) {
-			text := r.text
-			if r.effect != supported {
-				text = strings.ToUpper(text[:1]) + text[1:] + "."
+		fmt.Fprintf(&page, "\n## %s\n", part[0])
+		for _, e := range []effect{supported, rejected, ignored} {
+			fmt.Fprintf(&page, "\n**%s**\n\n", capitalized(string(e)))
+			for _, r := range rulesOf(part[1]) {
+				if r.effect == e && (e != ignored || !strings.Contains(r.text, "the Java driver")) {
+					page.WriteString(describeRule(r))
+				}
 			}
-			if r.noopValues != "" {
-				text += " Accepted without a message: " + code(r.noopValues) + "."
-			}
-			fmt.Fprintf(&page, "| %s | %s | %s |\n", code(r.names), r.effect, text)
 		}
 	}
 	const path = "../../../../docs/connect/jdbc-urls.md"
