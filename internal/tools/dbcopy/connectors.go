@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/condition"
+	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 )
 
@@ -77,7 +79,11 @@ type connectorStatus struct {
 	Conditions []condition.Condition
 }
 
-type taskStatus struct{ State, Trace string }
+type taskStatus struct {
+	State, Trace string
+	Failure      *condition.Failure
+	Stalls       []stall.Cause
+}
 
 // failure returns why the connector or its task has failed, or "".
 func (s *connectorStatus) failure() string {
@@ -92,12 +98,13 @@ func (s *connectorStatus) failure() string {
 
 // stall returns why a task that is running gets no records through, or "".
 func (s *connectorStatus) stall() string {
+	var texts []string
 	for _, x := range s.Tasks {
-		if x.State == "RUNNING" && !strings.Contains(x.Trace, "no table matches") { // a dropped table stays in the list
-			return strings.TrimSpace(x.Trace)
+		for _, cause := range x.Stalls {
+			texts = append(texts, cause.Text)
 		}
 	}
-	return ""
+	return strings.Join(texts, "\n")
 }
 
 // trouble returns why the connector does nothing, or "".
@@ -114,8 +121,13 @@ func (s *connectorStatus) isPaused() bool {
 
 // status returns the status of a connector, which is empty until a worker has started it.
 func (c *Copy) status(ctx context.Context, connector string) (s connectorStatus, err error) {
-	if err = c.call(ctx, http.MethodGet, connector, "/status", nil, &s); errors.Is(err, ErrNotStarted) {
+	if err = c.call(ctx, http.MethodGet, connector, "/status?warnings=true", nil, &s); errors.Is(err, ErrNotStarted) {
 		err = c.call(ctx, http.MethodGet, connector, "/config", nil, nil)
+	}
+	for i, task := range s.Tasks {
+		s.Tasks[i].Stalls = slices.DeleteFunc(task.Stalls, func(x stall.Cause) bool { // a dropped table stays in the list
+			return x.Kind == stall.MissingSource && connector == c.Name.Source()
+		})
 	}
 	return s, err
 }
@@ -182,6 +194,7 @@ type sourceOffset struct {
 	SnapshotCompleted *bool                    `json:"snapshot_completed"` // only present during a snapshot
 	SnapshotTable     string                   `json:"snapshot_table"`
 	Requests          []struct{ Table string } `json:"incremental_snapshot"`
+	Gaps              []struct{ Table string } `json:"snapshot_needed"`
 	Signals           int64                    `json:"signal_topic_offset_0"`
 }
 

@@ -60,15 +60,15 @@ func (c *Copy) Repair(ctx context.Context, limits Limits, confirm func(*verify.R
 		if err != nil && !errors.Is(err, errBlocked) {
 			return nil, err
 		}
-		fixes, err := c.planFixes(ctx, t, shown)
+		fixes, err := c.planFixes(ctx, t, shown, rounds)
 		if err != nil {
 			return nil, err
 		}
 		fixes = slices.DeleteFunc(fixes, func(f Fix) bool { return rounds[f.Table] >= maxRounds || f.unblocks && skipped[f.Table] })
-		switch {
-		case len(fixes) == 0 && c.blockingTable(t) != "":
+		switch blocking, cause := c.blockage(t); {
+		case len(fixes) == 0 && blocking != "":
 			return nil, fmt.Errorf("the rows of %s still cannot be copied: %s\nchange the value in the source, or alter or drop the target's table, and repair again",
-				c.blockingTable(t), withoutAdvice(t.source.failure()+t.sink.failure()))
+				blocking, cause)
 		case len(fixes) == 0:
 			return report, c.endRepair(ctx, t, report)
 		case !confirm(shown, fixes):
@@ -110,13 +110,13 @@ func (c *Copy) updateReport(ctx context.Context, limits Limits, report *verify.R
 	return again, nil
 }
 
-// planFixes plans to unblock the sink, or else to fix what a report has found and the source has warned of.
-func (c *Copy) planFixes(ctx context.Context, t *tracker, report *verify.Report) (fixes []Fix, err error) {
+// planFixes plans to unblock the sink, or else to fix what a report has found and the source could not repair.
+func (c *Copy) planFixes(ctx context.Context, t *tracker, report *verify.Report, rounds map[string]int) (fixes []Fix, err error) {
 	d, err := c.databases(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if table := c.tableInFailure(t, t.source.failure()); table != "" {
+	if table, _ := c.blockedBy(t, &t.source); table != "" {
 		return []Fix{{Table: table, unblocks: true, tolerates: true, Text: "skip the changes that cannot be read, and verify the tables then"}}, nil
 	}
 	if table := c.blockingTable(t); table != "" {
@@ -124,7 +124,7 @@ func (c *Copy) planFixes(ctx context.Context, t *tracker, report *verify.Report)
 		return []Fix{f}, err
 	}
 	for _, r := range report.Tables {
-		hasGap := slices.ContainsFunc(t.source.Conditions, func(x condition.Condition) bool { return isGap(x) && x.Table == r.Table })
+		hasGap := t.hasGap(r.Table) && rounds[r.Table] == 0
 		if r.Result != verify.Different && !hasGap {
 			continue
 		}
@@ -297,11 +297,12 @@ func (c *Copy) endRepair(ctx context.Context, t *tracker, report *verify.Report)
 	return nil
 }
 
-// dismissConditions removes the warnings that a copy may differ, once it is known to be equal.
+// dismissConditions removes the warnings that a copy may differ, once it is known to be equal. That restarts the task, so the source tries
+// again at once to close a gap that is left.
 func (c *Copy) dismissConditions(ctx context.Context, t *tracker) error {
 	for connector, status := range map[string]connectorStatus{c.Name.Source(): t.source, c.Name.Sink(): t.sink} {
 		for _, x := range status.Conditions {
-			if isGap(x) || !x.Lasting && x.Severity != condition.DataDiffers {
+			if !x.Lasting && x.Severity != condition.DataDiffers {
 				continue
 			}
 			query := url.Values{"code": {x.Code}, "table": {x.Table}}

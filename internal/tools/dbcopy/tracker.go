@@ -72,6 +72,13 @@ func (c *Copy) track(ctx context.Context) (*tracker, error) {
 }
 
 func (c *Copy) observe(ctx context.Context, t *tracker) error {
+	var err error
+	if t.source, err = c.status(ctx, c.Name.Source()); err != nil {
+		return err
+	}
+	if t.sink, err = c.status(ctx, c.Name.Sink()); err != nil {
+		return err
+	}
 	offset, err := c.sourceOffset(ctx)
 	if err != nil {
 		return err
@@ -85,10 +92,7 @@ func (c *Copy) observe(ctx context.Context, t *tracker) error {
 		return err
 	}
 	t.advance(c.Source.Kind, offset, ends, written, c.Clock.Now())
-	if t.source, err = c.status(ctx, c.Name.Source()); err == nil {
-		t.sink, err = c.status(ctx, c.Name.Sink())
-	}
-	return err
+	return nil
 }
 
 func (t *tracker) add(p probe) {
@@ -127,14 +131,26 @@ func (t *tracker) advance(kind sqldb.Kind, offset *sourceOffset, ends, written o
 
 // inSnapshot reports whether the source has yet to send the existing rows of some table.
 func (t *tracker) inSnapshot() bool {
-	return t.offset == nil || t.offset.SnapshotCompleted != nil || len(t.offset.Requests) > 0
+	return t.offset == nil || t.offset.SnapshotCompleted != nil || len(t.pending()) > 0
+}
+
+// pending returns the tables that the source is about to read for a signal, or to repair by itself.
+func (t *tracker) pending() (tables []string) {
+	for _, r := range t.offset.Requests {
+		tables = append(tables, r.Table)
+	}
+	for _, g := range t.offset.Gaps {
+		if !t.hasGap(g.Table) {
+			tables = append(tables, g.Table)
+		}
+	}
+	return tables
 }
 
 // isSending reports whether the source has yet to send existing rows of a table. Its first snapshot goes by their names.
 func (t *tracker) isSending(table string) bool {
 	o := t.offset
-	return o == nil || o.Signals < t.signals || o.SnapshotCompleted != nil && table >= o.SnapshotTable ||
-		slices.ContainsFunc(o.Requests, func(r struct{ Table string }) bool { return r.Table == table })
+	return o == nil || o.Signals < t.signals || o.SnapshotCompleted != nil && table >= o.SnapshotTable || slices.Contains(t.pending(), table)
 }
 
 // lagStart returns the time of the oldest change that the target may lack.

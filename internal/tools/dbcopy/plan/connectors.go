@@ -53,7 +53,7 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	}
 	c := Connectors{Source: Config{
 		"name": name.Source(), "topic.prefix": name.Prefix(), "skipped.operations": "none",
-		// After a lost position, the condition deletes_may_be_lost asks for a repair.
+		// After a lost position, the source then repairs its tables by itself.
 		"snapshot.mode": "when_needed",
 		// With one partition, a truncation is in order with the rows.
 		"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "-1",
