@@ -253,7 +253,7 @@ func TestKeyThatChanges(t *testing.T) {
 	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n int NOT NULL, a int NOT NULL, at timestamp NOT NULL DEFAULT '2026-01-01', CONSTRAINT k UNIQUE (a))",
 			"INSERT INTO t (n, a) VALUES (3, 1), (2, 2), (1, 3)")
-		p := db.poller("mode=timestamp", "batch.max.rows=1")
+		p := db.poller("mode=timestamp", "batch.max.rows=1", "missed.rows.action=report")
 		p.want(true, "3")
 		db.run("ALTER TABLE t DROP CONSTRAINT k", "ALTER TABLE t ADD PRIMARY KEY (n)")
 		p.want(false, "2", "1")
