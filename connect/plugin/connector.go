@@ -130,7 +130,7 @@ type Flusher interface {
 	// [Origin] offset of the first. It is called after each batch, and every second while records are pending.
 	//
 	// all is set before a rebalance and a stop, and when many dead letters wait for the commit. Flush must then write
-	// everything, and forget what it has cached about partitions, since another task may write to them next.
+	// everything, and forget what it has cached about partitions, since another task may write to them next. At a stop it has five seconds.
 	Flush(ctx context.Context, all bool) (pending map[Place]int64, err error)
 }
 
