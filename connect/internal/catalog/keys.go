@@ -80,8 +80,22 @@ func Keys(c *plugin.Connector) []plugin.Key {
 		plugin.Key{Name: "exactly.once.support", Default: "requested", Group: groupExactlyOnce, Label: "Exactly once support", Doc: "Sources always run in transactions, with either value.", Refuse: oneOf("requested", "required")},
 		plugin.Key{Name: "transaction.boundary", Default: "poll", Group: groupExactlyOnce, Label: "Transaction Boundary", Doc: "One transaction per batch (poll), or one per time interval (interval). If unset, the batches of a backlog share a transaction for up to 100 ms.", Refuse: oneOf("poll", "interval", "connector")},
 		plugin.Key{Name: "transaction.boundary.interval.ms", Type: plugin.Long, Min: new(int64(0)), Importance: plugin.Low, Group: groupExactlyOnce, Label: "Transaction boundary interval", Doc: "Interval for transaction.boundary=interval. Defaults to the worker's offset.flush.interval.ms."},
+		repairRateKey(),
 		plugin.Key{Name: "offsets.storage.topic", Importance: plugin.Low, Group: groupOffsets, Label: "Offsets topic", Doc: "Topic for the offsets of this connector.", Ignored: "offsets of all connectors are in the worker's topic"},
 	)
+}
+
+func repairRateKey() plugin.Key {
+	return plugin.Key{
+		Name: "repair.max.rows.per.second", Type: plugin.Long, Default: "20000", Min: new(int64(1)), Importance: plugin.Low, Group: groupCommon,
+		Label: "Repair rate", Doc: "Rows that change capture reads or deletes in a second when it repairs a table.",
+	}
+}
+
+// RepairRate returns the rows per second of a source's repairs.
+func RepairRate(values map[string]string) int64 {
+	key := repairRateKey()
+	return plugin.NewConfig([]plugin.Key{key}, values).Int(key.Name)
 }
 
 // Tolerates reports whether a connector's configuration lets its tasks skip failed records.

@@ -11,6 +11,7 @@ const (
 	PartitionsAdded   = "partitions_added"
 	TruncationDropped = "truncation_dropped"
 	CompactedDeltas   = "compacted_deltas"
+	RowsLeft          = "rows_left"
 	OffsetsUnreadable = "offsets_unreadable"
 	TooMany           = "too_many_conditions"
 )
@@ -53,6 +54,11 @@ func Common() []plugin.ConditionType {
 		{
 			Code: CompactedDeltas, Severity: plugin.Advice, Doc: "A source writes records that omit unchanged values to a compacted topic.",
 			Remedy: "Set cleanup.policy=delete, or make the source send whole values. Then take a new snapshot.",
+		},
+		{
+			Code: RowsLeft, Severity: plugin.DataDiffers, Repair: plugin.Resend,
+			Doc:    "A repair has sent a table's rows, but cannot tell which are gone, because records failed or transforms route them by their content.",
+			Remedy: "Delete the rows that the table lacks from its copies, and dismiss this condition. A later repair without that cause does both.",
 		},
 		{
 			Code: OffsetsUnreadable, Severity: plugin.Advice, Doc: "A source that produces to another cluster may not read its offsets there.",

@@ -33,13 +33,16 @@ type Table struct {
 	Key *plugin.Schema
 	// Delete returns the records that delete a row, as the stream would send them: usually an event and a tombstone, or nothing if the
 	// user skips deletes. The key has the schema Key; a part that an older key lacks is zero. The worker gives the records the bytes and
-	// the partition of the key in the topic. It also calls Delete with a zero key, and discards the result, to see what the transforms do.
+	// the partition of the key in the topic. It also calls Delete with a made-up key, and discards the result, to see what the transforms do.
 	// Delete is nil for a repair that only sends rows.
 	Delete func(key plugin.Value) []*plugin.Record
 	// Content returns the part of a value that is the row, or null if the value says that the row is deleted. The value has passed the
 	// transforms and was decoded by the converter, so it may have lost its schema. For one that it does not understand, or that has
 	// only part of a row, Content returns the value itself. It must be safe for concurrent use. It is nil for Debezium's change events.
 	Content func(plugin.Value) plugin.Value
+	// Ignores reports whether a record in the topic is about no row, such as the drop of a collection. It gets the key and the value as
+	// Content does, and may be nil.
+	Ignores func(key, value plugin.Value) bool
 
 	// Scope limits the deletes to some rows. It is nil for the whole table.
 	Scope *Scope
@@ -105,4 +108,6 @@ type Step struct {
 	Delay time.Duration
 	// Whole says, for ReadChunk, that the Scope cannot be used, so the source must read the whole table. It is the same for all chunks.
 	Whole bool
+	// Compared says, for Done, that Delete was called with every key that this run has found gone. Otherwise they are not known.
+	Compared bool
 }

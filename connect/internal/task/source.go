@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/repair"
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
 	"github.com/weirstream/weir/connect/plugin"
@@ -39,9 +40,14 @@ type Source struct {
 	Topic func(ctx context.Context, topic string) error
 	// DeltaTopic is called once for each topic that gets the deltas of a [sourcestate.DeltaSender].
 	DeltaTopic func(topic, advice string)
+	// TableTopic is called, before Topic, for the first record that a table of a [sourcestate.TableSource] sends to a topic, and for its
+	// first one without a key.
+	TableTopic func(ctx context.Context, topic repair.Topic, keyless bool) error
+	Repairs    repair.Config // for such a source
 
 	producer    *kafka.TxnProducer
 	source      plugin.Source
+	tables      *tables                 // nil unless the source captures tables
 	deltas      sourcestate.DeltaSender // the source, or nil
 	knownTopics map[string]bool         // topics for which Topic was called
 	deltaTopics map[string]bool         // topics for which DeltaTopic was called
@@ -97,7 +103,9 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	case sourcetxn.Open:
 		r.Timeout, r.Err = s.open(ctx, a.MaxTimeout)
 	case sourcetxn.Read:
-		return s.read(ctx, a)
+		if r = s.read(ctx, a); s.tables != nil {
+			s.tables.taken += int64(len(r.Records))
+		}
 	case sourcetxn.Reject:
 		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
 	case sourcetxn.Send:
@@ -108,7 +116,7 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 		r.Err = s.producer.Abort(limited)
 	case sourcetxn.Commit:
 		if r.Err = s.commit(writing, a.Positions); r.Err == nil {
-			s.Counts.Written.Add(int64(a.Count))
+			s.noteCommitted(a.Count)
 		}
 	case sourcetxn.Confirm:
 		if c, ok := s.source.(plugin.Confirmer); ok {
@@ -120,6 +128,13 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	case sourcetxn.End:
 	}
 	return r
+}
+
+func (s *Source) noteCommitted(records int) {
+	s.Counts.Written.Add(int64(records))
+	if s.tables != nil {
+		s.tables.Committed(s.tables.taken)
+	}
 }
 
 // open opens the producer and then the source, and returns the producer's transaction timeout.
@@ -150,6 +165,7 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 	s.source, s.knownTopics, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
 	s.deltas, _ = source.(sourcestate.DeltaSender)
 	s.deltaTopics = map[string]bool{}
+	s.openTables(ctx)
 	return timeout, nil
 }
 
@@ -157,6 +173,9 @@ func (s *Source) close() (err error) {
 	if s.ahead != nil {
 		s.interrupt()
 		s.ahead.wait()
+	}
+	if s.tables != nil {
+		s.tables.Close()
 	}
 	if s.source != nil {
 		err = s.source.Close()
@@ -167,7 +186,7 @@ func (s *Source) close() (err error) {
 	if s.reading != nil {
 		s.interrupt()
 	}
-	s.source, s.producer, s.reading, s.ahead = nil, nil, nil, nil
+	s.source, s.producer, s.reading, s.ahead, s.tables = nil, nil, nil, nil, nil
 	s.nextMemory(false) // the producer may have had records that were not acknowledged
 	return err
 }

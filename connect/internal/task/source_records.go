@@ -38,7 +38,10 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 	last, limit := "", 0 // the previous record's topic, and the size up to which a record surely fits it
 	for i, r := range batch {
 		before := *r // transforms change it
-		to, failed := s.encode(ctx, r, &all[i])
+		to, failed, err := s.encodeForTables(ctx, r, &before, &all[i], len(records))
+		if err != nil {
+			return nil, err
+		}
 		if failed != nil {
 			failed.origin, failed.record = sourceOrigin(before.Topic), asText(before)
 			failed.record.Headers = traceHeaders(r) // a transform may have added them
@@ -55,7 +58,6 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		if failed == nil && to != nil {
 			failed = s.check(ctx, to, limit, startedAt)
 		}
-		var err error
 		if failed != nil {
 			if to, err = s.fail(ctx, failed); err == nil {
 				s.noteFailed(ctx, failed)
@@ -73,7 +75,9 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 			records = append(records, to)
 		}
 	}
-	s.sinceRejection += len(records)
+	if s.sinceRejection += len(records); s.tables != nil {
+		s.tables.encoded += int64(len(records))
+	}
 	return records, nil
 }
 
@@ -132,6 +136,9 @@ func (s *Source) noteDelta(original, topic string) {
 
 // fail returns the dead letter for a failed record, nil if there is none, or an error if the task must fail.
 func (s *Source) fail(ctx context.Context, f *failure) (*kgo.Record, error) {
+	if s.tables != nil && f.stage == stageProduce {
+		s.tables.Rejected()
+	}
 	deadLetter, err := s.handleFailure(f)
 	if deadLetter == nil {
 		return nil, err

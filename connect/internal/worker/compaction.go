@@ -1,19 +1,113 @@
 package worker
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/internal/repair"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
 )
+
+// keepChanges is the least time for which the topic of a table keeps every change, and every tombstone.
+const keepChanges = 7 * 24 * time.Hour
+
+// createTableTopic creates a topic for a source of tables, and reports whether it has chosen to compact it. Without topic.creation
+// keys, a topic that it may not create is left to the broker.
+func (w *Worker) createTableTopic(ctx context.Context, values map[string]string, topic repair.Topic, log *slog.Logger) (compacted bool, _ error) {
+	if !w.settings.flag("topic.creation.enable") {
+		return false, nil
+	}
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	t := sourceTopic(values, topic.Name)
+	compacted = topic.KeepsRows && !isEventTopic(values, topic) && addCompaction(ctx, cl, &t)
+	created, err := w.create(ctx, cl, t)
+	if refusal, ok := errors.AsType[*kerr.Error](err); ok && !refusal.Retriable && !w.createsTopics(values) {
+		log.Warn("the worker cannot create the topic of a table, so that may not keep every row", slog.Any("error", err))
+		return false, nil
+	}
+	return compacted && created, err
+}
+
+// isEventTopic reports whether a transform may have sent a table's records to a topic that is no copy of the table.
+func isEventTopic(values map[string]string, topic repair.Topic) bool {
+	return topic.Name != topic.From && slices.ContainsFunc(config.SplitList(values["transforms"]), func(name string) bool {
+		class := values["transforms."+name+".type"]
+		return strings.HasSuffix(class, "EventRouter") || strings.HasSuffix(class, "TimestampRouter")
+	})
+}
+
+// addCompaction makes a topic keep every row, and every change for as long as it would have without. It leaves a topic alone for which
+// the user has said when records go, and one that cannot be compacted.
+func addCompaction(ctx context.Context, cl *kgo.Client, t *kafka.Topic) bool {
+	for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
+		if t.Configs[key] != nil {
+			return false
+		}
+	}
+	planned, _ := kadm.NewClient(cl).ValidateCreateTopics(ctx, t.Partitions, -1, t.Configs, t.Name) // the creation reports an error
+	setting := func(key string) string {
+		if value := cmp.Or(t.Configs[key], planned[t.Name].Configs[key].Value); value != nil {
+			return strings.TrimSpace(*value)
+		}
+		return ""
+	}
+	if strings.EqualFold(setting("remote.storage.enable"), "true") || setting("retention.ms") == "-1" {
+		return false
+	}
+	keep := max(keepChanges.Milliseconds(), parseNumber(setting("retention.ms")))
+	lag := min(keep, cmp.Or(parseNumber(setting("max.compaction.lag.ms")), keep))
+	t.Configs["cleanup.policy"] = new("compact")
+	for key, ms := range map[string]int64{"min.compaction.lag.ms": lag, "delete.retention.ms": keep} {
+		t.Configs[key] = cmp.Or(t.Configs[key], new(strconv.FormatInt(ms, 10)))
+	}
+	return true
+}
+
+// stopCompacting lets a topic take records without a key. Its retention would at once delete the rows that have not changed for a week,
+// so it gets none.
+func (w *Worker) stopCompacting(ctx context.Context, values map[string]string, topic string) error {
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if policies, err := w.cleanupPolicies(ctx, values, []string{topic}); err != nil || policies[topic] == "delete" {
+		return err
+	}
+	altered, err := kadm.NewClient(cl).AlterTopicConfigs(ctx, []kadm.AlterConfig{
+		{Name: "cleanup.policy", Value: new("delete")}, {Name: "retention.ms", Value: new("-1")},
+	}, topic)
+	if err == nil {
+		_, err = altered.On(topic, func(r *kadm.AlterConfigsResponse) error { return r.Err })
+	}
+	if err != nil {
+		return fmt.Errorf("topic %s is compacted, and its table now sends records without a key: %w; grant the connector's user AlterConfigs on it, "+
+			"or run: weir topic alter %[1]s --config cleanup.policy=delete --config retention.ms=-1", topic, err)
+	}
+	return nil
+}
 
 // compactionInterval is how often the topics are checked again. A user may alter one, and the broker may create one only after the
 // first check.

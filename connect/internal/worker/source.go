@@ -5,15 +5,19 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/conditions"
-	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/connect/internal/repair"
+	"github.com/weirstream/weir/connect/internal/repair/keyindex"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -47,7 +51,9 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
 		timeout = time.Duration(ms) * time.Millisecond
 	}
-	var isNew bool // the connector had no offsets when the task was opened
+	var isNew atomic.Bool // the connector had no offsets when the task was opened
+	topics, release := w.newTableTopics(ctx, cluster, values, info, isNew.Load)
+	defer release()
 	s := &task.Source{
 		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval, JoinFor: joinFor(values),
 		ID:      w.transactionalID(info.Connector, info.Number),
@@ -60,12 +66,12 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			if err != nil {
 				return nil, err
 			}
-			isNew = len(positions) == 0
+			isNew.Store(len(positions) == 0)
 			return connector.Source(ctx, info)
 		},
 		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(info.Connector, p) },
 		Topic: func(ctx context.Context, topic string) error {
-			if isNew && topic != policy.DLQTopic && w.isInherited(ctx, connector, values, topic) {
+			if isNew.Load() && topic != policy.DLQTopic && w.isInherited(ctx, connector, values, topic) {
 				found.Raise(plugin.TaskCondition{
 					Code: conditions.TopicInherited, Table: topic, Text: "The topic " + topic + " had records before this connector first wrote to it.",
 				})
@@ -73,15 +79,29 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			w.trackTopic(topic, info)
 			return w.createSourceTopic(ctx, values, topic)
 		},
-		DeltaTopic: compaction.add,
+		DeltaTopic: compaction.add, TableTopic: topics.prepare, Repairs: w.repairConfig(values, info, topics),
 	}
 	return s.Run(ctx, started)
+}
+
+// repairMemory makes an index sort about 15 MB at a time.
+const repairMemory = 1 << 20
+
+func (w *Worker) repairConfig(values map[string]string, info plugin.Task, cluster repair.Cluster) repair.Config {
+	return repair.Config{
+		Task: info, Values: values, Rate: catalog.RepairRate(values), Cluster: cluster,
+		Space: keyindex.Space{FS: env.RealFS(), Memory: repairMemory},
+		NewPipeline: func() (repair.Pipeline, error) {
+			p, err := w.pipeline(values, info.Log)
+			return &p, err
+		},
+	}
 }
 
 // isInherited reports whether a topic for the changes of a table has records that no existing connector has written. A connector keeps its
 // active topics when its offsets are reset, which is how users rebuild a copy.
 func (w *Worker) isInherited(ctx context.Context, connector *plugin.Connector, values map[string]string, topic string) bool {
-	if w.hasSource(topic) || !w.settings.flag("topic.tracking.enable") || !slices.Contains(connector.Conditions, conditions.TopicInheritedType()) {
+	if len(w.sourcesOf(topic)) > 0 || !w.settings.flag("topic.tracking.enable") || !slices.Contains(connector.Conditions, conditions.TopicInheritedType()) {
 		return false
 	}
 	cl, done, err := w.admin(ctx, values)
@@ -99,16 +119,6 @@ func (w *Worker) isInherited(ctx context.Context, connector *plugin.Connector, v
 		}
 	}
 	return false
-}
-
-// hasSource reports whether a topic is an active topic of a source connector.
-func (w *Worker) hasSource(topic string) bool {
-	var users []string
-	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { users = s.Users(topic) })
-	return slices.ContainsFunc(users, func(name string) bool {
-		c, exists := w.state.connector(name)
-		return exists && w.kindOf(c.Config) != "sink"
-	})
 }
 
 // errReplaced stops a task whose configuration changed while it was starting. The worker is about to start its

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,10 +122,21 @@ func (w *Worker) createsTopics(values map[string]string) bool {
 // createSourceTopic creates a topic according to a source's topic.creation keys. Without those keys it does nothing, and
 // the broker may auto-create the topic.
 func (w *Worker) createSourceTopic(ctx context.Context, values map[string]string, topic string) error {
-	const prefix = "topic.creation."
 	if !w.createsTopics(values) {
 		return nil
 	}
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return err
+	}
+	defer done()
+	_, err = w.create(ctx, cl, sourceTopic(values, topic))
+	return err
+}
+
+// sourceTopic describes a topic according to a source's topic.creation keys. The brokers decide the rest.
+func sourceTopic(values map[string]string, topic string) kafka.Topic {
+	const prefix = "topic.creation."
 	from := prefix + "default."
 	for _, group := range config.SplitList(values[prefix+"groups"]) {
 		if groupPrefix := prefix + group + "."; matches(values[groupPrefix+"include"], topic) && !matches(values[groupPrefix+"exclude"], topic) {
@@ -133,10 +145,7 @@ func (w *Worker) createSourceTopic(ctx context.Context, values map[string]string
 		}
 	}
 	pick := func(name string) int64 {
-		if v := values[from+name]; v != "" {
-			return parseNumber(v)
-		}
-		return parseNumber(values[prefix+"default."+name])
+		return parseNumber(cmp.Or(values[from+name], values[prefix+"default."+name], "-1"))
 	}
 	configs := map[string]*string{}
 	for name, value := range values {
@@ -149,14 +158,7 @@ func (w *Worker) createSourceTopic(ctx context.Context, values map[string]string
 			configs[key] = &value
 		}
 	}
-	cl, done, err := w.admin(ctx, values)
-	if err != nil {
-		return err
-	}
-	defer done()
-	t := kafka.Topic{Name: topic, Partitions: int32(pick("partitions")), Replicas: int16(pick("replication.factor")), Configs: configs}
-	_, err = w.create(ctx, cl, t)
-	return err
+	return kafka.Topic{Name: topic, Partitions: int32(pick("partitions")), Replicas: int16(pick("replication.factor")), Configs: configs}
 }
 
 func matches(expressions, topic string) bool {

@@ -1,0 +1,91 @@
+package repair
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/weirstream/weir/connect/internal/repair/keyindex"
+)
+
+const (
+	// maxRecent bounds the memory for streamed changes, to about 40 MB. A row whose change is not remembered is sent again.
+	maxRecent  = 750_000
+	changeSize = 16
+)
+
+// comparison follows the last record of each key during a repair: it is in the plan's index, unless the stream has sent a later one.
+// A digest of 0 is equal to no row.
+type comparison struct {
+	backlog *keyindex.Spool // changes that wait for the index
+	applied int64           // bytes of the backlog
+	ready   bool            // the backlog is applied; until then, the plan belongs to its job
+
+	recent map[keyindex.Hash]uint64 // digests of streamed changes
+	void   bool                     // the index proves no row
+}
+
+// noteChange notes a streamed record.
+func (c *comparison) noteChange(p *plan, key keyindex.Hash, digest uint64) error {
+	if _, known := c.recent[key]; known || len(c.recent) < maxRecent {
+		c.recent[key] = digest
+	}
+	if c.ready {
+		_, err := p.see(key)
+		return err
+	}
+	var data [changeSize]byte
+	binary.LittleEndian.PutUint64(data[:], key[0])
+	binary.LittleEndian.PutUint64(data[8:], key[1])
+	return c.backlog.Append(data[:])
+}
+
+// catchUp applies a part of the backlog, and reports whether that was the last.
+func (c *comparison) catchUp(p *plan) (bool, error) {
+	data := make([]byte, min(c.backlog.Size()-c.applied, maxStepKeys*changeSize))
+	if _, err := c.backlog.ReadAt(data, c.applied); err != nil {
+		return false, err
+	}
+	for c.applied += int64(len(data)); len(data) > 0; data = data[changeSize:] {
+		if _, err := p.see(keyindex.Hash{binary.LittleEndian.Uint64(data), binary.LittleEndian.Uint64(data[8:])}); err != nil {
+			return false, err
+		}
+	}
+	if c.ready = c.applied == c.backlog.Size(); c.ready {
+		c.backlog.Close()
+	}
+	return c.ready, nil
+}
+
+// forgetAll says that no record so far proves that copies have a row.
+func (c *comparison) forgetAll() {
+	clear(c.recent)
+	c.void = true
+}
+
+// has notes a row of a chunk, and reports whether the last record of its key is equal to it.
+func (c *comparison) has(p *plan, key keyindex.Hash, digest uint64) (bool, error) {
+	last, err := p.see(key)
+	if streamed, known := c.recent[key]; known {
+		if streamed != digest {
+			delete(c.recent, key)
+		}
+		return streamed == digest && digest != 0, err
+	}
+	// The delete of a stale key may have removed this row from a copy. The topic remembers that across a restart.
+	return !c.void && digest != 0 && last.Row == digest && last.Time > p.staleDeletedAt, err
+}
+
+// lastOf returns the last of a key's entries, of which it has several if partitions were added. Those of the same millisecond have
+// no order, and then the result has no row and no scope.
+func lastOf(entries []keyindex.Entry) keyindex.Entry {
+	last := keyindex.Entry{Time: math.MinInt64}
+	for _, e := range entries {
+		switch {
+		case e.Time > last.Time:
+			last = e
+		case e.Time == last.Time && e.Row != last.Row:
+			last.Row, last.Scope, last.Deleted = 0, 0, false
+		}
+	}
+	return last
+}

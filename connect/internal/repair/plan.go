@@ -1,0 +1,239 @@
+package repair
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/marks"
+	"github.com/weirstream/weir/connect/internal/repair/keyindex"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// plan is what the topic has said: either the keys to compare with, or an open mark.
+type plan struct {
+	topic   Topic
+	widened bool // the table's scope cannot be used
+
+	mark      *marks.Mark
+	keepsRows bool // copies keep deleted rows with a flag, which a mark cannot set
+
+	index          *topicIndex
+	unseen         *keyindex.Set // last records whose key has had no record during the repair; nil if the topic cannot answer
+	doomed         *keyindex.Set // those of them that are deleted at the end
+	stale          *keyindex.Set // those that are deleted at the start
+	staleDeletedAt int64         // the timestamp of the last delete of a stale key
+}
+
+// topicIndex is the index of a topic up to some offsets.
+type topicIndex struct {
+	*keyindex.Index
+
+	log        string
+	ends       []int64
+	readAt     time.Time
+	key, scope *plugin.Schema     // for which the entries were made
+	keyHeaders []kgo.RecordHeader // the header that names the schema of current keys, if there is one
+}
+
+// unanswerableError says why a topic cannot be compared with its table.
+type unanswerableError string
+
+func (e unanswerableError) Error() string { return string(e) }
+
+const (
+	errRekeyed   unanswerableError = "transforms change its keys"
+	errShared    unanswerableError = "other tables or programs write to it"
+	errNotWhole  unanswerableError = "it is not known to hold every row"
+	errKeyless   unanswerableError = "it has truncations or other records without a key"
+	errOtherKeys unanswerableError = "it has keys that key.converter cannot read"
+	errDenied    unanswerableError = "the connector's user lacks the ACL Read on it"
+)
+
+// see notes that a key exists. The first time, it returns the key's last entry.
+func (p *plan) see(key keyindex.Hash) (last keyindex.Entry, err error) {
+	entries, err := p.index.Find(key)
+	if len(entries) > 0 && p.unseen.Has(entries[0].Ordinal) {
+		last = lastOf(entries)
+	}
+	for _, e := range entries {
+		p.unseen.Remove(e.Ordinal)
+		p.doomed.Remove(e.Ordinal)
+	}
+	return last, err
+}
+
+// makePlan reads the topic. If that cannot answer, it writes an open mark.
+func (r *run) makePlan() error {
+	p := &r.plan
+	p.widened = r.table.Scope != nil && !r.route.keepsFields
+	state, err := r.engine.config.Cluster.Inspect(r.ctx, p.topic)
+	if err != nil {
+		return err
+	}
+	switch {
+	case r.route.shared || state.Shared:
+		err = errShared
+	case !r.route.keepsKeys:
+		err = errRekeyed
+	case !state.Whole:
+		err = errNotWhole
+	default:
+		err = r.readTopic(state)
+	}
+	reason, unanswerable := errors.AsType[unanswerableError](err)
+	if !unanswerable {
+		return err
+	}
+	r.log.Info("the repair sends all rows, since it cannot compare with the topic", slog.String("topic", p.topic.Name), slog.Any("reason", reason))
+	if len(state.Ends) == 0 { // no copy has a row of the table
+		return nil
+	}
+	if p.keepsRows = r.route.deletes && !r.route.removes; !r.route.removes {
+		return nil
+	}
+	p.mark = &marks.Mark{
+		Topic: p.topic.Name, Log: state.Log, Connector: r.engine.config.Task.Connector, Table: r.table.Name,
+		Shared: reason == errShared, Start: state.Ends,
+	}
+	if !p.widened {
+		p.mark.Scope = r.table.Scope
+	}
+	return r.writeMark(p.mark)
+}
+
+// readTopic brings the index up to a state of the topic, and selects its keys.
+func (r *run) readTopic(state TopicState) error {
+	c, p := &r.engine.config, &r.plan
+	pipeline, err := c.NewPipeline()
+	if err != nil {
+		return err
+	}
+	from := &reader{pipeline: pipeline, table: &r.table, route: &r.route, scope: &plugin.Schema{Kind: plugin.Object}}
+	if r.table.Scope != nil {
+		from.scope.Fields = r.table.Scope.Fields
+	}
+	if x := p.index; x != nil && (x.log != state.Log || !x.key.Equal(r.table.Key) || !x.scope.Equal(from.scope)) {
+		x.Close()
+		p.index = nil
+	}
+	if p.index == nil {
+		p.index = &topicIndex{Index: c.Space.NewIndex(), log: state.Log, key: r.table.Key, scope: from.scope}
+	}
+	if err := r.extendIndex(from, state.Ends); marks.Denied(err) {
+		return errDenied
+	} else if err != nil {
+		return err
+	}
+	switch after, err := c.Cluster.Inspect(r.ctx, p.topic); {
+	case err != nil:
+		return err
+	case len(state.Ends) > 0 && (!after.Whole || after.Log != state.Log): // records may have gone before they were read
+		return errNotWhole
+	}
+	return r.selectKeys()
+}
+
+func (r *run) extendIndex(from *reader, ends []int64) error {
+	c, x := &r.engine.config, r.plan.index
+	starts := append(slices.Clone(x.ends), make([]int64, max(len(ends)-len(x.ends), 0))...)
+	var done, total int64
+	for i, end := range ends {
+		total += end - starts[i]
+	}
+	x.readAt = time.Now()
+	for i, end := range ends {
+		err := c.Cluster.Scan(r.ctx, r.route.topic, int32(i), starts[i], end, func(record *kgo.Record, transactional bool) error {
+			if x.Len()%4096 == 0 {
+				c.Task.Progress(r.title()+": its topic", done+record.Offset-starts[i], total+1)
+			}
+			return r.addRecord(from, record, transactional)
+		})
+		if err != nil {
+			return err
+		}
+		done += end - starts[i]
+	}
+	x.ends = ends
+	return nil
+}
+
+// addRecord adds a record of the topic to the index.
+func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) error {
+	switch {
+	case !transactional && record.Value != nil: // a source always uses transactions
+		return errShared
+	case r.table.Ignores != nil && from.isIgnored(r.ctx, record):
+		return nil
+	case record.Key == nil:
+		return errKeyless
+	}
+	key, err := from.key(r.ctx, record)
+	if err != nil {
+		return cmp.Or[error](outage(err), errOtherKeys)
+	}
+	again, err := from.pipeline.EncodeKey(r.ctx, record.Topic, key)
+	if err := outage(err); err != nil {
+		return err
+	}
+	row, err := from.row(r.ctx, record)
+	if err != nil {
+		return err
+	}
+	x, stale := r.plan.index, !bytes.Equal(again, record.Key)
+	if i := slices.IndexFunc(record.Headers, func(h kgo.RecordHeader) bool { return strings.HasPrefix(h.Key, "__key_schema") }); i >= 0 && !stale {
+		x.keyHeaders = []kgo.RecordHeader{{Key: record.Headers[i].Key, Value: bytes.Clone(record.Headers[i].Value)}}
+	}
+	return x.Add(record.Key, from.exactKey(record), keyindex.Entry{
+		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted, Stale: stale,
+	})
+}
+
+// selectKeys fills the plan's sets.
+func (r *run) selectKeys() error {
+	p, x := &r.plan, r.plan.index
+	wanted := map[uint64]bool{}
+	if r.table.Scope != nil {
+		for _, values := range r.table.Scope.Values {
+			wanted[digestOf(x.scope, values)] = true
+		}
+	}
+	unseen, live, inScope, stale := x.NewSet(), x.NewSet(), x.NewSet(), x.NewSet()
+	unsure := false // of the scope
+	p.staleDeletedAt = math.MinInt64
+	err := x.Merge(r.ctx, func(entries []keyindex.Entry) {
+		last := lastOf(entries)
+		// After deletes of stale keys, all rows must follow, even if the repair that sent them was killed.
+		unsure = unsure || last.Stale || !last.Deleted && last.Scope == 0
+		for _, e := range entries {
+			unseen.Add(e.Ordinal)
+			switch {
+			case e.Deleted && e.Stale:
+				p.staleDeletedAt = max(p.staleDeletedAt, e.Time)
+			case e.Deleted:
+			case e.Stale:
+				stale.Add(e.Ordinal)
+			case wanted[last.Scope]:
+				inScope.Add(e.Ordinal)
+				fallthrough
+			default:
+				live.Add(e.Ordinal)
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	p.widened = r.table.Scope != nil && (p.widened || unsure)
+	if p.unseen, p.doomed, p.stale = unseen, live, stale; r.table.Scope != nil && !p.widened {
+		p.doomed = inScope
+	}
+	return nil
+}

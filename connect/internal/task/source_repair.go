@@ -1,0 +1,80 @@
+package task
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/internal/repair"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Transforms implements [repair.Pipeline].
+func (p *Pipeline) Transforms() []catalog.Stage { return p.Stages }
+
+// EncodeKey implements [repair.Pipeline].
+func (p *Pipeline) EncodeKey(ctx context.Context, topic string, key plugin.Value) ([]byte, error) {
+	return p.encodePart(ctx, p.Converters.Key, key, &kgo.Record{Topic: topic})
+}
+
+// DecodeKey implements [repair.Pipeline].
+func (p *Pipeline) DecodeKey(ctx context.Context, r *kgo.Record) (plugin.Value, error) {
+	return p.decodePart(ctx, p.Converters.Key, r, r.Key)
+}
+
+// DecodeValue implements [repair.Pipeline].
+func (p *Pipeline) DecodeValue(ctx context.Context, r *kgo.Record) (plugin.Value, error) {
+	return p.decodePart(ctx, p.Converters.Value, r, r.Value)
+}
+
+// tables is the part of a task whose source is a [sourcestate.TableSource]. It lasts as long as the source is open.
+type tables struct {
+	*repair.Engine
+
+	source sourcestate.TableSource
+	known  map[tableUse]bool // for which TableTopic was called
+	last   tableUse
+	// Kafka records that were encoded, and those of them that the machine has got. A commit includes all of the latter.
+	encoded, taken int64
+}
+
+// tableUse is a kind of record that a table sends to a topic.
+type tableUse struct {
+	from, to string
+	keyless  bool
+}
+
+func (s *Source) openTables(ctx context.Context) {
+	if source, ok := s.source.(sourcestate.TableSource); ok {
+		s.tables = &tables{Engine: repair.New(ctx, s.Repairs, source), source: source, known: map[tableUse]bool{}}
+	}
+}
+
+// encodeForTables is encode for a record that a repair may leave out, or change. original is a copy of r. Both results are nil for a
+// record that is not to be sent.
+func (s *Source) encodeForTables(ctx context.Context, r, original *plugin.Record, to *kgo.Record, earlier int) (*kgo.Record, *failure, error) {
+	t := s.tables
+	if t == nil {
+		to, failed := s.encode(ctx, r, to)
+		return to, failed, nil
+	}
+	if t.Skips(r, t.encoded+int64(earlier)) {
+		return nil, nil, nil
+	}
+	to, failed := s.encode(ctx, r, to)
+	if send, err := t.Passes(r, original, to, failed != nil); !send || err != nil || to == nil {
+		return nil, failed, err
+	}
+	use := tableUse{from: original.Topic, to: to.Topic, keyless: to.Key == nil}
+	if use != t.last && !t.known[use] {
+		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from)}
+		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
+			return nil, nil, err
+		}
+		t.known[use] = true
+	}
+	t.last = use
+	return to, nil, nil
+}

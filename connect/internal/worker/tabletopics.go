@@ -1,0 +1,238 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/marks"
+	"github.com/weirstream/weir/connect/internal/repair"
+	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// tableTopics creates the topics of a task that captures tables, records their origins, and is the [repair.Cluster] of its repairs.
+type tableTopics struct {
+	worker    *Worker
+	connector string
+	values    map[string]string
+	log       *slog.Logger
+	isNew     func() bool                 // the connector had no offsets when the task was opened
+	client    func() (*kgo.Client, error) // of the producer's user
+
+	mu     sync.Mutex // a repair runs beside the stream
+	marks  marks.Reader
+	warned bool
+}
+
+// newTableTopics connects at the first use, so other sources pay nothing.
+func (w *Worker) newTableTopics(
+	ctx context.Context, cluster kafka.Cluster, values map[string]string, info plugin.Task, isNew func() bool,
+) (t *tableTopics, release func()) {
+	var opened atomic.Pointer[kgo.Client]
+	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, isNew: isNew}
+	t.client = sync.OnceValues(func() (*kgo.Client, error) {
+		cl, err := cluster.Client(ctx)
+		opened.Store(cl)
+		return cl, err
+	})
+	return t, func() {
+		if cl := opened.Load(); cl != nil {
+			cl.Close()
+		}
+	}
+}
+
+// topicFacts is what the brokers say of a topic. It is zero if the topic does not exist.
+type topicFacts struct {
+	log     string
+	ends    []int64
+	trimmed bool // records have gone from the start of a partition
+}
+
+func (t *tableTopics) describe(ctx context.Context, topic string) (f topicFacts, _ error) {
+	cl, err := t.client()
+	if err != nil {
+		return f, err
+	}
+	lineages, err := kafka.Lineages(ctx, cl, []string{topic})
+	lineage, exists := lineages[topic]
+	if err != nil || !exists {
+		return f, err
+	}
+	f.log = lineage.ID.String()
+	for attempt := 1; ; attempt++ { // a new topic may have no leaders yet
+		if err = f.listOffsets(ctx, kadm.NewClient(cl), topic); err == nil {
+			return f, nil
+		}
+		if attempt == 10 || !(env.Backoff{Min: 20 * time.Millisecond, Max: time.Second}).Wait(ctx, env.RealClock(), attempt) {
+			return f, fmt.Errorf("offsets of topic %s: %w", topic, err)
+		}
+	}
+}
+
+func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic string) error {
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, topic))
+	if err != nil {
+		return err
+	}
+	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
+	f.ends = make([]int64, len(ends[topic]))
+	for i := range f.ends {
+		f.ends[i], f.trimmed = ends[topic][int32(i)].Offset, f.trimmed || starts[topic][int32(i)].Offset > 0
+	}
+	return err
+}
+
+// prepare is called before the first record that a table sends to a topic, and before its first one without a key.
+func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
+	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
+		return nil //nolint:nilerr // see above
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, origin, err := t.claim(ctx, topic, topic.KeepsRows)
+	if err != nil || !keyless || !origin.Compacted {
+		return err
+	}
+	if err := t.worker.stopCompacting(ctx, t.values, topic.Name); err != nil {
+		return err
+	}
+	t.log.Warn("a compacted topic gets records without a key, so it now keeps all records for ever; set its retention.ms, or compact it again "+
+		"once its table has a key", slog.String("topic", topic.Name))
+	origin.Compacted = false
+	return t.tolerate(t.WriteMarks(ctx, origin.Record()))
+}
+
+// claim returns the facts and the origin of a topic, which it records if it is new or has changed. A missing topic is created if create
+// is set, or if the connector has topic.creation keys.
+func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool) (f topicFacts, origin marks.Origin, err error) {
+	old, written, err := t.history(ctx, topic.Name)
+	if err == nil {
+		f, err = t.describe(ctx, topic.Name)
+	}
+	compacted := false
+	if err == nil && f.log == "" && (create || t.worker.createsTopics(t.values)) {
+		if compacted, err = t.worker.createTableTopic(ctx, t.values, topic, t.log); err == nil {
+			f, err = t.describe(ctx, topic.Name)
+		}
+	}
+	if err != nil || f.log == "" {
+		return f, origin, err
+	}
+	if origin = old; old.Log != f.log {
+		// If the table has had another log, copies have keys that this one will never hear of.
+		first := !slices.ContainsFunc(f.ends, func(end int64) bool { return end > 0 }) && (!written || t.isNew())
+		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
+	}
+	if origin.Shared = origin.Shared || origin.From != topic.From; origin != old {
+		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
+			return f, marks.Origin{Shared: origin.Shared}, t.tolerate(err)
+		}
+	}
+	return f, origin, nil
+}
+
+// history returns the origin that was recorded last for a topic's name, and whether a source is known to have written to that name.
+func (t *tableTopics) history(ctx context.Context, topic string) (origin marks.Origin, written bool, _ error) {
+	cl, err := t.client()
+	if err != nil {
+		return origin, false, err
+	}
+	if err := t.marks.Refresh(ctx, cl); err != nil {
+		return origin, true, t.tolerate(err)
+	}
+	origin, written = t.marks.Origin(topic)
+	return origin, written || len(t.worker.sourcesOf(topic)) > 0, nil
+}
+
+// tolerate lets a task run that may not use the topic of the marks. It needs that only to delete rows.
+func (t *tableTopics) tolerate(err error) error {
+	if !marks.Denied(err) && !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	if !t.warned {
+		t.warned = true
+		t.log.Warn("the task cannot record which topics hold every row, and will stop when a table needs a repair", slog.Any("error", err))
+	}
+	return nil
+}
+
+// Inspect implements [repair.Cluster].
+func (t *tableTopics) Inspect(ctx context.Context, topic repair.Topic) (s repair.TopicState, _ error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, written, err := t.history(ctx, topic.Name)
+	if err != nil {
+		return s, err
+	}
+	f, err := t.describe(ctx, topic.Name)
+	if err != nil || f.log == "" && !written {
+		return repair.TopicState{Whole: true}, err
+	}
+	f, origin, err := t.claim(ctx, topic, true)
+	if err == nil && f.log == "" {
+		err = fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
+	}
+	// A sink that has obeyed a mark lacks rows that the topic still has.
+	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marks.Entry) bool { return m.Log == f.log && !m.Open() })
+	return repair.TopicState{
+		Log: f.log, Ends: f.ends, Whole: origin.First && !f.trimmed && !swept,
+		Shared: origin.Shared || slices.ContainsFunc(t.worker.sourcesOf(topic.Name), func(name string) bool { return name != t.connector }),
+	}, err
+}
+
+// Scan implements [repair.Cluster].
+func (t *tableTopics) Scan(ctx context.Context, topic string, partition int32, from, to int64, visit func(*kgo.Record, bool) error) error {
+	cl, err := t.client()
+	if err != nil {
+		return err
+	}
+	for {
+		stable, err := kafka.Check(kadm.NewClient(cl).ListCommittedOffsets(ctx, topic))
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+		if stable[topic][partition].Offset >= to {
+			break
+		}
+		env.Sleep(ctx, env.RealClock(), 50*time.Millisecond)
+	}
+	var stopped error
+	scanner := kafka.Scanner{Client: cl, Topic: topic, Partition: partition, Committed: true}
+	err = scanner.Scan(ctx, from, to, func(r *kgo.Record) bool {
+		stopped = visit(r, r.Attrs.IsTransactional())
+		return stopped == nil
+	})
+	return errors.Join(err, stopped)
+}
+
+// WriteMarks implements [repair.Cluster].
+func (t *tableTopics) WriteMarks(ctx context.Context, records ...*kgo.Record) error {
+	cl, err := t.client()
+	if err != nil {
+		return err
+	}
+	return marks.Write(ctx, cl, records...)
+}
+
+// sourcesOf returns the source connectors of which a topic is an active topic.
+func (w *Worker) sourcesOf(topic string) []string {
+	var users []string
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { users = s.Users(topic) })
+	return slices.DeleteFunc(users, func(name string) bool {
+		c, exists := w.state.connector(name)
+		return !exists || w.kindOf(c.Config) == "sink"
+	})
+}

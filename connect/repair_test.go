@@ -1,0 +1,165 @@
+//go:build integration
+
+package connect
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/marks"
+	"github.com/weirstream/weir/connect/internal/repair/repairtest"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// capture is a worker that captures a table of three rows.
+type capture struct {
+	*restClient
+
+	db  *repairtest.Database
+	cl  *kgo.Client
+	adm *kadm.Client
+}
+
+func startCapture(t *testing.T, broker string, more map[string]string) *capture {
+	t.Helper()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(broker))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	c := &capture{db: repairtest.NewDatabase(), cl: cl, adm: kadm.NewClient(cl)}
+	for id := range int64(3) {
+		c.db.Write(id, &repairtest.Row{Name: fmt.Sprint("row ", id)})
+	}
+	c.restClient = startWorker(t, broker, nil, c.db.Connector())
+	config := map[string]string{"connector.class": "table"}
+	maps.Copy(config, more)
+	c.want(201, "PUT", "/connectors/c/config", config)
+	c.waitUntil("the rows", func() bool { return len(c.keys()) == 3 })
+	return c
+}
+
+// keys returns the keys of the committed records, with a minus before those of tombstones.
+func (c *capture) keys() (keys []string) {
+	ends, _ := c.adm.ListCommittedOffsets(c.t.Context(), repairtest.Topic)
+	for partition, end := range ends[repairtest.Topic] {
+		scanner := kafka.Scanner{Client: c.cl, Topic: repairtest.Topic, Partition: partition, Committed: true}
+		_ = scanner.Scan(c.t.Context(), 0, end.Offset, func(r *kgo.Record) bool { // the caller polls
+			keys = append(keys, map[bool]string{true: "-"}[r.Value == nil]+strings.Trim(string(r.Key), "Struct{id=}"))
+			return true
+		})
+	}
+	return keys
+}
+
+// repair deletes row 0 and changes row 1 without records, and checks the topic after the repair.
+func (c *capture) repair(want string) {
+	c.t.Helper()
+	before := c.db.Repairs()
+	c.db.Gap(func(rows map[int64]repairtest.Row) { delete(rows, 0); rows[1] = repairtest.Row{Name: "changed"} })
+	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() > before })
+	c.waitUntil("the records", func() bool { return len(c.keys()) >= len(strings.Fields(want)) })
+	if got := strings.Join(c.keys(), " "); got != want {
+		c.t.Fatalf("the topic has %s, want %s", got, want)
+	}
+}
+
+func (c *capture) marks() []marks.Entry {
+	var r marks.Reader
+	if err := r.Refresh(c.t.Context(), c.cl); err != nil {
+		c.t.Fatal(err)
+	}
+	return r.Marks(repairtest.Topic)
+}
+
+func (c *capture) wantSettings(want string) {
+	c.t.Helper()
+	described, err := c.adm.DescribeTopicConfigs(c.t.Context(), repairtest.Topic)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	got := map[string]string{}
+	for _, config := range described[0].Configs {
+		got[config.Key] = config.MaybeValue()
+	}
+	for setting := range strings.FieldsSeq(want) {
+		if key, value, _ := strings.Cut(setting, "="); got[key] != value {
+			c.t.Errorf("got %s=%s, want %s", key, got[key], value)
+		}
+	}
+}
+
+func TestARepairSendsOnlyWhatDiffersFromACompactedTopic(t *testing.T) {
+	c := startCapture(t, startBroker(t), nil)
+	c.wantSettings("cleanup.policy=compact min.compaction.lag.ms=604800000 delete.retention.ms=604800000")
+	c.repair("0 1 2 1 0 -0")
+	c.want(204, "POST", "/connectors/c/tasks/0/restart", nil)
+	c.repair("0 1 2 1 0 -0")
+	if found := c.marks(); len(found) > 0 {
+		t.Errorf("got the marks %v", found)
+	}
+}
+
+func TestARepairWritesAMarkIfTheTopicMayLackKeys(t *testing.T) {
+	for name, c := range map[string]struct {
+		lose func(c *capture) error
+		keys string
+	}{
+		"trimmed": {keys: "1 2 1 2", lose: func(c *capture) error {
+			_, err := kafka.Check(c.adm.DeleteRecords(c.t.Context(), kadm.Offsets{repairtest.Topic: {0: {Topic: repairtest.Topic, At: 1}}}))
+			return err
+		}},
+		"deleted": {keys: "1 2", lose: func(c *capture) error {
+			c.want(204, "PUT", "/connectors/c/stop", nil)
+			c.waitForStatus("c", `"tasks":[]`)
+			_, err := c.adm.DeleteTopic(c.t.Context(), repairtest.Topic)
+			c.want(202, "PUT", "/connectors/c/resume", nil)
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := startCapture(t, startBroker(t), map[string]string{
+				"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1", "topic.creation.default.retention.ms": "3600000",
+			})
+			u.wantSettings("cleanup.policy=delete retention.ms=3600000")
+			before, _ := u.adm.ListEndOffsets(t.Context(), repairtest.Topic)
+			if err := c.lose(u); err != nil {
+				t.Fatal(err)
+			}
+			u.repair(c.keys)
+			start := map[string]int64{"trimmed": before[repairtest.Topic][0].Offset}[name]
+			if found := u.marks(); len(found) != 1 || found[0].Table != "orders" || found[0].Shared || found[0].Start[0] != start || found[0].End[0] < start+2 {
+				t.Errorf("got the marks %+v, want one around two rows from offset %d", found, start)
+			}
+		})
+	}
+}
+
+func TestATopicThatHadRecordsIsLeftAsItIs(t *testing.T) {
+	at := startBroker(t)
+	produce(t, at, repairtest.Topic, "old")
+	c := &capture{db: repairtest.NewDatabase()}
+	c.restClient = startWorker(t, at, nil, c.db.Connector())
+	c.adm = admin(t, at)
+	c.db.Write(1, &repairtest.Row{})
+	c.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "table"})
+	c.db.Gap(func(map[int64]repairtest.Row) {})
+	consume(t, at, repairtest.Topic, 3) // the row is sent again
+	c.wantSettings("cleanup.policy=delete")
+}
+
+func TestATableThatLosesItsKeyKeepsItsTopicAndItsRecords(t *testing.T) {
+	c := startCapture(t, startBroker(t), map[string]string{
+		"topic.creation.default.partitions": "2", "topic.creation.default.replication.factor": "1", "topic.creation.default.delete.retention.ms": "5",
+	})
+	c.wantSettings("cleanup.policy=compact min.compaction.lag.ms=604800000 delete.retention.ms=5")
+	c.db.SetKey(0)
+	c.db.Write(7, &repairtest.Row{})
+	c.waitUntil("the record without a key", func() bool { return len(c.keys()) == 4 })
+	c.wantSettings("cleanup.policy=delete retention.ms=-1")
+}
