@@ -7,25 +7,6 @@ import (
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
-// TestDoctorAcceptsRecovery follows the advice for a re-created table, in the order in which it is given.
-func TestDoctorAcceptsRecovery(t *testing.T) {
-	t.Parallel()
-	db := open(t)
-	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)",
-		"CREATE PUBLICATION p FOR TABLE a")
-	db.task(config{"publication.name": "p", "table.include.list": "public.b", "snapshot.mode": "when_needed"}).WantFinding(false, "lacks public.b")
-	x := db.task(config{"publication.name": "p", "table.include.list": "public.a"})
-	x.mustStart().Next(1)
-	x.Stop()
-	db.run("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (2)")
-	err := x.Failure()
-	cdc.WantError(t, err, "snapshot.mode=when_needed")
-	x.Values["snapshot.mode"] = "when_needed"
-	x.WantNoFinding(false)
-	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
-	cdc.Equal(t, cdc.Summaries(x.mustStart().Next(1)), "Struct{id=2} r after Struct{id=2}")
-}
-
 // TestIdentityBlocksNothing configures replica identities that would block updates of an already published table.
 func TestIdentityBlocksNothing(t *testing.T) {
 	t.Parallel()

@@ -36,7 +36,7 @@ func TestLostSlotLeavesAGap(t *testing.T) {
 	x.mustStart().Next(1)
 	x.drain()
 	x.Stop()
-	x.mustStart().wantNotes(true, "public.a (changes were lost")
+	x.mustStart().awaitNote("public.a (changes were lost")
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
 	x.awaitNoNote("public.a (")
 }
@@ -63,7 +63,7 @@ func TestSnapshotModeOfAConnectorThatTookNone(t *testing.T) {
 	x := db.watching(config{"snapshot.mode": "no_data"})
 	x.Stop()
 	x.Values["snapshot.mode"] = "initial"
-	x.mustStart().wantNotes(true, "public.a (the connector started without a snapshot")
+	x.mustStart().awaitNote("public.a (the connector started without a snapshot")
 }
 
 func TestOmissions(t *testing.T) {
@@ -73,7 +73,7 @@ func TestOmissions(t *testing.T) {
 	db.script("", "CREATE UNLOGGED TABLE carts (id int PRIMARY KEY); CREATE UNLOGGED TABLE hidden (id int); "+
 		"CREATE TABLE sums (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED); "+
 		"CREATE FOREIGN DATA WRAPPER nothing; CREATE SERVER far FOREIGN DATA WRAPPER nothing; CREATE FOREIGN TABLE remote (id int) SERVER far")
-	x := db.watching(config{"publish.via.partition.root": true, "status.update.interval.ms": 100})
+	x := db.watching(config{"publish.via.partition.root": true, "status.update.interval.ms": 100, "generated.columns.read": false})
 	x.wantNotes(true, "public.carts is unlogged", "public.parts_2 is unlogged", "public.remote is a foreign table", "twice of public.sums is generated")
 	x.wantNotes(false, "hidden", "parts_1", "lacks")
 	db.run("INSERT INTO carts VALUES (1)", "ALTER TABLE carts SET LOGGED")
@@ -105,20 +105,22 @@ func TestTruncatedPartitions(t *testing.T) {
 	db.script("", "TRUNCATE one_1; TRUNCATE whole_1; TRUNCATE whole; TRUNCATE again; INSERT INTO again VALUES (1); TRUNCATE again_1")
 	x.mustStart().drain()
 	x.drain()
-	x.wantNotes(true, "public.one (a partition may have lost its rows", "public.again (")
+	x.wantNotes(true, "public.one (it was rewritten", "public.again (")
 	x.wantNotes(false, "public.whole")
 }
 
+// TestIntervalWithMonths expects a condition only in a key, which a header does not keep apart from another.
 func TestIntervalWithMonths(t *testing.T) {
 	t.Parallel()
 	db := open(t)
-	db.script("", "CREATE TABLE a (id int PRIMARY KEY, term interval DEFAULT '1 year'); INSERT INTO a VALUES (1, '40 days')")
+	db.script("", "CREATE TABLE a (term interval PRIMARY KEY, grace interval); INSERT INTO a VALUES ('40 days', '1 year')")
 	x := db.watching(nil)
-	x.wantNotes(false, "term")
-	db.run("INSERT INTO a VALUES (2, '1 month')")
-	x.drain()
+	x.wantNotes(false, "term", "grace")
+	db.run("INSERT INTO a VALUES ('1 month', '2 hours')")
+	row, _ := x.drain()[0].Exact()
+	cdc.Equal(t, []string{fmt.Sprint(row)}, "map[term:P1M]")
 	x.wantNotes(true, "Column term of public.a", "interval.handling.mode=string")
-	db.run("DELETE FROM a WHERE id = 2")
+	db.run("DELETE FROM a WHERE term = '1 month'")
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
 	x.awaitNoNote("term")
 }
@@ -177,7 +179,7 @@ func TestTableThatJoinsTheSnapshotListLate(t *testing.T) {
 	x.mustStart().wantNotes(false, "public.b (")
 	x.Stop()
 	x.Values["snapshot.include.collection.list"] = "public.a,public.b"
-	x.mustStart().wantNotes(true, "public.b (it was added to snapshot.include")
+	x.mustStart().awaitNote("public.b (it was added to snapshot.include")
 	x.wantNotes(false, "public.a (")
 }
 
@@ -228,6 +230,6 @@ func TestRemovingNoRowsIsNoDifference(t *testing.T) {
 	db.run("DROP TABLE dropped_full_1, dropped_empty_2", "INSERT INTO filled_later VALUES (1)", "TRUNCATE always_empty, filled_later")
 	x.mustStart().drain()
 	x.drain()
-	x.wantNotes(true, "Copies differ from public.dropped_full", "Copies may differ from public.dropped_empty", "Copies differ from public.filled_later")
+	x.wantNotes(true, "from public.dropped_full", "from public.dropped_empty", "from public.filled_later")
 	x.wantNotes(false, "always_empty")
 }

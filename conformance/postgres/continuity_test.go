@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/weirstream/weir/connect/connectors/postgres"
@@ -11,49 +10,6 @@ import (
 
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
-
-// TestRepeatedSnapshotKeepsChanges removes a table from the publication, which forces a new snapshot. Deletes in another
-// table, which no snapshot shows, must arrive exactly once, even if the task is restarted after each batch.
-func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
-	t.Parallel()
-	for _, state := range []string{"running", "stopped", "restarted"} {
-		t.Run(state, func(t *testing.T) {
-			if !testkit.Full() && state != "stopped" {
-				t.Skip("takes a second")
-			}
-			db := open(t)
-			db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO b VALUES (11), (12), (13), (14)")
-			x := db.task(config{
-				"snapshot.mode": "when_needed", "publication.autocreate.mode": "filtered", "tombstones.on.delete": false,
-				"max.batch.size": 1, "status.update.interval.ms": 100,
-			}).mustStart()
-			x.Next(4)
-			db.run("DELETE FROM b WHERE id < 14")
-			got := cdc.Summaries(x.Next(1))
-			if state != "running" {
-				x.Stop()
-			}
-			db.run("ALTER PUBLICATION "+db.name+" DROP TABLE a", "INSERT INTO a VALUES (1)")
-			for len(got) < 5 {
-				if x.Source == nil {
-					x.mustStart()
-				}
-				if got = append(got, cdc.Summaries(x.Next(1))...); state == "restarted" {
-					x.Stop()
-				}
-			}
-			var want []string
-			for id := 11; id < 14; id++ {
-				want = append(want, fmt.Sprintf("Struct{id=%d} d before Struct{id=%d}", id, id))
-			}
-			cdc.Equal(t, got, slices.Concat(want, []string{"Struct{id=1} r after Struct{id=1}", "Struct{id=14} r after Struct{id=14}"})...)
-			if x.Source == nil {
-				x.mustStart()
-			}
-			x.wantInsert(db, 2)
-		})
-	}
-}
 
 // TestAbortKeepsTheSlot closes a task whose records were not committed, as the worker does before it reads them again.
 func TestAbortKeepsTheSlot(t *testing.T) {

@@ -23,24 +23,21 @@ func TestFills(t *testing.T) {
 	t.Parallel()
 	const alter, zero = "; ALTER TABLE @ ", "00000000-0000-0000-0000-000000000000"
 	cases := map[string]struct{ statements, want string }{
-		"plain":     {"ADD c int DEFAULT 5", "true 5"},
-		"empty":     {"ADD c int", "true <nil>"},
-		"dropped":   {"ADD c varchar(9) DEFAULT 'x' NOT NULL;\nALTER TABLE @ ALTER c DROP DEFAULT", `false x "x"`},
-		"changed":   {"ADD c int DEFAULT 1" + alter + "ALTER c SET DEFAULT 2", "true 2 1"},
-		"late":      {"ADD c int" + alter + "ALTER c SET DEFAULT 2", "true 2 null"},
-		"epoch":     {"ADD c date DEFAULT '1970-01-01'", "true 0 0"},
-		"zero":      {"ADD c uuid DEFAULT '" + zero + "'", "true " + zero + ` "` + zero + `"`},
-		"list":      {"ADD c text[] NOT NULL DEFAULT ARRAY['a b']", `true <nil> ["a b"]`},
-		"no_items":  {"ADD c text[] NOT NULL DEFAULT '{}'", "false [] []"},
-		"address":   {"ADD c inet DEFAULT '::1'", `true <nil> "::1"`},
-		"number":    {"ADD c numeric DEFAULT 2.5", `true <nil> {"scale":1,"value":"GQ=="}`},
-		"document":  {"ADD c jsonb DEFAULT '{}'", "true {}"},
-		"checked":   {"ADD c positive", "true <nil> 7"},
-		"rewritten": {"ADD c int DEFAULT 1" + alter + "ALTER c DROP DEFAULT" + alter + "ALTER a TYPE bigint", "true <nil> 1"},
-		"computed":  {"ADD c timestamp NOT NULL DEFAULT now()", "false 0 null"},
+		"plain":    {"ADD c int DEFAULT 5", "true 5"},
+		"empty":    {"ADD c int", "true <nil>"},
+		"dropped":  {"ADD c varchar(9) DEFAULT 'x' NOT NULL;\nALTER TABLE @ ALTER c DROP DEFAULT", `false x "x"`},
+		"changed":  {"ADD c int DEFAULT 1" + alter + "ALTER c SET DEFAULT 2", "true 2 1"},
+		"late":     {"ADD c int" + alter + "ALTER c SET DEFAULT 2", "true 2 null"},
+		"epoch":    {"ADD c date DEFAULT '1970-01-01'", "true 0 0"},
+		"zero":     {"ADD c uuid DEFAULT '" + zero + "'", "true " + zero + ` "` + zero + `"`},
+		"list":     {"ADD c text[] NOT NULL DEFAULT ARRAY['a b']", `true <nil> ["a b"]`},
+		"no_items": {"ADD c text[] NOT NULL DEFAULT '{}'", "false [] []"},
+		"address":  {"ADD c inet DEFAULT '::1'", `true <nil> "::1"`},
+		"number":   {"ADD c numeric DEFAULT 2.5", `true <nil> {"scale":1,"value":"GQ=="}`},
+		"document": {"ADD c jsonb DEFAULT '{}'", "true {}"},
+		"computed": {"ADD c timestamp NOT NULL DEFAULT now()", "false 0 null"},
 	}
 	db := open(t)
-	db.run("CREATE DOMAIN positive AS int DEFAULT 7 CHECK (VALUE > 0)")
 	for name := range cases {
 		db.script(name, "CREATE TABLE @ (id int PRIMARY KEY, a int); INSERT INTO @ VALUES (1), (2), (3)")
 	}
@@ -58,32 +55,16 @@ func TestFills(t *testing.T) {
 		db.script(name, "ALTER TABLE @ "+c.statements+"; UPDATE @ SET a = 1 WHERE id = 3")
 	}
 	check("at first", x.mustStart().drain())
+	if x.awaitNote("public.computed"); len(x.gaps()) > 1 {
+		t.Errorf("the status is %q", x.Conditions)
+	}
 	x.Stop()
 	for name := range cases {
 		db.script(name, "ALTER TABLE @ ALTER id TYPE bigint; UPDATE @ SET a = 2 WHERE id = 3")
 	}
 	check("after a rewrite", x.mustStart().drain())
-	if x.awaitNote("public.computed"); len(x.gaps()) > 1 {
-		t.Errorf("the status is %q", x.Conditions)
-	}
 	db.signal("execute-snapshot", `{"data-collections": ["public.dropped"]}`)
 	check("in a snapshot", x.Next(3))
-}
-
-// TestFillOfWidenedColumn reads changes from between the addition of a column and its widening.
-func TestFillOfWidenedColumn(t *testing.T) {
-	t.Parallel()
-	db := open(t)
-	db.script("a", "CREATE TABLE @ (id int PRIMARY KEY); INSERT INTO @ VALUES (1), (2)")
-	db.script("b", "CREATE TABLE @ (id int PRIMARY KEY); INSERT INTO @ VALUES (1), (2)")
-	x := db.watching(nil)
-	x.Stop()
-	db.script("a", "ALTER TABLE @ ADD c int DEFAULT 5; ALTER TABLE @ ALTER c DROP DEFAULT"+insert+"ALTER TABLE @ ALTER c TYPE numeric(12,2)")
-	db.script("b", "ALTER TABLE @ ADD c date DEFAULT '1970-01-03'; ALTER TABLE @ ALTER c DROP DEFAULT"+insert+
-		"ALTER TABLE @ ALTER c TYPE timestamp; ALTER TABLE done RENAME id TO z")
-	all := x.mustStart().drain()
-	x.awaitNote("public.done")
-	cdc.Equal(t, []string{lastField(all[0]), lastField(all[1]), fmt.Sprint(len(x.gaps()))}, "true <nil> 5", "true <nil> 2", "1")
 }
 
 // TestDefaultOfOwnTransaction writes with an XID that is older than that of the migration before it.

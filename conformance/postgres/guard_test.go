@@ -113,7 +113,7 @@ func TestUsersPublication(t *testing.T) {
 	db.run("CREATE TABLE a (id int PRIMARY KEY) PARTITION BY LIST (id)", "CREATE TABLE a1 PARTITION OF a DEFAULT", "INSERT INTO a VALUES (1)",
 		"CREATE PUBLICATION "+name+" FOR TABLE a WITH (publish_via_partition_root, publish = 'insert')")
 	db.task(config{"publication.name": name, "table.include.list": "public.a1"}).WantFinding(true, "are sent under the name of public.a,")
-	db.task(config{"table.include.list": "public.a"}).WantFinding(true, "names of its partitions")
+	db.task(config{"table.include.list": "public.a", "publish.via.partition.root": false}).WantFinding(true, "names of its partitions")
 	x := db.task(config{"publication.name": name, "schema.include.list": "public", "publication.autocreate.mode": "disabled"})
 	x.WantNoFinding(false)
 	db.run(suggestedSQL(x.WantFinding(true, "does not publish update, delete.")))

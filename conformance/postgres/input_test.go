@@ -205,7 +205,7 @@ func TestLongValues(t *testing.T) {
 	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, t text, l bigint[])", "ALTER TABLE a ALTER l SET STORAGE EXTERNAL",
 		"INSERT INTO a VALUES (1, 1, "+long+", (SELECT array_agg(n) FROM generate_series(1, 1000) n))")
 	whole := db.list("SELECT t FROM a")[0]
-	x := db.task(nil).mustStart()
+	x := db.task(config{"unavailable.value.read": false}).mustStart()
 	first := x.Next(1)[0]
 	if got := cdc.Field(first, "after.t"); got != whole {
 		t.Errorf("%.80s", got)
@@ -217,7 +217,7 @@ func TestLongValues(t *testing.T) {
 	}
 	x.WantDeltas(first.Topic, true)
 	x.Stop()
-	x.Values["unavailable.value.read"] = "true"
+	delete(x.Values, "unavailable.value.read")
 	x.mustStart()
 	db.run("UPDATE a SET n = 3")
 	if r := x.Next(1)[0]; cdc.Field(r, "after.t") != whole || cdc.Field(r, "after.l") == "" {
@@ -225,7 +225,7 @@ func TestLongValues(t *testing.T) {
 	}
 	x.WantDeltas(first.Topic, false)
 	x.Stop()
-	delete(x.Values, "unavailable.value.read")
+	x.Values["unavailable.value.read"] = "false"
 	db.run("ALTER TABLE a REPLICA IDENTITY FULL")
 	x.mustStart()
 	db.run("UPDATE a SET n = 4")

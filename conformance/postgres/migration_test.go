@@ -13,7 +13,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
-// migration changes the table @. Each statement is a transaction, unless a line break ends it.
+// migration changes the table @. Each statement is a transaction, unless a line break ends it. cause is that of its gap, or "" if it has
+// none, or a minor one.
 type migration struct{ setup, statements, cause string }
 
 const (
@@ -31,26 +32,27 @@ const (
 func migrations() map[string]migration {
 	return map[string]migration{
 		"widened": {plainTable, "ALTER TABLE @ ALTER s TYPE varchar(40)" + insert + "ALTER TABLE @ ALTER a TYPE bigint" + insert +
-			"ALTER TABLE @ ALTER n TYPE numeric(20,4); ALTER TABLE @ ALTER id TYPE bigint", ""},
+			"ALTER TABLE @ ALTER n TYPE numeric(20,4); ALTER TABLE @ ALTER id TYPE bigint", "type of column"},
+		"lengthened": {plainTable, "ALTER TABLE @ ALTER s TYPE varchar(40), ALTER n TYPE numeric(9,2)" + insert + "ALTER TABLE @ ALTER s TYPE text", ""},
 		"constants": {plainTable, "ALTER TABLE @ ADD c numeric(8,2) NOT NULL DEFAULT 1.5, ADD d bool DEFAULT true, ADD e char(3) DEFAULT 'a', " +
 			"ADD f timestamp DEFAULT '2026-01-02', ADD g text DEFAULT '', ADD h float8 DEFAULT -1e300, ADD i int" + insert, ""},
-		"added_widened": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, ""},
+		"added_widened": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, "new column c"},
 		"dropped":       {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
 		"vacuumed":      {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
 		"constrained":   {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
-		"created":       {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, ""},
+		"created":       {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, "had rows"},
 		"extended": {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); " +
 			"ALTER TABLE @ ADD c int DEFAULT 1", ""},
 		"label_added":     {enums, "ALTER TYPE @_e ADD VALUE 'b' BEFORE 'a'; ALTER TYPE @_c RENAME ATTRIBUTE x TO y", ""},
 		"filled":          {"", newTable, ""},
-		"filled_widened":  {"", newTable + "ALTER TABLE @ ALTER id TYPE bigint", ""},
-		"filled_owned":    {"", newTable + "; ALTER TABLE @ OWNER TO pg_monitor", ""},
+		"filled_widened":  {"", newTable + "ALTER TABLE @ ALTER id TYPE bigint", "had rows"},
+		"filled_owned":    {"", newTable + "; ALTER TABLE @ OWNER TO pg_monitor", "had rows"},
 		"filled_leaf":     {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT;\nINSERT INTO @ VALUES (5)", ""},
-		"attached_filled": {partitions, newLeaf + attach + ";\nINSERT INTO @ VALUES (5)", ""},
+		"attached_filled": {partitions, newLeaf + attach + ";\nINSERT INTO @ VALUES (5)", "partition had rows"},
 		"nested":          {plainTable, "BEGIN;\nSAVEPOINT p;\nALTER TABLE @ DROP n, ADD z int;\nRELEASE p;\nUPDATE @ SET a = 1;\nCOMMIT", ""},
-		"to_numeric":      {plainTable, "ALTER TABLE @ ALTER a TYPE numeric" + insert + "ALTER TABLE @ ALTER b TYPE float8", ""},
-		"to_text":         {plainTable, insert + "ALTER TABLE @ ALTER a TYPE text", ""},
-		"to_timestamp":    {plainTable + "; ALTER TABLE @ ADD d date", insert + "ALTER TABLE @ ALTER d TYPE timestamp", ""},
+		"to_numeric":      {plainTable, "ALTER TABLE @ ALTER a TYPE numeric" + insert + "ALTER TABLE @ ALTER b TYPE float8", "type of column"},
+		"to_text":         {plainTable, insert + "ALTER TABLE @ ALTER a TYPE text", "type of column"},
+		"to_timestamp":    {plainTable + "; ALTER TABLE @ ADD d date", insert + "ALTER TABLE @ ALTER d TYPE timestamp", "type of column"},
 
 		"renamed":       {plainTable, "ALTER TABLE @ RENAME a TO z", "column a was renamed to z"},
 		"renamed_back":  {plainTable, "ALTER TABLE @ RENAME a TO z" + insert + "ALTER TABLE @ RENAME z TO a", "was renamed"},
@@ -61,7 +63,7 @@ func migrations() map[string]migration {
 		"volatile":      {plainTable, "ALTER TABLE @ ADD c serial", "new column c"},
 		"identity":      {plainTable, "ALTER TABLE @ ADD c int GENERATED ALWAYS AS IDENTITY", "new column c"},
 		"lost_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2" + insert +
-			"UPDATE @ SET a = 1 WHERE id = 2; ALTER TABLE @ ALTER a TYPE bigint", "new column c"},
+			"UPDATE @ SET a = 1 WHERE id = 2; ALTER TABLE @ ALTER a TYPE bigint", "type of column"},
 		"no_number":       {plainTable, "ALTER TABLE @ ADD c numeric(4) DEFAULT 'NaN'; UPDATE @ SET c = 1", "new column c"},
 		"label_renamed":   {enums, "ALTER TYPE @_e RENAME VALUE 'a' TO 'z'", "enum label"},
 		"attribute_added": {enums, "ALTER TYPE @_c ADD ATTRIBUTE y int", "composite type"},
@@ -72,24 +74,27 @@ func migrations() map[string]migration {
 		"filled_attached": {partitions, newLeaf + "INSERT INTO @_2 VALUES (5);\n" + attach + insert, "partition had rows"},
 		"nested_attached": {partitions, "BEGIN;\n" + newLeaf + "SAVEPOINT p;\nINSERT INTO @_2 VALUES (5);\nRELEASE p;\n" + attach +
 			";\nCOMMIT", "partition had rows"},
-		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", ""},
+		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", "type of column"},
 		"key_restored": {plainTable, "ALTER TABLE @ REPLICA IDENTITY FULL, ADD c int DEFAULT 1; " +
 			"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, c); ALTER TABLE @ DROP c; ALTER TABLE @ ADD PRIMARY KEY (id)", "record key"},
 		"new_computed": {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
-		"converted":    {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "values of column a"},
-		"upper":        {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "values of column s"},
-		"rounded":      {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "values of column n"},
+		"converted":    {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "rewritten"},
+		"upper":        {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "rewritten"},
+		"rounded":      {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "rewritten"},
+		"euros":        {plainTable, "ALTER TABLE @ ALTER a TYPE numeric(12,2) USING a / 100.0", "type of column a"},
+		"zoned":        {plainTable + "; ALTER TABLE @ ADD d timestamp DEFAULT '2026-01-02'", "ALTER TABLE @ ALTER d TYPE timestamptz", "type of column d"},
+		"fleeting":     {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); DROP TABLE @_2", "detached or dropped"},
 		"rekeyed":      {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
 		"moved":        {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
 		"moved_back":   {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
 		"recreated":    {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
 		"included":     {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
-		"truncated":    {plainTable, "TRUNCATE @", "skipped.operations"},
-		"unlogged":     {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "UNLOGGED"},
+		"truncated":    {plainTable, "TRUNCATE @", "truncated"},
+		"unlogged":     {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "rewritten"},
 		"detached":     {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
 		"emptied":      {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
 		"attached": {partitions, "CREATE TABLE @_2 (LIKE @ INCLUDING ALL); INSERT INTO @_2 VALUES (5); " +
-			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "attached"},
+			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "partition had rows"},
 		"keyless": {
 			"CREATE TABLE @ (a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (1)",
 			"ALTER TABLE @ RENAME a TO z", "was renamed",
@@ -160,8 +165,8 @@ func (d *database) watching(more config) *task {
 	return x
 }
 
-// TestMigrationsWithoutRecords migrates tables while the task is stopped. Exactly those whose copies differ get a gap,
-// which lasts until their snapshot.
+// TestMigrationsWithoutRecords migrates tables while the task is stopped. Without a worker nothing is repaired, so it sees the gaps
+// that would stop a table without a key, or raise a condition. Each lasts until its table's snapshot.
 func TestMigrationsWithoutRecords(t *testing.T) {
 	db := open(t) // not parallel: another test's open transaction would make the rows of the vacuumed table look new
 	for name, m := range migrations() {
@@ -198,7 +203,7 @@ func TestGapsAndSignals(t *testing.T) {
 	db := open(t)
 	db.script("early", plainTable)
 	db.script("late", "CREATE TABLE @ (id int, a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (2)")
-	x := db.watching(config{"skipped.operations": "none", "incremental.snapshot.chunk.size": 1})
+	x := db.watching(config{"skipped.operations": "d", "incremental.snapshot.chunk.size": 1})
 	x.Stop()
 	db.run("ALTER TABLE late RENAME a TO z")
 	db.signal("execute-snapshot", `{"data-collections": ["public.early", "public.late"], "surrogate-key": "id"}`)
@@ -234,7 +239,7 @@ func TestBacklogHasItsOwnSchema(t *testing.T) {
 		}
 		got = append(got, line)
 	}
-	cdc.Equal(t, got, "null id:true:<nil> a:true:<nil> b:true:<nil> c:true:5", "Struct{id=2} id:false:<nil> a:true:7 b:false:<nil> c:true:5")
+	cdc.Equal(t, got, "null id:true:<nil> a:true:<nil> b:true:<nil> c:true:<nil>", "Struct{id=2} id:false:<nil> a:true:7 b:false:<nil> c:true:5")
 }
 
 // TestKeysThatDoNotIdentify deletes under a replica identity that is another index, and shifts a deferrable key.
@@ -253,7 +258,7 @@ func TestKeysThatDoNotIdentify(t *testing.T) {
 		t.Errorf("the key is %s", got)
 	}
 	cdc.WantError(t, all[1].Failed, "without the key column id", "message.key.columns")
-	for _, text := range []string{"key of public.steps is deferrable", "identity of public.users lacks", "public.steps (an update changed"} {
+	for _, text := range []string{"identity of public.users lacks", "public.steps (an update changed"} {
 		x.awaitNote(text)
 	}
 }
@@ -271,9 +276,10 @@ func TestBitVarying(t *testing.T) {
 		got = append(got, after.Schema.Fields[0].Schema.Params["leading.zeros"]+","+after.Schema.Fields[1].Schema.Params["leading.zeros"])
 	}
 	cdc.Equal(t, got, "2,1", ",", "0,0")
-	db.run("CREATE TABLE keyed (id varbit PRIMARY KEY)", "CREATE TABLE listed (id int PRIMARY KEY, v varbit[])")
-	x.awaitNote("of public.keyed has the type bit varying")
-	x.awaitNote("of public.listed has the type bit varying")
+	db.run("CREATE TABLE keyed (id varbit PRIMARY KEY)", "CREATE TABLE listed (id int PRIMARY KEY, v varbit[])",
+		"INSERT INTO keyed VALUES ('01')", "INSERT INTO listed VALUES (1, '{01}')")
+	x.drain()
+	x.wantNotes(true, "of public.keyed has a bit string with leading zeros", "of public.listed has a bit string with leading zeros")
 }
 
 // TestRenamedIntoTheFilters renames a filled table whose partitions the server has already described.
@@ -304,18 +310,13 @@ func TestKeyOfDroppedTable(t *testing.T) {
 	cdc.Equal(t, cdc.Summaries(x.mustStart().drain()), created(1))
 }
 
-// TestFilledBeforePublished creates, fills and publishes tables in one transaction.
+// TestFilledBeforePublished creates, fills and publishes a table in one transaction.
 func TestFilledBeforePublished(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	x := db.watching(config{"publication.autocreate.mode": "filtered"})
-	publish := "ALTER PUBLICATION " + db.name + " ADD TABLE @;\n"
-	db.script("early", "CREATE TABLE @ (id int PRIMARY KEY);\n"+publish+"INSERT INTO @ VALUES (1)")
-	db.script("late", newTable+publish+"INSERT INTO @ VALUES (2)")
+	db.script("late", newTable+"ALTER PUBLICATION "+db.name+" ADD TABLE @;\nINSERT INTO @ VALUES (2)")
 	x.readWhile(func() bool { return !strings.Contains(x.Conditions, "public.late (it had rows") })
-	if strings.Contains(x.Conditions, "early") {
-		t.Errorf("the status is %q", x.Conditions)
-	}
 }
 
 // TestKeyChangeKeepsLongValues changes the keys of rows whose long values the server omits.
@@ -326,19 +327,19 @@ func TestKeyChangeKeepsLongValues(t *testing.T) {
 		db.script(name, "CREATE TABLE @ (id int PRIMARY KEY, s varchar); ALTER TABLE @ ALTER s SET STORAGE EXTERNAL; "+
 			"INSERT INTO @ VALUES (1, repeat('x', 9000))")
 	}
-	x := db.watching(nil)
+	x := db.watching(config{"unavailable.value.read": false})
 	x.Stop()
 	db.script("", "UPDATE kept SET id = 2; UPDATE deleted SET id = 2; DELETE FROM deleted; UPDATE altered SET id = 2; "+
 		"ALTER TABLE altered ALTER s TYPE text")
 	if got := cdc.Field(x.mustStart().drain()[1], "after.s"); len(got) != 9000 {
 		t.Errorf("the new row has %.40q", got)
 	}
-	if x.awaitNote("public.altered (the long values"); len(x.gaps()) > 1 {
+	if x.awaitNote("public.altered (the long or generated values"); len(x.gaps()) > 1 {
 		t.Errorf("the status is %q", x.Conditions)
 	}
 }
 
-// TestLockedTableIsExaminedLater starts while the next step of a migration holds the table for longer than a check waits.
+// TestLockedTableIsExaminedLater starts while the next step of a migration holds the table, which a check waits for.
 func TestLockedTableIsExaminedLater(t *testing.T) {
 	t.Parallel()
 	db := open(t)

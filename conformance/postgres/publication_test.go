@@ -38,7 +38,8 @@ func TestRecreatedPublication(t *testing.T) {
 	}
 }
 
-// TestTableThatLeavesThePublication expects a connector whose configuration names the table to stop.
+// TestTableThatLeavesThePublication expects a connector that names the table to stop until it is back, unless it maintains the
+// publication. One that must not repair the table stops for good.
 func TestTableThatLeavesThePublication(t *testing.T) {
 	testkit.Soak(t, "needs six databases")
 	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
@@ -53,18 +54,26 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 			x := db.started(config{"table.include.list": "public.a", "publication.name": "p", "publication.autocreate.mode": "filtered"})
 			x.Stop()
 			x.Values["publication.autocreate.mode"] = mode
+			if name == "removed" {
+				x.Values["snapshot.mode"] = "no_data"
+			}
 			before(x.mustStart())
 			db.run(event, "INSERT INTO a VALUES (2)")
 			after(x)
-			err := x.Failure()
-			cdc.WantError(t, err, "public.a is no longer in publication p", "snapshot.mode=when_needed")
 			if mode != "filtered" {
+				err := x.Failure()
+				cdc.WantError(t, err, "public.a is no longer in publication p")
 				db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
 			}
 			if name == "removed" {
-				cdc.WantError(t, x.Failure(), "was out of publication p", "snapshot.mode=no_data")
+				cdc.WantError(t, x.Failure(), "was out of publication p", "snapshot.mode=when_needed")
+				continue
 			}
-			x.recoverBySnapshot(db)
+			if x.Source == nil {
+				x.mustStart()
+			}
+			x.awaitNote("public.a (another table had its name")
+			x.wantInsert(db, 3)
 		}
 	})
 }

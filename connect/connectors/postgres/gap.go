@@ -12,13 +12,13 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // gapError means that the server cannot send the changes that follow the connector's position.
 type gapError struct {
-	cause  error
-	tables []string // those that have left the publication, if only they are affected
-	stuck  bool     // the slot cannot advance past the gap either
+	cause error
+	stuck bool // the slot cannot advance past the gap either
 }
 
 func (e *gapError) Error() string { return e.cause.Error() }
@@ -51,9 +51,12 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 		if gap.stuck {
 			steps = append(steps, "SELECT pg_drop_replication_slot('"+s.Slot+"')")
 		}
-		return fmt.Errorf("%w. The connector may have missed changes. To take a new snapshot, set snapshot.mode=when_needed; "+
-			"a snapshot sends no deletes, so the status then lists the tables whose copies must be rebuilt. "+
-			"To continue without them: %s", err, s.resetSteps(steps...))
+		return &plugin.TaskError{
+			Code: "changes_lost", Position: continuity.Format(s.at.commit), Repair: plugin.Configure,
+			Cause: fmt.Errorf("%w. The connector may have missed changes", err),
+			Remedy: "to make the topics equal to the tables as they are now, set snapshot.mode=when_needed. " +
+				"To continue without those changes: " + s.resetSteps(steps...),
+		}
 	}
 	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", err))
 	if err := s.closeReaders(); err != nil {
@@ -63,17 +66,19 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 	if err != nil {
 		return err
 	}
-	return s.startOver(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true}, s.hasRecords())
-}
-
-// startOver takes a new snapshot after some tables have lost changes.
-func (s *source) startOver(ctx context.Context, todo plan, lost func(table string) bool) error {
+	lost := s.hasRecords()
 	s.reportGaps(func(*continuity.Layout) bool { return true }) // the layouts that hold them are discarded
+	former := s.layouts.Tables
 	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{}, "", ""
-	if err := s.start(ctx, todo); err != nil {
+	if err := s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true}); err != nil {
 		return err
 	}
-	s.loseChanges(true, lost)
+	for _, t := range former { // a restore may bring them back later
+		if s.String("snapshot.mode") == config.WhenNeeded && s.layouts.Remember(t.Name) {
+			s.storeLayouts()
+		}
+	}
+	s.loseChanges(lost)
 	return nil
 }
 
@@ -86,14 +91,10 @@ func (s *source) hasRecords() func(table string) bool {
 }
 
 // loseChanges gives a gap to the tables whose changes were lost. A snapshot does not close it, because it sends no deletes.
-func (s *source) loseChanges(snapshot bool, lost func(table string) bool) {
+func (s *source) loseChanges(lost func(table string) bool) {
 	for _, t := range s.layouts.Tables {
-		gap := debezium.Gap{Table: t.Name, Cause: "the slot did not continue the connector's offset, so copies may have missed changes"}
-		if snapshot && s.Snapshots.Includes(t.Name) {
-			gap.Cause = debezium.LostChanges
-		}
 		if lost(t.Name) && t.Name != s.Signals {
-			s.at.queue.AddGap(s.Log, gap)
+			s.at.queue.AddGap(s.Log, debezium.Gap{Table: t.Name, Cause: debezium.LostChanges, Kind: debezium.Lost})
 		}
 	}
 	s.unsaved = true

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -43,6 +44,8 @@ type chunk struct {
 	watermark uint64
 }
 
+const lockNotAvailable = "55P03"
+
 // lockBackoff is how long to wait before retrying a chunk whose table was locked. Streaming continues meanwhile.
 const lockBackoff = time.Second
 
@@ -63,13 +66,13 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 	if !s.at.queue.Running() || s.snapshot != nil || s.wantsSnapshot() || time.Now().Before(s.signals.retryAt) {
 		return nil
 	}
-	if s.chunk, err = client.Detached(ctx, s.nextChunk); err == nil {
+	if err = s.stepRequest(ctx); err == nil {
 		return nil
 	}
 	switch code := client.Code(err); {
 	case s.db.IsClosed(), code == "" && !errors.As(err, new(requestError)):
 		return err
-	case code == "55P03", strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
+	case code == lockNotAvailable, strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
 		s.signals.retryAt = time.Now().Add(lockBackoff)
 		s.status.Retried(s.at.queue.Requests[0].Table, err)
 	case strings.HasPrefix(code, "22") && s.hidesColumns():
@@ -78,6 +81,27 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 		s.finishRequest(s.Explain(err))
 	}
 	return nil
+}
+
+// stepRequest reads the next chunk of the running request, or emits the deletes of a repair.
+func (s *source) stepRequest(ctx context.Context) error {
+	step, err := s.repairer.Next(time.Now(), func(r debezium.Request) (sourcestate.Table, error) { return s.describeRepair(ctx, r.Table) })
+	s.out, s.unsaved = append(s.out, step.Records...), s.unsaved || step.Finished
+	if step.Read == nil {
+		return err
+	}
+	_, err = client.Detached(ctx, func(ctx context.Context) (any, error) {
+		return nil, s.withTable(ctx, step.Read.Table, func(t *catalog.PublishedTable) (err error) {
+			s.chunk, err = s.readChunk(ctx, t, *step.Read)
+			return err
+		})
+	})
+	if err != nil {
+		s.chunk = nil
+	} else if s.chunk == nil {
+		s.signals.retryAt = time.Now().Add(chunkBackoff)
+	}
+	return err
 }
 
 func (s *source) hidesColumns() bool {
@@ -98,8 +122,7 @@ func (s *source) finishRequest(failure error) {
 
 // emitChunk converts the rows of a chunk to records.
 func (s *source) emitChunk(p *chunk) {
-	now, first := time.Now(), len(s.out)
-	at := &change.Moment{Time: now, Now: now, Snapshot: "incremental", Last: s.at.commit, LSN: s.at.commit}
+	at, first := s.momentOfChunk(), len(s.out)
 	s.status.Progressed()
 	for _, row := range p.rows.Rows() {
 		p.watches.Check(row)
@@ -113,34 +136,30 @@ func (s *source) emitChunk(p *chunk) {
 	}
 }
 
-// nextChunk reads the next chunk of the first requested table. It returns nil if the read has to be retried.
-func (s *source) nextChunk(ctx context.Context) (*chunk, error) {
-	want := s.at.queue.Requests[0]
+// withTable calls read in a transaction that has locked a table.
+func (s *source) withTable(ctx context.Context, name string, read func(*catalog.PublishedTable) error) error {
 	tables, err := s.catalog.PublishedTables(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	at := slices.IndexFunc(tables, func(p catalog.PublishedTable) bool { return p.String() == want.Table })
+	at := slices.IndexFunc(tables, func(p catalog.PublishedTable) bool { return p.String() == name })
 	if at < 0 {
-		return nil, requestError("the table was dropped, or is no longer published")
+		return requestError("the table was dropped, or is no longer published")
 	}
 	// Streaming is blocked meanwhile, so lock waits and slow filters need timeouts. The table is locked before the MVCC
 	// snapshot is taken, because a rewritten table looks empty to an older snapshot.
-	var p *chunk
 	_, err = s.db.Exec(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY; SET LOCAL lock_timeout = '200ms'; "+
 		"SET LOCAL statement_timeout = '45s'; SELECT FROM "+tables[at].From()+" LIMIT 0")
 	if err == nil {
-		p, err = s.readChunk(ctx, &tables[at], want)
+		err = read(&tables[at])
 	}
 	if _, end := s.db.Exec(ctx, "ROLLBACK"); err == nil {
 		err = end
 	}
-	if err != nil || p == nil {
-		return nil, err
-	}
-	return p, nil
+	return err
 }
 
+// readChunk reads the next chunk of a request. It returns nil if the read has to be retried.
 func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want debezium.Request) (*chunk, error) {
 	var seen string
 	if err := s.db.QueryRow(ctx, "SELECT pg_current_snapshot()::text").Scan(&seen); err != nil || s.missesStreamed(seen) {
@@ -150,11 +169,11 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if err != nil {
 		return nil, err
 	}
-	if len(x.key) == 0 { // its rows cannot be matched with streamed changes
+	if len(x.key) == 0 || want.Repair != nil && want.Blocking { // its rows cannot be matched with streamed changes
 		s.signals.blocking = want.Table
 		return nil, nil
 	}
-	p := &chunk{shape: x.shape, watches: x.watches, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
+	p := &chunk{shape: x.shape, watches: x.watches, end: debezium.ChunkEnd{Columns: x.signature(want)}}
 	for range x.pageSize {
 		row, err := x.next(nil)
 		if err != nil {
@@ -174,10 +193,36 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 			return nil, err
 		}
 	}
+	p.watermark, err = s.watermark(ctx)
+	return p, err
+}
+
+// watermark returns an LSN that follows every transaction that is visible now. If none has ended since the last call, that call's LSN
+// still does. A later one could lie in WAL that an idle server is in no hurry to flush.
+func (s *source) watermark(ctx context.Context) (uint64, error) {
+	var seen string
+	var lsn uint64
 	// At the start of a WAL page the insert LSN points past the page header, which an idle server's stream never reaches.
-	return p, s.db.QueryRow(ctx, `SELECT lsn - CASE WHEN lsn % pg_size_bytes(current_setting('wal_segment_size')) = 40 THEN 40
+	err := s.db.QueryRow(ctx, `SELECT pg_current_snapshot()::text, lsn - CASE WHEN lsn % pg_size_bytes(current_setting('wal_segment_size')) = 40 THEN 40
 		WHEN lsn % current_setting('wal_block_size')::int = 24 THEN 24 ELSE 0 END FROM (SELECT (CASE WHEN pg_is_in_recovery()
-		THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END - '0/0')::bigint) now(lsn)`).Scan(&p.watermark)
+		THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END - '0/0')::bigint) now(lsn)`).Scan(&seen, &lsn)
+	if err == nil && (seen != s.signals.seen || s.wal.Standby) { // a standby's snapshot does not list the open transactions
+		s.signals.seen, s.signals.seenLSN = seen, lsn
+	}
+	return s.signals.seenLSN, err
+}
+
+// signature describes the key of a scan. A repair also starts over for another table or type, which may order the rows differently.
+func (x *scan) signature(want debezium.Request) []string {
+	t := x.shape.Table
+	if want.Repair == nil {
+		return t.Unique
+	}
+	all := append(slices.Clone(t.Unique), fmt.Sprint(x.table.OID))
+	for _, at := range x.key {
+		all = append(all, t.Columns[at].Type.Name)
+	}
+	return all
 }
 
 // checkRowSecurity fails a request if row security hides rows. The check may scan the whole table, so it runs only for
@@ -198,55 +243,69 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 		}
 	}
 	condition, statement := want.Selection()
-	x, err := s.newScan(ctx, s.db, t, statement)
-	if err != nil && client.Code(err) == "" {
-		return nil, requestError(err.Error()) // the caller detects a connection error by IsClosed
+	x, err := s.newRequestScan(ctx, t, statement)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case len(x.key) > 0:
+	case want.SurrogateKey != "":
+		err = x.useKey(ctx, []string{strings.Trim(want.SurrogateKey, `"`)}, "the signal's surrogate-key", want.Key == nil)
+	case want.Repair != nil && !want.Blocking:
+		err = x.useKey(ctx, x.shape.Table.Key, "message.key.columns", want.Key == nil)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if len(x.key) == 0 && want.SurrogateKey != "" {
-		if err := x.useSurrogateKey(ctx, want); err != nil {
-			return nil, err
-		}
-	}
 	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
 		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
 	}
-	s.expectRows(t.OID)
+	if len(x.key) > 0 {
+		s.expectRows(t.OID)
+	}
 	if want.Key == nil && want.Condition == "" {
-		s.expectAllRows(t)
+		s.status.Values.ForgetTable(t.String())
 	}
 	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
-	x.after = resumeKey(want.Key, want.Columns, x.shape.Table.Unique)
+	if want.Repair == nil {
+		x.after = resumeKey(want.Key, want.Columns, x.shape.Table.Unique)
+	} else if slices.Equal(want.Columns, x.signature(want)) {
+		x.after = want.Key
+	}
 	return x, nil
 }
 
-// expectAllRows forgets what is known of the rows of a table whose snapshot is about to bring them all.
-func (s *source) expectAllRows(t *catalog.PublishedTable) {
-	if s.status.Values.ForgetTable(t.String()); s.doubted[t.OID] {
-		s.layouts.ByOID(t.OID).Doubts = nil
-		s.storeLayouts()
+// newRequestScan is newScan for a request, which a table that has no valid shape only ends.
+func (s *source) newRequestScan(ctx context.Context, t *catalog.PublishedTable, statement string) (*scan, error) {
+	x, err := s.newScan(ctx, s.db, t, statement)
+	if err != nil && client.Code(err) == "" {
+		return nil, requestError(err.Error()) // the caller detects a connection error by IsClosed
 	}
+	return x, err
 }
 
-// useSurrogateKey makes a column the key of a scan. Rows would be skipped if it were not unique.
-func (x *scan) useSurrogateKey(ctx context.Context, want debezium.Request) error {
+// useKey makes the columns that a setting names the key of a scan. Rows would be skipped if they were not unique, which check verifies.
+func (x *scan) useKey(ctx context.Context, names []string, setting string, check bool) error {
 	t := x.shape.Table
-	at := slices.IndexFunc(t.Columns, func(c change.Column) bool { return c.Name == strings.Trim(want.SurrogateKey, `"`) })
-	if at < 0 {
-		return requestError("the table has no column " + want.SurrogateKey + "; correct the signal's surrogate-key")
+	var selected []string
+	for _, name := range names {
+		at := slices.IndexFunc(t.Columns, func(c change.Column) bool { return c.Name == name })
+		if at < 0 {
+			return requestError("the table has no column " + name + "; correct " + setting)
+		}
+		x.key, selected = append(x.key, at), append(selected, x.columns[at])
 	}
-	unique := true
-	if want.Key == nil {
-		if err := x.db.QueryRow(ctx, "SELECT count(*) = count(DISTINCT "+x.columns[at]+") FROM "+x.from).Scan(&unique); err != nil {
+	unique, row := len(names) > 0, "ROW("+strings.Join(selected, ", ")+")"
+	if check && unique {
+		query := "SELECT count(*) = count(DISTINCT " + row + ") FILTER (WHERE " + row + " IS NOT NULL) FROM " + x.from
+		if err := x.db.QueryRow(ctx, query).Scan(&unique); err != nil {
 			return err
 		}
 	}
 	if !unique {
-		return requestError("the surrogate-key " + want.SurrogateKey + " has nulls or duplicates; name another column, or none")
+		return requestError("the key (" + strings.Join(names, ", ") + ") has nulls or duplicates; correct " + setting)
 	}
-	x.key, t.Unique = []int{at}, []string{t.Columns[at].Name}
+	t.Unique = names
 	return nil
 }
 

@@ -2,32 +2,40 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/tablefilter"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // membership tracks the tables of the task's publication.
 type membership struct {
 	members     continuity.Members
-	removed     []string  // tables that have left the publication
-	inventoried string    // describes the catalog at the last reportOmissions
-	pendingGap  *gapError // if not nil, a gap that triggers a new snapshot after the current transaction
+	removed     []string // tables that have left the publication
+	inventoried string   // describes the catalog at the last reportOmissions
+	offered     string   // likewise, at the last publishMissing
 }
 
-// checkTables checks the tables for migrations, and the publication for its members.
+// checkTables checks the publication for its members, and those for migrations.
 func (s *source) checkTables(ctx context.Context) error {
+	p, err := s.checkMembers(ctx)
+	if p == nil {
+		return err
+	}
 	if err := s.checkLayouts(ctx); err != nil {
 		return err
 	}
-	return s.checkMembers(ctx)
+	if err := s.reportFilters(ctx, p.Tables); err != nil {
+		return err
+	}
+	return s.reportPublication(ctx, p)
 }
 
 // namesTables reports whether the configuration lists the tables to capture. Otherwise the publication decides, and
@@ -39,38 +47,67 @@ func (s *settings) namesTables() bool {
 func (s *settings) filtered() bool { return s.String("publication.autocreate.mode") == "filtered" }
 
 // checkMembers compares the publication's tables with the last known set. The server sends nothing when a table is
-// removed, not even a notice.
-func (s *source) checkMembers(ctx context.Context) error {
+// removed, not even a notice. It returns nil without a publication, which the stream reports as soon as it loses a change.
+func (s *source) checkMembers(ctx context.Context) (*catalog.Membership, error) {
 	p, err := s.catalog.Membership(ctx)
-	if err != nil {
-		return err
+	if p == nil {
+		return nil, err
 	}
-	// The stream reports a missing publication as soon as it loses a change, and start may still create it.
-	// After a gap, offsets keep the old members until the snapshot starts, so that a restart detects the gap too.
-	if p == nil || s.pendingGap != nil {
-		return nil //nolint:nilerr // the snapshot that follows deals with the gap
+	members, changes := s.members.Update(p.OID, p.Tables)
+	if err := s.checkRepairable(changes); err != nil {
+		return nil, err
+	}
+	if s.offered != p.Version || len(changes.Removed) > 0 && s.filtered() {
+		postponed, err := s.publishMissing(ctx, p.Version)
+		if err == nil {
+			p, err = s.catalog.Membership(ctx)
+		}
+		if p == nil || err != nil || postponed && len(changes.Removed) > 0 {
+			return p, err
+		}
+		members, changes = s.members.Update(p.OID, p.Tables)
+	}
+	if len(changes.Removed) > 0 && s.namesTables() {
+		return nil, s.unpublishedError(changes.Removed)
 	}
 	s.recordNames(p.Tables)
-	members, changes := s.members.Update(p.OID, p.Tables)
-	err = s.lostTables(changes)
-	if gap, ok := errors.AsType[*gapError](err); ok && s.resnapshots() {
-		gap.tables, s.pendingGap = slices.Concat(changes.Removed, changes.Readded, changes.Replaced), gap
-		return nil
-	} else if err != nil {
-		return err
-	}
 	s.logChanges(changes)
 	s.members, s.removed = members, append(s.removed, changes.Removed...)
 	if text := members.Encode(); text != s.at.members && (s.namesTables() || !p.AllTables) {
 		s.at.members, s.unsaved = text, true
 	}
-	if !s.published { // start may add what is missing
-		return nil
+	return p, nil
+}
+
+// publishMissing adds the captured tables to the publication, if the connector maintains it. One that it cannot add gets a condition.
+func (s *source) publishMissing(ctx context.Context, version string) (postponed bool, _ error) {
+	if !s.namesTables() {
+		s.offered = version
+		return false, nil
 	}
-	if err := s.reportFilters(ctx, p.Tables); err != nil {
-		return err
+	v, err := s.catalog.Inventory(ctx)
+	if err != nil {
+		return false, err
 	}
-	return s.reportPublication(ctx, p)
+	switch err := s.catalog.PublishMissing(ctx, v); {
+	case err == nil:
+		s.adoptPublication(v)
+	case s.db.IsClosed():
+		return false, err
+	case client.Code(err) == lockNotAvailable:
+		return true, nil
+	default:
+		s.Log.Warn("cannot add tables to the publication", slog.Any("error", err))
+	}
+	s.offered = version
+	return false, nil
+}
+
+// adoptPublication keeps the connector's own change of the publication's options from being a gap of all tables.
+func (s *source) adoptPublication(v *catalog.Inventory) {
+	if v.Pub.GainsRoot {
+		s.layouts.Version = 0
+	}
 }
 
 // reportFilters reports the table filters that match nothing.
@@ -105,37 +142,27 @@ func (s *source) recordNames(tables []continuity.Table) {
 	}
 }
 
-// repeatSnapshot takes a new snapshot after a table was missing from the publication. It keeps the slot, because a
-// snapshot does not show deletes. All records read so far must have been returned to the worker.
-func (s *source) repeatSnapshot(ctx context.Context) error {
-	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", s.pendingGap))
-	if err := s.closeReaders(); err != nil {
-		return err
+// checkRepairable fails if a configured table has missed changes outside the publication, and must not be repaired.
+func (s *source) checkRepairable(c continuity.Changes) error {
+	missed := c.Readded
+	if s.filtered() { // the task is about to add them again
+		missed = slices.Concat(missed, c.Removed)
 	}
-	lost := s.pendingGap.tables
-	return s.startOver(ctx, plan{snapshot: true, repeat: true, from: s.at.commit}, func(table string) bool { return slices.Contains(lost, table) })
-}
-
-// lostTables returns an error if changes to configured tables were not published.
-func (s *source) lostTables(c continuity.Changes) error {
-	const left = "%s is no longer in publication %s: it was removed from it, moved, or dropped and created again"
-	switch {
-	case !s.namesTables():
-	case len(c.Removed) > 0 && s.filtered():
-		return gapf(left+" (if that is intended, exclude it in the connector's table filters)", nameList(c.Removed), s.Publication)
-	case len(c.Removed) > 0:
-		schema, table, _ := strings.Cut(c.Removed[0], ".")
-		return fmt.Errorf(left+". Its changes are not sent. Either exclude it in the connector's table filters, "+
-			"or set snapshot.mode=when_needed to take a new snapshot, make sure that it is not UNLOGGED, and run: "+
-			"ALTER PUBLICATION %s ADD TABLE %s",
-			nameList(c.Removed), s.Publication, client.Quote(s.Publication), client.Quote(schema, table))
-	case len(c.Readded) > 0:
-		return gapf("%s was out of publication %s for a while", nameList(c.Readded), s.Publication)
-	}
-	if missed := slices.Concat(c.Readded, c.Replaced); len(missed) > 0 && s.resnapshots() {
-		return gapf("%s was added to publication %s again", nameList(missed), s.Publication)
+	if missed = slices.DeleteFunc(slices.Clone(missed), s.repairer.Allows); len(missed) > 0 && s.namesTables() && !s.resnapshots() {
+		return gapf("%s was out of publication %s (if that is intended, exclude it in the connector's table filters)", nameList(missed), s.Publication)
 	}
 	return nil
+}
+
+func (s *source) unpublishedError(tables []string) error {
+	schema, table, _ := strings.Cut(tables[0], ".")
+	return &plugin.TaskError{
+		Code: "table_not_published", Table: tables[0], Position: continuity.Format(s.at.commit), Repair: plugin.Configure,
+		Cause: fmt.Errorf("%s is no longer in publication %s, so its changes are not sent: it was removed from it, moved, or dropped and "+
+			"created again", nameList(tables), s.Publication),
+		Remedy: "exclude it in the connector's table filters, or make sure that it has a replica identity and is not UNLOGGED, and run: " +
+			"ALTER PUBLICATION " + client.Quote(s.Publication) + " ADD TABLE " + client.Quote(schema, table),
+	}
 }
 
 func (s *source) logChanges(c continuity.Changes) {

@@ -2,12 +2,10 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
@@ -21,31 +19,15 @@ import (
 // migrations is the state of the search for changes to tables that send no records.
 //
 // The catalog can be far ahead of the stream. A gap that it shows is therefore kept in the table's layout, and enters the
-// status only when the stream has passed it. A copy that was rebuilt earlier would get the records from before the
-// migration, and a snapshot that was requested earlier would close the gap.
+// queue only when the stream has passed it. Records from before the migration would otherwise follow its repair.
 type migrations struct {
 	layouts continuity.Layouts
-	resumed bool            // the task has started from an offset
-	doubted map[uint32]bool // by OID, the tables with doubts
-	due     uint64          // the lowest LSN at which a gap is to be reported, 0 for none
+	resumed bool   // the task has started from an offset
+	due     uint64 // the lowest LSN at which a gap is to be reported, 0 for none
 }
 
-// errLocked means that a changed table cannot be examined yet, as during the next step of a migration.
-var errLocked = errors.New("the table is locked")
-
-// checkLayouts compares the captured tables with what the last check saw. Streaming waits a while for a locked table, which
-// otherwise gets a gap.
+// checkLayouts compares the captured tables with what the last check saw.
 func (s *source) checkLayouts(ctx context.Context) error {
-	const maxWait = 20 * time.Second
-	for deadline := time.Now().Add(maxWait); ; { // each attempt waits for the lock
-		if err := s.compareLayouts(ctx, time.Now().Before(deadline)); !errors.Is(err, errLocked) {
-			return err
-		}
-	}
-}
-
-// compareLayouts is one attempt of checkLayouts. It may return errLocked if it can be repeated.
-func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 	now, truncates, err := s.catalog.Layouts(ctx)
 	if now == nil {
 		return err
@@ -54,14 +36,9 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 		return err
 	}
 	failed := func(cause error) {
-		const lockNotAvailable = "55P03"
-		switch {
-		case cause == nil:
-		case s.db.IsClosed():
+		if cause != nil && s.db.IsClosed() {
 			err = cause
-		case repeatable && client.Code(cause) == lockNotAvailable:
-			err = errLocked
-		default:
+		} else if cause != nil { // it gets a gap
 			s.Log.Warn("cannot examine a table that has changed", slog.Any("error", cause))
 		}
 	}
@@ -72,15 +49,10 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 			failed(err)
 			return rows
 		},
-		Unsent: func(t *continuity.Layout, leaf uint32, through continuity.XID) *continuity.Sample {
-			sample, err := s.catalog.Unsent(ctx, t, leaf, through)
+		JoinedLate: func(leaf uint32) bool {
+			late, err := s.catalog.JoinedLate(ctx, leaf)
 			failed(err)
-			return sample
-		},
-		Guess: func(t *continuity.Layout, number int) *continuity.Sample {
-			sample, err := s.catalog.Guess(ctx, t, number)
-			failed(err)
-			return sample
+			return late || err != nil
 		},
 		FillIsDefault: func(t *continuity.Layout, number int) bool {
 			same, err := s.catalog.FillIsDefault(ctx, t, number)
@@ -103,7 +75,6 @@ func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 		s.storeLayouts()
 		s.status.Values.Forget(s.isUncaptured)
 	}
-	s.closeFormerGaps()
 	return nil
 }
 
@@ -138,12 +109,9 @@ func (s *source) storeLayouts() {
 }
 
 func (s *source) findDue() {
-	s.due, s.doubted = 0, map[uint32]bool{}
+	s.due = 0
 	for _, t := range s.layouts.Tables {
-		if len(t.Doubts) > 0 {
-			s.doubted[t.OID] = true
-		}
-		if (t.Cause != "" || s.doubted[t.OID]) && (s.due == 0 || t.Seen < s.due) {
+		if cause, _ := t.Gap(); cause != "" && (s.due == 0 || t.Seen < s.due) {
 			s.due = t.Seen
 		}
 	}
@@ -186,12 +154,16 @@ func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, err
 	if r.expires = 0; t == nil {
 		return s.recallFormer(r), nil
 	}
-	cause, copied := t.Cause, t.Copied
+	cause, minor, copied := t.Cause, t.Minor, t.Copied
 	past := s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
+	if r.leaf != 0 && !t.HasLeaf(t.OID) && !t.HasLeaf(r.leaf) { // it may have come and gone between two checks
+		t.Suspect(continuity.LeafRemoved)
+	}
+	r.leaf = 0
 	if s.at.last.LSN < t.Seen {
 		r.expires = t.Seen
 	}
-	if r.deferrable = t.Deferrable && !s.hasCustomKey(t); t.Cause != cause || t.Copied != copied {
+	if r.deferrable = t.Deferrable && !t.HasChosenKey(); t.Cause != cause || t.Minor != minor || t.Copied != copied {
 		s.storeLayouts()
 	}
 	return past, nil
@@ -208,28 +180,36 @@ func (s *source) recallFormer(r *relation) *continuity.Past {
 	return nil
 }
 
-// reportGaps moves the gaps that are ready from the layouts to the queue and the status.
+// reportGaps moves the gaps that are ready from the layouts to the queue.
 func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
 	for _, t := range s.layouts.Tables {
 		if t.Seen <= s.at.commit {
 			t.Settle()
 		}
-		if t.Cause == "" || !ready(t) {
+		if cause, _ := t.Gap(); cause == "" || !ready(t) {
 			continue
 		}
 		if unread := s.at.tables != nil && !s.at.repeated && t.Name > s.at.tables.table && s.Snapshots.Includes(t.Name); !unread {
 			s.addGap(t)
 		}
-		t.Cause, s.unsaved = "", true
+		t.ClearGap()
+		s.unsaved = true
 	}
 	s.storeLayouts()
 	s.report()
 }
 
+// addGap queues the gap of a layout, if it has one.
 func (s *source) addGap(t *continuity.Layout) {
-	gap := debezium.Gap{Table: t.Name, Cause: t.Cause}
-	if gap.Cause == continuity.Rewritten { // VACUUM FULL can look the same
-		gap.Cause += ", which may have changed them"
+	cause, minor := t.Gap()
+	gap := debezium.Gap{Table: t.Name, Cause: cause}
+	switch {
+	case cause == "":
+		return
+	case minor:
+		gap.Kind = debezium.Minor
+	case t.Copied == 0:
+		gap.Kind = debezium.Unread
 	}
 	s.at.queue.AddGap(s.Log, gap)
 }
@@ -241,12 +221,12 @@ func (s *source) reportPassedGaps() {
 	}
 }
 
-// reportGapsBeforeSignal reports the gaps that precede a signal, so that its snapshot closes them.
+// reportGapsBeforeSignal reports the gaps that precede a signal, so that its snapshot closes those that are not repaired.
 func (s *source) reportGapsBeforeSignal(ctx context.Context) error {
 	_, err := client.Detached(ctx, func(ctx context.Context) (any, error) { return nil, s.checkLayouts(ctx) })
 	if err == nil && s.due != 0 {
 		s.reportGaps(func(t *continuity.Layout) bool {
-			return !s.tx.open || !s.layouts.ChangedAfter(t, continuity.XID(s.tx.xid))
+			return !s.repairer.Allows(t.Name) && (!s.tx.open || !s.layouts.ChangedAfter(t, continuity.XID(s.tx.xid)))
 		})
 	}
 	return err
@@ -254,15 +234,6 @@ func (s *source) reportGapsBeforeSignal(ctx context.Context) error {
 
 // isUncaptured reports whether a table is no longer captured.
 func (s *source) isUncaptured(table string) bool { return s.layouts.ByName(table) == nil }
-
-func (s *source) closeFormerGaps() {
-	for _, g := range s.at.queue.Gaps {
-		if s.isUncaptured(g.Table) {
-			s.at.queue.CloseGap(g.Table)
-			s.unsaved = true
-		}
-	}
-}
 
 // settleGaps adjusts the gaps to a plan. A snapshot settles them as it starts, because the offset then obliges the
 // connector to complete it, and a migration during it must stay.
@@ -275,10 +246,11 @@ func (s *source) settleGaps(todo plan) {
 		if read = append(read, t.Name); !todo.snapshot {
 			continue
 		}
-		if t.Cause != "" && todo.repeat {
-			s.addGap(t)
+		if todo.repeat && t.Copied > 0 { // it sends no deletes, so the gap waits for the stream, and is then repaired
+			continue
 		}
-		t.Cause, t.Copied, t.Doubts = "", len(t.Columns), nil
+		t.ClearGap()
+		t.Copied = len(t.Columns)
 	}
 	if s.at.queue.SnapshotSkipped && s.String("snapshot.mode") == config.Initial {
 		s.at.queue.OweSnapshot(s.Log, read)
@@ -310,18 +282,10 @@ func (s *source) expectRows(oid uint32) {
 	}
 }
 
-// written accounts for an insert or an update of a table with doubts. Under another name, it does not reach the table's copies.
-func (s *source) written(r *relation, cells []change.Cell) {
-	t := s.layouts.ByOID(r.msg.RelationID)
-	if t != nil && r.past != nil && t.Name == r.Table.String() && t.Written(r.past, func(i int) string { return cells[i].Text }) {
-		s.storeLayouts()
-	}
-}
-
 // emitted accounts for the records of a row's change.
 func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugin.Record) {
 	if !r.announced && r.past != nil && cells != nil && len(records) > 0 { // a tombstone brings no column
-		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Emitted(r.past) {
+		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Name == r.Table.String() && t.Emitted(r.past) {
 			s.storeLayouts()
 		}
 		r.announced = true
@@ -330,7 +294,7 @@ func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugi
 		s.suspect(s.layouts.ByOID(r.msg.RelationID), "the record of a delete failed")
 	}
 	if r.deferrable && old != nil && cells != nil && r.changesKey(old, cells) {
-		s.suspect(s.layouts.ByOID(r.msg.RelationID), "an update changed its deferrable key, so copies may have lost a row")
+		s.suspect(s.layouts.ByOID(r.msg.RelationID), "an update changed its deferrable key, which two rows may have shared for a moment")
 	}
 }
 
@@ -347,14 +311,16 @@ func (r *relation) changesKey(old, cells []change.Cell) bool {
 // truncated accounts for a streamed TRUNCATE.
 func (s *source) truncated(oid uint32) {
 	t := s.layouts.ByOID(oid)
-	if t != nil && t.Cause == continuity.Rewritten && !s.layouts.TruncatedPartlyAfter(t, continuity.XID(s.tx.xid)) {
-		t.Cause = ""
-		s.storeLayouts()
-	}
-	if t != nil && t.Copied > 0 && strings.ContainsRune(s.maker.Skip, debezium.Truncate) { // otherwise copies have no rows
+	switch {
+	case t == nil:
+	case t.Copied > 0 && s.skipsTruncations():
 		s.suspect(t, debezium.Truncated)
+	case t.Rewritten: // copies have no rows now
+		t.Explain(continuity.XID(s.tx.xid))
+		s.storeLayouts()
 	}
 }
 
-// hasCustomKey reports whether message.key.columns applies to a table.
-func (s *source) hasCustomKey(t *continuity.Layout) bool { return s.catalog.CustomKey(t) != nil }
+func (s *source) skipsTruncations() bool {
+	return strings.ContainsRune(s.maker.Skip, debezium.Truncate)
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -33,6 +34,7 @@ type relation struct {
 	renamed       uint64    // LSN at which that name was seen
 
 	root       catalog.Root
+	leaf       uint32           // of a partitioned table, the partition of the next change; 0 once it is checked
 	expires    uint64           // LSN from which the whole catalog applies to the shape, 0 if it already does
 	past       *continuity.Past // what the shape was built from, or nil
 	announced  bool             // a record with a new row has had the shape
@@ -42,7 +44,10 @@ type relation struct {
 // handleRelation records a table's description, which applies to the changes that follow.
 func (s *source) handleRelation(r *pglogrepl.RelationMessage) {
 	old, now := s.relations[r.RelationID], &relation{msg: r, captured: s.captures(r.Namespace, r.RelationName)}
-	s.relations[r.RelationID] = now
+	if s.described != nil { // the server describes a partition right after the root under whose name it is sent
+		s.described.leaf = r.RelationID
+	}
+	s.relations[r.RelationID], s.described = now, now
 	s.checkName(now)
 	if now.captured || s.members.Has(r.RelationID) {
 		s.bareNames[r.RelationName] = true
@@ -115,7 +120,7 @@ func (s *source) checkRenames(ctx context.Context) error {
 func (s *source) warnOfRenames(tables ...string) {
 	if slices.Sort(tables); len(tables) > 0 {
 		s.Log.Warn("a schema was renamed at an unknown time. Earlier changes to its tables may have been "+
-			"sent or skipped under either name; if the tables are captured, send a signal to snapshot them",
+			"sent or skipped under either name",
 			slog.String("tables", nameList(tables)))
 	}
 }
@@ -172,21 +177,32 @@ func (s *source) reshape(r *relation, table *change.Table) (err error) {
 	if r.past != nil {
 		layout = cmp.Or(s.layouts.ByOID(r.msg.RelationID), s.layouts.FormerByOID(r.msg.RelationID))
 	}
-	r.Shape, err = s.shape(table, layout, func(i int) int { return r.past.Columns[i].Number })
+	r.Shape, err = s.shape(table, layout, func(i int) int {
+		if i >= len(r.past.Columns) { // the stream lacks it
+			return layout.Number(table.Columns[i].Name)
+		}
+		return r.past.Columns[i].Number
+	})
 	return err
 }
 
-// adjustShape corrects a table's shape where a change contradicts the catalog, which may be newer or older.
-func (s *source) adjustShape(ctx context.Context, r *relation, old, cells []change.Cell) error {
-	if cells != nil && !r.enumsReloaded && r.Stale(cells) {
-		clear(s.catalog.Types)
-		if err := s.load(ctx, r); err != nil {
-			return err
-		}
-		if r.enumsReloaded = r.Stale(cells); r.enumsReloaded { // the label no longer exists
-			s.suspect(s.layouts.ByOID(r.msg.RelationID), continuity.Retyped)
-		}
+// reloadEnums loads a table's types again if a new row, which may be nil, has a label that they lack.
+func (s *source) reloadEnums(ctx context.Context, r *relation, cells []change.Cell) error {
+	if cells == nil || r.enumsReloaded || !r.Stale(cells) {
+		return nil
 	}
+	clear(s.catalog.Types)
+	if err := s.load(ctx, r); err != nil {
+		return err
+	}
+	if r.enumsReloaded = r.Stale(cells); r.enumsReloaded { // the label no longer exists
+		s.suspect(s.layouts.ByOID(r.msg.RelationID), continuity.Retyped)
+	}
+	return nil
+}
+
+// allowNulls corrects a table's shape where a change has a null that the catalog no longer allows.
+func (s *source) allowNulls(r *relation, old, cells []change.Cell) error {
 	isNull := func(i int) bool {
 		// Without REPLICA IDENTITY FULL, a null in the old row only means that the value was not sent.
 		return cells != nil && cells[i].Kind == change.Null || old != nil && r.Table.Full && old[i].Kind == change.Null
@@ -212,8 +228,8 @@ func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i
 	if err != nil {
 		return nil, err
 	}
-	events := debezium.Events{Server: s.maker.Server, Delimiter: s.maker.Delimiter, Escapes: s.naming.Escapes}
-	if shape.Topic = events.TableTopic(t.Schema, t.Name); layout == nil {
+	shape.Topic = s.tableTopic(t.Schema, t.Name)
+	if s.keyed[shape.Topic] = shape.Keyed(); layout == nil {
 		return shape, nil
 	}
 	columns := make([]*continuity.Column, len(t.Columns))
@@ -231,6 +247,17 @@ func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i
 	}
 	s.storeLayouts()
 	return s.shape(t, layout, number) // a null always fits
+}
+
+func (s *source) tableTopic(schema, table string) string {
+	events := debezium.Events{Server: s.maker.Server, Delimiter: s.maker.Delimiter, Escapes: s.naming.Escapes}
+	return events.TableTopic(schema, table)
+}
+
+// topicOf returns the topic of a table that is named with its schema.
+func (s *source) topicOf(name string) string {
+	schema, table, _ := strings.Cut(name, ".")
+	return s.tableTopic(schema, table)
 }
 
 // snapshotShape returns the shape of a table as a snapshot sees it.

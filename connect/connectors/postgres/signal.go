@@ -18,6 +18,8 @@ import (
 type signals struct {
 	topic    *signaltopic.Topic
 	retryAt  time.Time // no chunk is read before this time
+	seen     string    // the MVCC snapshot after the last chunk
+	seenLSN  uint64    // and its watermark
 	blocking string    // the requested table that is to be read by a blocking snapshot, or ""
 }
 
@@ -33,7 +35,7 @@ func (s *source) handleSignalRow(ctx context.Context, t *change.Table, row []cha
 	return s.handleSignal(ctx, debezium.Signal{ID: row[0].Text, Type: row[1].Text, Data: row[2].Text})
 }
 
-// processSignals executes signals from the topic and advances incremental snapshots. It runs between transactions.
+// processSignals executes signals from the topic and advances repairs and incremental snapshots. It runs between transactions.
 func (s *source) processSignals(ctx context.Context) error {
 	s.reportPassedGaps()
 	arrived, moved := s.signals.topic.Drain()
@@ -43,8 +45,8 @@ func (s *source) processSignals(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(s.at.queue.Requests) == 0 {
-		return nil
+	if err := s.scheduleRepairs(); err != nil || len(s.at.queue.Requests) == 0 {
+		return err
 	}
 	return s.advanceChunks(ctx)
 }
@@ -71,6 +73,10 @@ func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error
 // streamed. A commit reaches the WAL shortly before it becomes visible to other sessions. A chunk read in that interval
 // would emit an old row after its change.
 func (s *source) missesStreamed(snapshot string) bool {
+	return missesAny(snapshot, s.recent[:min(s.transactionsRead, len(s.recent))]...)
+}
+
+func missesAny(snapshot string, xids ...uint32) bool {
 	parts := strings.Split(snapshot, ":")
 	if len(parts) != 3 {
 		return false
@@ -82,8 +88,8 @@ func (s *source) missesStreamed(snapshot string) bool {
 			open[uint32(xid)] = true
 		}
 	}
-	return slices.ContainsFunc(s.recent[:min(s.transactionsRead, len(s.recent))], func(xid uint32) bool { return open[xid] || int32(xid-uint32(end)) >= 0 })
+	return slices.ContainsFunc(xids, func(xid uint32) bool { return open[xid] || int32(xid-uint32(end)) >= 0 })
 }
 
-// signalInterval is how often an idle task checks for signals from the topic.
+// signalInterval is how often an idle task checks for signals from the topic, and for gaps that can be repaired.
 const signalInterval = 200 * time.Millisecond

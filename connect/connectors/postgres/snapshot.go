@@ -259,6 +259,9 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 			return false, s.readError(&n.tables[i], err)
 		}
 		s.scanned(&n.tables[i], n.lookahead == nil)
+		if r := s.blockingRequest(); r != nil && r.Truncates() && n.scan.after == nil {
+			s.out = n.scan.shape.Append(s.out, &change.Moment{Time: n.started, Now: n.started, Snapshot: "false", LSN: n.point}, change.Truncate, nil, nil)
+		}
 	}
 	if row := n.lookahead; row != nil {
 		if n.lookahead, err = n.scan.next(n.sent); err != nil {
@@ -310,7 +313,7 @@ func (s *source) finishSnapshot(ctx context.Context) (plugin.Batch, error) {
 	}
 	s.at.tables, s.at.only = nil, ""
 	s.storeLayouts()
-	s.status.Replace(snapshotContinues)
+	s.status.ShowUnapplied("snapshot.mode", "")
 	s.Log.Info("the snapshot is complete", slog.Int("tables", len(s.snapshot.tables)))
 	batch := s.batch()
 	err := s.snapshot.close()

@@ -48,7 +48,6 @@ type source struct {
 	drop         func() error      // drops the slot
 	query        query             // bound to the task's context, because results outlive a call to Read
 	onError      func(error) error // handleGap, bound to the task's context
-	repeat       func() error      // repeatSnapshot, bound to the task's context
 	block        func() error      // startBlockingSnapshot, bound to the task's context
 	stopped      <-chan struct{}   // closed when the task is stopped
 	catalog      *catalog.Catalog
@@ -66,7 +65,7 @@ type source struct {
 	retained  int64           // bytes of WAL that the slot retained at the last check
 	bareNames map[string]bool // unqualified names of all tables captured so far
 	toasted   map[string]bool // topics that have received the placeholder for an unchanged TOAST value
-	published bool            // the publication was created or updated
+	keyed     map[string]bool // by topic, whether its last records had keys
 
 	at        position // how far the task has read
 	unchecked bool     // the WAL before the position has not been verified by replay yet
@@ -95,15 +94,14 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: catalog.NewMaker(c.Settings, t, t.Version)}
-	c.OnNotice, s.bareNames, s.toasted = logNotices(t.Log), map[string]bool{}, map[string]bool{}
+	c.OnNotice, s.bareNames, s.toasted, s.keyed = logNotices(t.Log), map[string]bool{}, map[string]bool{}, map[string]bool{}
 	stall.FindBlockerWith(ctx, s.findBlocker)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
 	s.disconnect = func() error { return errors.Join(s.closeSpare(ctx), client.Close(ctx, s.db)) }
 	s.onError = func(err error) error { return s.handleGap(ctx, err) }
-	s.repeat, s.stopped = func() error { return s.repeatSnapshot(ctx) }, ctx.Done()
-	s.block = func() error { return s.startBlockingSnapshot(ctx) }
+	s.block, s.stopped = func() error { return s.startBlockingSnapshot(ctx) }, ctx.Done()
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
@@ -114,9 +112,9 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
 	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
 	s.status = debezium.NewStatus(&s.Task, s.naming)
-	s.repairer = debezium.NewRepairer(&s.Task, &s.at.queue, func(name string) (debezium.Captured, bool) { return debezium.Captured{}, !s.isUncaptured(name) })
+	s.repairer = debezium.NewRepairer(&s.Task, &s.at.queue, s.findCaptured)
 	s.layoutsField.Name = layoutsField
-	s.reselects = s.Flag("unavailable.value.read")
+	s.reselects = s.Flag(config.LongKey)
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -163,7 +161,7 @@ func (s *source) begin(ctx context.Context) error {
 	s.unchecked, s.unsaved = known, at.identity != s.wal.At(s.at.end()) || at.publication != s.Publication
 	todo, err := s.decide(known, s.at, state)
 	if err == nil && known { // before start adds the tables that have left the publication
-		err = s.checkMembers(ctx)
+		_, err = s.checkMembers(ctx)
 	}
 	if err != nil {
 		return err
@@ -180,6 +178,12 @@ func (s *source) restore() error {
 		return err
 	}
 	s.members, s.removed = continuity.DecodeMembers(s.at.members), s.unpublishedTables()
+	// The new timeline has all that was streamed, but a query may have seen later transactions that the former one has taken with it.
+	if from := s.at.identity.Timeline; from != 0 && from != s.wal.Timeline {
+		for _, t := range s.layouts.Tables {
+			s.at.queue.AddGap(s.Log, debezium.Gap{Table: t.Name, Cause: "the server is on another timeline", Kind: debezium.Minor})
+		}
+	}
 	return nil
 }
 
@@ -198,10 +202,14 @@ func (s *source) checkAvailable(ctx context.Context, state slot) error {
 
 // start executes a plan.
 func (s *source) start(ctx context.Context, todo plan) error {
-	if err := s.catalog.Publish(ctx, s.Log); err != nil {
+	v, err := s.catalog.Inventory(ctx)
+	if err == nil {
+		err = s.catalog.Publish(ctx, v, s.Log)
+	}
+	if err != nil {
 		return err
 	}
-	s.published = true
+	s.adoptPublication(v)
 	hasRecords := s.hasRecords()
 	if todo.warning != "" {
 		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("reason", todo.warning))
@@ -219,8 +227,10 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		if !todo.repeat { // otherwise a partially read transaction resumes
 			s.at.advance(todo.from)
 		}
-		// The snapshot replaces pending incremental snapshots, except for the tables that it excludes.
-		s.at.queue.Requests = slices.DeleteFunc(slices.Clone(s.at.queue.Requests), func(r debezium.Request) bool { return s.Snapshots.Includes(r.Table) })
+		// The snapshot replaces pending incremental snapshots, except for repairs and the tables that it excludes.
+		s.at.queue.Requests = slices.DeleteFunc(slices.Clone(s.at.queue.Requests), func(r debezium.Request) bool {
+			return r.Repair == nil && s.Snapshots.Includes(r.Table)
+		})
 		s.at.tables, s.at.queue.Paused, s.at.repeated = &cursor{}, s.at.queue.Paused && len(s.at.queue.Requests) > 0, todo.repeat
 		s.at.only, s.at.queue.SnapshotSkipped = "", false
 	}
@@ -242,7 +252,7 @@ func (s *source) checkAtStart(ctx context.Context, todo plan, hasRecords func(ta
 		return err
 	}
 	if s.settleGaps(todo); todo.warning != "" {
-		s.loseChanges(todo.snapshot, hasRecords)
+		s.loseChanges(hasRecords)
 	}
 	return nil
 }
@@ -302,9 +312,7 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 		return plugin.Batch{}, err
 	}
 	switch {
-	case s.pendingGap != nil && !s.tx.open && len(s.pending) == 0:
-		return plugin.Batch{}, s.repeat()
-	case s.signals.blocking != "" && !s.tx.open && len(s.pending) == 0:
+	case s.wantsSnapshot() && !s.tx.open && len(s.pending) == 0:
 		return plugin.Batch{}, s.block()
 	case s.snapshot != nil:
 		return s.readSnapshot(ctx)

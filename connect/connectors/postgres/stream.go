@@ -21,13 +21,14 @@ const maxBatchBytes = 8 << 20
 // streamState is the state of a task while it is streaming.
 type streamState struct {
 	relations map[uint32]*relation // by OID
+	described *relation            // by the last message, unless a change has followed
 	inbox     []walMessage         // received but not yet processed
 	tx        transaction
 	resume    position // position within a transaction that was partially read before the task started
 
 	reached bool // the stream has reached the snapshot's point
 	chunk   *chunk
-	recent  [10_000]uint32 // ring of the latest XIDs read; kept only if signals are enabled
+	recent  [10_000]uint32 // ring of the latest XIDs read
 
 	transactionsRead int
 
@@ -46,6 +47,7 @@ type transaction struct {
 	count     int64  // number of changes at that LSN
 	origin    string
 	originLSN uint64
+	invisible bool // queries have waited for it in vain
 
 	before        position // the task's position when the transaction began
 	first         int      // index of its first record in the batch
@@ -232,7 +234,7 @@ func (s *source) handleBegin(m walMessage, x *pglogrepl.BeginMessage) {
 		return
 	}
 	s.tx = transaction{open: true, xid: int64(x.Xid), time: x.CommitTime, before: s.at, first: len(s.out)}
-	s.at.last = markOf(x)
+	s.at.last, s.described = markOf(x), nil
 	if id := fmt.Sprint(x.Xid); s.Flag("provide.transaction.metadata") && s.at.counts.ID != id {
 		s.at.counts = change.Transaction{ID: id}
 		s.out = append(s.out, s.maker.Boundary(s.transactionTopic(), &s.at.counts, false, m.LSN, x.CommitTime))
@@ -245,10 +247,8 @@ func (s *source) handleCommit(m walMessage, x *pglogrepl.CommitMessage) {
 	}
 	s.at.advance(uint64(x.TransactionEndLSN))
 	s.at.micros = x.CommitTime.UnixMicro()
-	if s.Signals != "" || s.signals.topic.Active() {
-		s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
-		s.transactionsRead++
-	}
+	s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
+	s.transactionsRead++
 	s.tx, s.resume = transaction{}, position{}
 }
 
@@ -259,7 +259,7 @@ func (s *source) transactionTopic() string {
 
 // trackChange advances the position past a change. It returns false if the change was read before the task started.
 func (s *source) trackChange(m walMessage) bool {
-	if s.tx.lsn != m.LSN {
+	if s.described = nil; s.tx.lsn != m.LSN {
 		s.tx.lsn, s.tx.count = m.LSN, 0
 	}
 	s.tx.count++
@@ -299,13 +299,16 @@ func (s *source) handleRow(ctx context.Context, m walMessage) error {
 	if err != nil {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
-	if cells != nil && s.doubted[id] {
-		s.written(table, cells)
+	if s.awaitsRows(table) {
+		return nil
 	}
-	if err := s.completeRow(ctx, table, old, cells); err != nil {
+	if err := s.reloadEnums(ctx, table, cells); err != nil {
 		return err
 	}
-	if err := s.adjustShape(ctx, table, old, cells); err != nil {
+	if old, cells, err = s.completeRow(ctx, table, old, cells); err != nil {
+		return err
+	}
+	if err := s.allowNulls(table, old, cells); err != nil {
 		return err
 	}
 	op := byte(change.Update)

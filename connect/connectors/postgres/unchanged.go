@@ -17,7 +17,7 @@ func (s *source) unchanged(r *relation, old, cells []change.Cell) bool {
 	if len(r.compared) != len(t.Columns) {
 		r.compared = make([]bool, len(t.Columns))
 		for i, c := range t.Columns {
-			r.compared[i] = catalog.IncludesColumn(s.Settings, t, c.Name) || slices.Contains(t.Key, c.Name)
+			r.compared[i] = !c.Unsent && (catalog.IncludesColumn(s.Settings, t, c.Name) || slices.Contains(t.Key, c.Name))
 		}
 	}
 	for i, c := range cells {

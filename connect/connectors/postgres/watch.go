@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -32,13 +33,21 @@ func (s *source) nextDeadline() time.Time {
 	if s.Int("heartbeat.interval.ms") > 0 && s.nextHeartbeat.Before(next) {
 		next = s.nextHeartbeat
 	}
-	if retry := time.Now().Add(chunkBackoff); s.at.queue.Running() && s.chunk == nil && retry.Before(next) {
-		next = retry
+	if s.at.queue.Running() && s.chunk == nil {
+		next = slices.MinFunc([]time.Time{next, s.nextChunkTime()}, time.Time.Compare)
 	}
-	if poll := time.Now().Add(signalInterval); s.signals.topic.Active() && poll.Before(next) {
+	if poll := time.Now().Add(signalInterval); (s.signals.topic.Active() || len(s.at.queue.Gaps) > 0) && poll.Before(next) {
 		next = poll
 	}
 	return next
+}
+
+// nextChunkTime returns when the running request can continue.
+func (s *source) nextChunkTime() time.Time {
+	if s.snapshot != nil {
+		return time.Now().Add(chunkBackoff)
+	}
+	return slices.MaxFunc([]time.Time{s.signals.retryAt, s.repairer.WaitEnd(), time.Now().Add(time.Millisecond)}, time.Time.Compare)
 }
 
 // heartbeat sends a heartbeat if it is time for one.
@@ -90,4 +99,4 @@ func (s *source) inspect(ctx context.Context) error {
 }
 
 // wantsSnapshot reports whether a snapshot starts once the records read so far have been returned.
-func (s *source) wantsSnapshot() bool { return s.pendingGap != nil || s.signals.blocking != "" }
+func (s *source) wantsSnapshot() bool { return s.signals.blocking != "" }

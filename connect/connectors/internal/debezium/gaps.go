@@ -77,12 +77,20 @@ const SnapshotListKey = "snapshot.include.collection.list"
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change
 		q.Requests = slices.Clone(q.Requests)
-		q.Requests[0].Outdated = true
+		if q.Requests[0].Outdated = true; gap.Kind == Lost && q.Requests[0].Repair != nil { // it must not go on unasked
+			q.postpone()
+		}
 	}
 	if gap.Scope == nil { // cascades are routine
 		log.Info("a table may have changed without records", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
 	}
 	q.merge(gap)
+}
+
+// postpone turns the running repair into a gap again.
+func (q *Queue) postpone() {
+	q.merge(*q.Requests[0].Repair)
+	q.Requests = q.Requests[1:]
 }
 
 // merge adds a gap, and joins it with those that one repair can serve as well. It takes the place of the first of them.

@@ -38,6 +38,7 @@ type Repairer struct {
 	worker  sourcestate.Repairs // nil until UseRepairs
 	handle  sourcestate.Repair  // nil unless a repair has begun
 	serves  *Gap                // the handle's
+	key     *plugin.Schema      // likewise
 	waitEnd time.Time
 
 	examined    []Gap // the queue's gaps after the last Schedule
@@ -91,8 +92,6 @@ func (r *Repairer) Allows(table string) bool {
 func (r *Repairer) obstacle(g Gap, t Captured) string {
 	mode, skipped := r.config.String("snapshot.mode"), r.config.List("skipped.operations")
 	switch {
-	case r.worker == nil:
-		return "the task runs without a worker"
 	case r.isOutbox(t.Topic):
 		return "that would send the events of an outbox again"
 	case slices.Contains([]string{"no_data", "never", "schema_only", "recovery", "schema_only_recovery"}, mode):
@@ -149,7 +148,9 @@ func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err 
 	if g.Kind == abandoned || now.Before(g.retryAt) {
 		return false, nil
 	}
-	g.obstacle, g.retryAt = r.obstacle(*g, t), time.Time{}
+	if g.obstacle, g.retryAt = r.obstacle(*g, t), (time.Time{}); g.obstacle == "" && r.worker == nil {
+		g.obstacle = "the task runs without a worker"
+	}
 	switch {
 	case g.Kind == Minor && (g.obstacle != "" || !t.Keyed):
 		return true, nil
@@ -179,22 +180,21 @@ type Step struct {
 func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table, error)) (Step, error) {
 	q := r.queue
 	want := q.Requests[0]
-	if want.Repair == nil || want.Blocking {
+	begun := r.handle != nil && r.serves == want.Repair
+	switch {
+	case want.Repair != nil && !begun && !r.mayBegin(want): // the configuration or the table has changed since it was scheduled
+		q.postpone()
+		return Step{Finished: true}, nil
+	case want.Repair == nil || want.Blocking:
 		return Step{Read: &want}, nil
-	}
-	if r.handle == nil || r.serves != want.Repair {
-		if !r.mayBegin(*want.Repair) { // the configuration or the table has changed since it was scheduled
-			q.Requests = q.Requests[1:]
-			q.merge(*want.Repair)
-			return Step{Finished: true}, nil
-		}
+	case !begun:
 		q.ResumeAfter(nil, nil)
 		want = q.Requests[0]
 		table, err := describe(want)
 		if err != nil {
 			return Step{}, err
 		}
-		r.handle, r.serves, r.waitEnd = r.worker.Begin(table), want.Repair, time.Time{}
+		r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), want.Repair, table.Key, time.Time{}
 	}
 	if now.Before(r.waitEnd) {
 		return Step{}, nil
@@ -218,9 +218,16 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 	return step, nil
 }
 
-func (r *Repairer) mayBegin(g Gap) bool {
-	t, captured := r.find(g.Table)
-	return captured && t.Keyed && r.obstacle(g, t) == ""
+func (r *Repairer) mayBegin(want Request) bool {
+	t, captured := r.find(want.Table)
+	return r.worker != nil && captured && t.Keyed != want.Blocking && r.obstacle(*want.Repair, t) == ""
+}
+
+// continues reports whether a chunk has the key with which the repair began. Otherwise rows may have passed the cursor, and the worker
+// would delete their old keys after them, which in a copy can be the same rows.
+func (r *Repairer) continues(want Request, records []*plugin.Record, end ChunkEnd) bool {
+	return want.Repair == r.serves && (want.Key == nil || slices.Equal(want.Columns, end.Columns)) &&
+		(len(records) == 0 || records[0].Key.Schema == nil || records[0].Key.Schema.Equal(r.key))
 }
 
 // WaitEnd returns when [Repairer.Next] has more to do after a step without a chunk.
@@ -245,7 +252,7 @@ func (r *Repairer) Advance(records []*plugin.Record, end ChunkEnd) (n int, finis
 		q.Finish(r.log, nil)
 		return len(records), true
 	case want.Repair == nil:
-	case want.Repair != r.serves || want.Key != nil && !slices.Equal(want.Columns, end.Columns): // rows may have passed the cursor
+	case !r.continues(want, records, end):
 		q.ResumeAfter(nil, nil)
 		return 0, false
 	default:

@@ -244,6 +244,17 @@ func TestRepairObeysAKeyThatIsSetMeanwhile(t *testing.T) {
 	b.want(b.schedule(), "snapshot.mode is no_data")
 }
 
+func TestLostHistoryEndsTheRunningRepair(t *testing.T) {
+	b := newBench(t, "snapshot.mode=always")
+	b.q.AddGap(b.log, Gap{Table: "s.t"})
+	b.schedule()
+	b.next()
+	b.q.AddGap(b.log, Gap{Table: "s.t", Kind: Lost})
+	if got := b.schedule(); !strings.HasPrefix(got, "Copies may differ") || !slices.Contains(b.calls, "close") {
+		t.Error(got, b.calls)
+	}
+}
+
 func TestSnapshotClosesOnlyTheGapsThatNoRepairMay(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind     GapKind

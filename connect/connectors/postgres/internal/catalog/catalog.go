@@ -35,14 +35,13 @@ func (c *Catalog) WithConn(db *pgx.Conn) *Catalog {
 	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types, Keys: c.Keys}
 }
 
-// Describe returns a table with the columns that the publication sends.
+// Describe returns a table with the columns that its records can have.
 func (c *Catalog) Describe(ctx context.Context, p *PublishedTable) (*change.Table, error) {
 	known, err := c.columns(ctx, p.OID)
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s: %w", p, err)
 	}
-	known = slices.DeleteFunc(known, func(f attribute) bool { return !f.sent })
-	return c.table(ctx, p.Schema, p.Name, known)
+	return c.table(ctx, p.Schema, p.Name, slices.DeleteFunc(slices.Clone(known), func(f attribute) bool { return !f.sent }), known)
 }
 
 // attribute is a column as the system catalogs describe it.
@@ -56,6 +55,7 @@ type attribute struct {
 	defaultExpr, comment string
 	primary, unique      int      // position in the primary key, or in a unique index on NOT NULL columns; 0 for none
 	sent                 bool     // the publication sends it
+	generated            bool     // it is generated, and the publication has no column list that omits it
 	partial              bool     // a column of its table's key is not sent
 	ancestors            []string // the tables that its table inherits from
 }
@@ -89,7 +89,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
 			coalesce(col_description(a.attrelid, a.attnum), ''),
 			coalesce(array_position(`+keyOf("p")+`, a.attnum), 0), coalesce(array_position((SELECT keys FROM other), a.attnum), 0),
-			`+isSent+`, a.attnum, t.typtype = 'd' AND t.typnotnull,
+			`+isSent+`, a.attgenerated <> '' AND (`+listed+`) IS NULL, a.attnum, t.typtype = 'd' AND t.typnotnull,
 			ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
@@ -102,7 +102,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 	}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f attribute, err error) {
 		return f, r.Scan(&f.name, &f.typeOID, &f.modifier, &f.required, &f.defaultExpr, &f.comment, &f.primary, &f.unique, &f.sent,
-			&f.number, &f.domainRequired, &f.ancestors)
+			&f.generated, &f.number, &f.domainRequired, &f.ancestors)
 	})
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
 	inKey := func(f attribute) bool { return f.primary > 0 || !primary && f.unique > 0 }
@@ -114,21 +114,15 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 	return all, err
 }
 
-// table builds a table from its columns.
-func (c *Catalog) table(ctx context.Context, schema, name string, columns []attribute) (*change.Table, error) {
+// table builds a table from the columns that the server sends. They are followed by those of the known columns that are generated, and
+// can be read from the table.
+func (c *Catalog) table(ctx context.Context, schema, name string, columns, known []attribute) (*change.Table, error) {
 	t := &change.Table{Schema: schema, Name: name, Unique: uniqueColumns(columns)}
 	t.Key = t.Unique
 	for i := range columns {
-		f := &columns[i]
-		kind, err := c.typeOf(ctx, f.typeOID)
-		if err != nil {
-			return nil, fmt.Errorf("type of %s.%s: %w", t, f.name, err)
+		if err := c.addColumn(ctx, t, &columns[i], false); err != nil {
+			return nil, err
 		}
-		column := change.Column{Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required, Default: f.defaultExpr}
-		if c.Flag("include.schema.comments") {
-			column.Comment = f.comment
-		}
-		t.Columns = append(t.Columns, column)
 	}
 	for i := range columns {
 		if columns[i].ancestors != nil {
@@ -136,7 +130,32 @@ func (c *Catalog) table(ctx context.Context, schema, name string, columns []attr
 			break
 		}
 	}
-	return t, SetKey(c.Settings, t)
+	if err := SetKey(c.Settings, t); err != nil || t.Unique == nil || !c.Flag(config.GeneratedKey) {
+		return t, err
+	}
+	for i := range known {
+		f := &known[i]
+		if !f.generated || f.sent || slices.ContainsFunc(columns, func(sent attribute) bool { return sent.name == f.name }) {
+			continue
+		}
+		if err := c.addColumn(ctx, t, f, true); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+func (c *Catalog) addColumn(ctx context.Context, t *change.Table, f *attribute, unsent bool) error {
+	kind, err := c.typeOf(ctx, f.typeOID)
+	if err != nil {
+		return fmt.Errorf("type of %s.%s: %w", t, f.name, err)
+	}
+	column := change.Column{Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required && !unsent, Default: f.defaultExpr, Unsent: unsent}
+	if c.Flag("include.schema.comments") {
+		column.Comment = f.comment
+	}
+	t.Columns = append(t.Columns, column)
+	return nil
 }
 
 // uniqueColumns returns the columns that identify a row: the primary key or a unique index. It returns nil for a partial key.

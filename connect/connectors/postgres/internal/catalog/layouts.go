@@ -7,11 +7,13 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
 
@@ -78,7 +80,7 @@ func (c *Catalog) layoutQuery() string {
 	if c.bySchema() != "false" {
 		bySchema = "(SELECT " + version("s") + " FROM pg_publication_namespace s WHERE pnpubid = pub.oid AND pnnspid = n.oid)"
 	}
-	return withTree() + `SELECT n.nspname, c.relname, c.relispartition, leaves.filled, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
+	return withTree() + `SELECT n.nspname, c.relname, c.relispartition, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
 		'j', coalesce(CASE WHEN NOT pub.puballtables THEN coalesce(` + bySchema + ", " + version("r") + `, (SELECT ` + version("s") + `
 			FROM pg_publication_rel s JOIN pg_inherits ON inhparent = s.prrelid WHERE s.prpubid = pub.oid AND inhrelid = c.oid LIMIT 1)) END, 0),
 		'k', k.keys, 'kv', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
@@ -97,8 +99,7 @@ func (c *Catalog) layoutQuery() string {
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = c.oid
 		LEFT JOIN (SELECT root, array_agg(x.oid) AS oids, json_agg(json_build_object('o', x.oid::bigint, 'f', x.relfilenode::bigint,
-				'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list,
-				array_agg(x.oid <> root AND (x.reltuples > 0 OR pg_stat_get_tuples_inserted(x.oid) > 0) ORDER BY x.oid) AS filled
+				'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list
 			FROM tree JOIN pg_class x USING (oid) WHERE x.relkind = 'r' GROUP BY root) leaves ON leaves.root = c.oid
 		LEFT JOIN LATERAL (SELECT ` + keyOf("i") + ` AS keys, i.indisprimary, i.indimmediate, rank() OVER (ORDER BY x.relname) AS place,
 				coalesce((SELECT ` + version("s") + ` FROM pg_constraint s WHERE conrelid = c.oid AND contype = 'p'), ` + version("i") + `) AS since
@@ -171,24 +172,21 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	var table change.Table
 	var raw []byte
 	var partition bool
-	var filled []bool
-	if err := row.Scan(&table.Schema, &table.Name, &partition, &filled, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
+	if err := row.Scan(&table.Schema, &table.Name, &partition, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
 		return nil, err
 	}
 	t := &continuity.Layout{Name: table.String(), Partition: partition}
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
 	}
-	for i := range filled {
-		t.Leaves[i].Filled = filled[i]
-	}
-	custom := c.CustomKey(t)
+	custom, readsGenerated := c.customKey(t), c.Flag(config.GeneratedKey) && t.HasOwnKey()
+	t.Chosen = new(strings.Join(custom, ","))
 	for i := range t.Columns {
 		f, inKey := &t.Columns[i], slices.Contains(t.Key, i+1)
 		if f.Missing = f.Fill != nil; !inKey && !slices.Contains(custom, f.Name) {
 			f.KeyDefault = nil
 		}
-		if !f.Dropped && !inKey && !IncludesColumn(c.Settings, &table, f.Name) {
+		if !f.Dropped && !inKey && (!IncludesColumn(c.Settings, &table, f.Name) || f.Unsent && !f.Excluded && !readsGenerated) {
 			f.Excluded, raw = true, append(raw, f.Name...)
 		}
 	}
@@ -197,8 +195,8 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	return t, nil
 }
 
-// CustomKey returns the columns that message.key.columns names for a table, or nil.
-func (c *Catalog) CustomKey(t *continuity.Layout) []string {
+// customKey returns the columns that message.key.columns names for a table, or nil.
+func (c *Catalog) customKey(t *continuity.Layout) []string {
 	names := make([]string, len(t.Columns))
 	for i := range t.Columns {
 		names[i] = t.Columns[i].Name

@@ -21,7 +21,7 @@ func NewWatches(tracker *lossy.Tracker, m *change.Maker, t *change.Table) (all W
 		if !inKey && (!m.Keep(t, c.Name) || m.Edit != nil && (*debezium.Edit)(m.Edit(t, c)).Masks()) {
 			continue
 		}
-		losses := lossesOf(&m.Format, c.Type, c.Modifier)
+		losses := lossesOf(&m.Format, c.Type, c.Modifier, inKey)
 		if m.Unknown == change.UnknownLeftOut && isLeftOut(m, c) {
 			losses = []loss{{
 				Affects: func(string) bool { return true }, What: "a type without a schema, so the records lack it",
@@ -52,23 +52,30 @@ type loss = lossy.Loss[string]
 
 const noSetting = "No setting keeps it: change the value or the column's type."
 
-// lossesOf lists the ways in which the values of a type change. The others are kept, or fail their records.
-func lossesOf(f *change.Format, t *change.Type, modifier int32) []loss {
+// lossesOf lists the ways in which the values of a type change. The others are kept, or fail their records, or have their exact form in a
+// header. That is not enough for a part of something: an element of an array, or a column of the key.
+func lossesOf(f *change.Format, t *change.Type, modifier int32, isPart bool) []loss {
 	switch {
 	case t.Base != nil:
-		return lossesOf(f, t.Base, max(t.Modifier, modifier))
+		return lossesOf(f, t.Base, max(t.Modifier, modifier), isPart)
 	case t.Element != nil:
-		return arrayLosses(lossesOf(f, t.Element, modifier))
+		return arrayLosses(lossesOf(f, t.Element, modifier, true))
+	case (t.Name == "time" || t.Name == "timestamp") && f.Times == "connect":
+		return []loss{{Affects: exceedsScale(3), What: lossy.Microseconds, Remedy: "Set time.precision.mode=adaptive."}}
+	case !isPart:
 	case t.Name == "interval" && f.Intervals != "string":
 		return []loss{{
 			Affects: hasMonths, What: "an interval with months or years, which is sent with 730.5 hours for each month",
 			Remedy: "Set interval.handling.mode=string.",
 		}}
-	case (t.Name == "time" || t.Name == "timestamp") && f.Times == "connect":
-		return []loss{{Affects: exceedsScale(3), What: lossy.Microseconds, Remedy: "Set time.precision.mode=adaptive."}}
 	case t.Name == "timetz":
 		return []loss{{
 			Affects: func(text string) bool { return !strings.HasSuffix(text, "+00") }, What: "a time with an offset, which is converted to UTC",
+			Remedy: noSetting,
+		}}
+	case t.Name == "varbit":
+		return []loss{{
+			Affects: func(text string) bool { return text != "0" && !strings.HasPrefix(text, "1") }, What: "a bit string with leading zeros, which are not sent",
 			Remedy: noSetting,
 		}}
 	}

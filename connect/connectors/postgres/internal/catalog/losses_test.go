@@ -21,6 +21,7 @@ func TestValuesThatChange(t *testing.T) {
 		{change.Format{}, &change.Type{Base: of("interval")}, "PT5M", "P1Y", "interval.handling.mode"},
 		{change.Format{}, &change.Type{Element: of("interval")}, "{PT5M,NULL}", "{PT5M,P1M}", "interval.handling.mode"},
 		{change.Format{}, &change.Type{Element: of("int4")}, "{1}", "[0:0]={1}", "No setting"},
+		{change.Format{}, &change.Type{Element: of("varbit")}, "{0,10}", "{01}", "No setting"},
 		{change.Format{}, of("timetz"), "10:00:00+00", "10:00:00+02", "No setting"},
 		{change.Format{Times: "connect"}, of("timestamp"), "0001-01-01 00:00:00.123 BC", "2026-01-01 00:00:00.0001", "time.precision.mode"},
 		{change.Format{Times: "connect"}, of("time"), "10:00:00", "10:00:00.1234", "time.precision.mode"},
@@ -31,7 +32,7 @@ func TestValuesThatChange(t *testing.T) {
 	} {
 		set := conditions.Set{Conditions: &conditions.Memory{}}
 		m := change.NewMaker(change.Maker{Format: c.format, Keep: func(*change.Table, string) bool { return true }})
-		watches := NewWatches(lossy.NewTracker(set, ""), m, &change.Table{Columns: []change.Column{{Name: "c", Type: c.kind, Modifier: -1}}})
+		watches := NewWatches(lossy.NewTracker(set, ""), m, &change.Table{Key: []string{"c"}, Columns: []change.Column{{Name: "c", Type: c.kind, Modifier: -1}}})
 		for i, text := range []string{c.kept, c.changed} {
 			if text == "" {
 				continue

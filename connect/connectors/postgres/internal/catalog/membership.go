@@ -14,8 +14,7 @@ import (
 type Membership struct {
 	OID       uint32
 	AllTables bool
-	Skipped   []string // operations that it does not send
-	Version   string   // changes when a table or a partition is created, dropped or altered
+	Version   string // changes when a table or a partition is created, dropped or altered
 	Tables    []continuity.Table
 }
 
@@ -27,10 +26,8 @@ func (c *Catalog) Membership(ctx context.Context) (*Membership, error) {
 	m := &Membership{}
 	var hasSchemas bool // from PostgreSQL 15 on
 	err := c.DB.QueryRow(ctx, `SELECT oid, puballtables, to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL,
-		array_remove(ARRAY[CASE WHEN NOT pubinsert THEN 'inserts' END, CASE WHEN NOT pubupdate THEN 'updates' END,
-			CASE WHEN NOT pubdelete THEN 'deletes' END, CASE WHEN NOT pubtruncate THEN 'truncations' END], NULL),
 		(SELECT concat(count(*), ' ', sum(`+version("c")+`)) FROM pg_class c WHERE relkind IN ('r', 'p', 'f') AND relpersistence <> 't')
-		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&m.OID, &m.AllTables, &hasSchemas, &m.Skipped, &m.Version)
+		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&m.OID, &m.AllTables, &hasSchemas, &m.Version)
 	if client.IsNoRows(err) {
 		return nil, nil
 	}

@@ -7,83 +7,78 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // The codes of [Inventory.Omissions].
 const (
-	TableLeftOut     = "table_left_out"
-	foreignLeftOut   = "foreign_table_left_out"
-	columnLeftOut    = "column_left_out"
-	generatedLeftOut = "generated_column_left_out"
-	rowsFiltered     = "rows_filtered"
-	notViaRoot       = "publication_not_via_root"
-	identityNotSet   = "identity_not_set"
+	TableLeftOut  = "table_left_out"
+	columnLeftOut = "column_left_out"
+	NotPublished  = "not_published"
 )
-
-const thenRebuild = " Then rebuild the copy from a snapshot."
 
 // OmissionTypes returns the types of those codes.
 func OmissionTypes() []plugin.ConditionType {
 	return []plugin.ConditionType{
 		{
-			Code: TableLeftOut, Severity: plugin.DataDiffers, Remedy: "Run the statement that the condition names, or exclude the table in the table filters.",
-			Doc: "A captured table is UNLOGGED, is not in the publication, or is sent under a name that the table filters exclude.",
+			Code: TableLeftOut, Severity: plugin.DataDiffers, Repair: plugin.Configure,
+			Doc:    "A captured table is UNLOGGED, is not in the publication, or is sent under other names.",
+			Remedy: "Run the statement that the condition names, or exclude the table in the table filters.",
 		},
 		{
-			Code: foreignLeftOut, Severity: plugin.Advice,
-			Doc:    "A captured table or one of its partitions is a foreign table, whose changes are not in the WAL.",
-			Remedy: "Capture it on its own server, or exclude it in the table filters.",
+			Code: columnLeftOut, Severity: plugin.DataDiffers, Repair: plugin.Configure,
+			Doc:    "The publication's column list lacks a column that the column filters include.",
+			Remedy: "If that is intended, name it in column.exclude.list. Otherwise publish the table without a column list.",
 		},
 		{
-			Code: columnLeftOut, Severity: plugin.DataDiffers, Doc: "The publication's column list lacks a column that the column filters include.",
-			Remedy: "If that is intended, name it in column.exclude.list. Otherwise publish the table without a column list." + thenRebuild,
-		},
-		{
-			Code: generatedLeftOut, Severity: plugin.Advice, Doc: "The server does not send a generated column.",
-			Remedy: "Let the copy generate it, and name it in column.exclude.list. From PostgreSQL 18 on, the publication's option " +
-				"publish_generated_columns sends stored ones.",
-		},
-		{
-			Code: rowsFiltered, Severity: plugin.Advice, Doc: "The publication has a row filter for a table.",
-			Remedy: "If copies need all rows, publish the table without the filter." + thenRebuild,
-		},
-		{
-			Code: notViaRoot, Severity: plugin.Advice, Doc: "publish.via.partition.root is set, but the publication was created without it.",
-			Remedy: "Run ALTER PUBLICATION with SET (publish_via_partition_root = true), which changes the topics of partitions, or remove the key.",
-		},
-		{
-			Code: identityNotSet, Severity: plugin.Advice, Doc: "replica.identity.autoset.values is not applied, because the server would then refuse writes.",
-			Remedy: "Restart the task after that change.",
+			Code: NotPublished, Severity: plugin.Advice,
+			Doc:    "The server does not send some operations, the rows outside a row filter, a foreign table, or a generated column that is not read.",
+			Remedy: "If copies need them, alter the publication. Otherwise exclude them in the filters.",
 		},
 	}
 }
 
-// Omissions returns, by code, what the filters include and the server does not send, and the settings that the publication overrides.
-// named reports whether a table is wanted even if the publication does not cover it.
-func (v *Inventory) Omissions(named func(*Table) bool) map[string][]plugin.TaskCondition {
+// Omissions returns, by code, what the filters include and the server does not send.
+// named reports whether a table is wanted even if the publication does not cover it, and keyed whether its rows can be looked up.
+// gone has the names of former tables.
+func (v *Inventory) Omissions(named, keyed func(*Table) bool, gone []string) map[string][]plugin.TaskCondition {
 	found := map[string][]plugin.TaskCondition{}
 	add := func(code string, c plugin.TaskCondition) { found[code] = append(found[code], c) }
 	for _, t := range slices.Concat(v.Tables, v.Foreign) {
 		switch root := v.Root(t); {
 		case !v.Captures(t.Schema, t.Name) && (root == nil || !root.Captured), !v.covers(t) && !named(t):
 		case t.Foreign:
-			add(foreignLeftOut, plugin.TaskCondition{Table: t.String(), Text: t.String() + " is a foreign table, so its changes are not captured."})
+			add(NotPublished, plugin.TaskCondition{
+				Table: t.String(), Text: t.String() + " is a foreign table, so its changes are not captured.",
+				Remedy: "Capture it on its own server, or exclude it in the table filters.",
+			})
 		case t.Sent:
-			v.addColumns(t, add)
+			v.addColumns(t, v.Flag(config.GeneratedKey) && keyed(t), add)
 		default:
-			if why, fix := v.leftOut(t); why != "" {
-				add(TableLeftOut, plugin.TaskCondition{Table: t.String(), Text: why + ".", Remedy: fix + "." + thenRebuild + excludeInstead})
+			if why, fix := v.leftOut(t, slices.Contains(gone, t.String())); why != "" {
+				add(TableLeftOut, plugin.TaskCondition{Table: t.String(), Text: why + ".", Remedy: fix + "." + excludeInstead})
 			}
 		}
 	}
-	if v.Flag("publish.via.partition.root") && !v.Pub.ViaRoot {
-		add(notViaRoot, plugin.TaskCondition{Text: "publish.via.partition.root is not applied to the existing publication " + v.Publication + "."})
-	}
-	if len(v.SkippedIdentities) > 0 {
-		add(identityNotSet, plugin.TaskCondition{Text: "A table keeps its replica identity: " + strings.Join(v.SkippedIdentities, "; ") + "."})
+	if unsent := v.unsentOperations(); len(unsent) > 0 {
+		add(NotPublished, plugin.TaskCondition{
+			Text:   fmt.Sprintf("Publication %s sends no %s.", v.Publication, strings.Join(unsent, " and no ")),
+			Remedy: "Run ALTER PUBLICATION with SET (publish = 'insert, update, delete, truncate').",
+		})
 	}
 	return found
+}
+
+// unsentOperations returns the operations that the publication omits. A truncation that is to send no record is found in the catalog.
+func (v *Inventory) unsentOperations() (names []string) {
+	skipsTruncations := slices.Contains(v.List("skipped.operations"), "t")
+	for i, sent := range []bool{v.Pub.Inserts, v.Pub.Updates, v.Pub.Deletes, v.Pub.Truncates || skipsTruncations} {
+		if !sent {
+			names = append(names, [...]string{"inserts", "updates", "deletes", "truncations"}[i])
+		}
+	}
+	return names
 }
 
 const excludeInstead = " If the table is not needed, exclude it in the table filters instead."
@@ -101,8 +96,12 @@ func (v *Inventory) sendsPartitions(t *Table) bool {
 }
 
 // leftOut explains why the changes of a table that is not sent under its own name reach no topic, or returns "".
-func (v *Inventory) leftOut(t *Table) (why, fix string) {
-	if t.Leaves() == nil { // it cannot have rows yet
+func (v *Inventory) leftOut(t *Table, hadTopic bool) (why, fix string) {
+	switch {
+	case t.Partitioned && !v.Pub.ViaRoot && hadTopic:
+		return fmt.Sprintf("The changes of %s now go to the topics of partitions", t),
+			"Run: ALTER PUBLICATION " + client.Quote(v.Publication) + " SET (publish_via_partition_root = true)"
+	case t.Leaves() == nil: // it cannot have rows yet
 		return "", ""
 	}
 	if why, fix = v.Uncapturable(t); why != "" || v.Root(t) != nil || t.Partitioned && !v.Pub.ViaRoot {
@@ -134,18 +133,20 @@ func (v *Inventory) Uncapturable(t *Table) (why, fix string) {
 }
 
 // addColumns adds the columns and rows that the publication omits from a table.
-func (v *Inventory) addColumns(t *Table, add func(code string, c plugin.TaskCondition)) {
+func (v *Inventory) addColumns(t *Table, readsGenerated bool, add func(code string, c plugin.TaskCondition)) {
 	if t.FilterColumns != nil {
-		add(rowsFiltered, plugin.TaskCondition{Table: t.String(), Text: fmt.Sprintf("Publication %s sends only some rows of %s.", v.Publication, t)})
+		add(NotPublished, plugin.TaskCondition{Table: t.String(), Text: fmt.Sprintf("Publication %s sends only some rows of %s.", v.Publication, t)})
 	}
 	for _, name := range t.Columns {
 		generated := slices.Contains(t.Virtual, name) || slices.Contains(t.Stored, name) && (!v.Pub.Generated || t.ColumnList != nil)
 		c := plugin.TaskCondition{Table: t.String(), Column: name}
 		switch {
 		case slices.Contains(t.ColumnList, name), !generated && t.ColumnList == nil, !v.includesColumn(t, name):
+		case generated && t.ColumnList == nil && readsGenerated:
 		case generated:
 			c.Text = fmt.Sprintf("Column %s of %s is generated, so the records lack it.", name, t)
-			add(generatedLeftOut, c)
+			c.Remedy = "Set " + config.GeneratedKey + "=true, which needs a key and no column list. Or name it in column.exclude.list."
+			add(NotPublished, c)
 		default:
 			c.Text = fmt.Sprintf("The column list of publication %s lacks column %s of %s.", v.Publication, name, t)
 			add(columnLeftOut, c)

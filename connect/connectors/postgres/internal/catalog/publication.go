@@ -34,11 +34,7 @@ func (p *PublishedTable) From() string {
 
 // Publish creates the publication if it is missing and the configuration allows it, and adds any missing tables. It
 // never publishes a table on which the server would then reject UPDATE and DELETE.
-func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
-	v, err := c.Inventory(ctx)
-	if err != nil {
-		return err
-	}
+func (c *Catalog) Publish(ctx context.Context, v *Inventory, log *slog.Logger) error {
 	if text, fails := v.CheckGuardrail(); fails {
 		return errors.New(text)
 	} else if text != "" {
@@ -67,6 +63,19 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	return c.runPublication(ctx, statement, !v.Pub.Exists)
 }
 
+// PublishMissing is Publish for a running task. It does nothing unless the publication lacks a table, and waits only briefly for a lock.
+func (c *Catalog) PublishMissing(ctx context.Context, v *Inventory) error {
+	if statement, err := v.Statement(); statement == "" || !v.Pub.Exists {
+		return err
+	}
+	_, err := c.DB.Exec(ctx, "BEGIN; SET LOCAL lock_timeout = '1s'")
+	if err == nil {
+		err = c.Publish(ctx, v, slog.New(slog.DiscardHandler))
+	}
+	_, end := c.DB.Exec(ctx, "COMMIT") // after an error it rolls back
+	return errors.Join(err, end)
+}
+
 func (c *Catalog) runPublication(ctx context.Context, statement string, creates bool) error {
 	mark := ""
 	if creates { // in the same transaction
@@ -82,10 +91,15 @@ func (c *Catalog) runPublication(ctx context.Context, statement string, creates 
 func (v *Inventory) Statement() (string, error) {
 	name, names := client.Quote(v.Publication), strings.Join(v.additions(), ", ")
 	switch mode := v.String("publication.autocreate.mode"); {
-	case v.Pub.Exists && names == "":
-		return "", nil
 	case v.Pub.Exists:
-		return "ALTER PUBLICATION " + name + " ADD TABLE " + names, nil
+		var steps []string
+		if v.Pub.GainsRoot {
+			steps = append(steps, "ALTER PUBLICATION "+name+" SET (publish_via_partition_root = true)")
+		}
+		if names != "" {
+			steps = append(steps, "ALTER PUBLICATION "+name+" ADD TABLE "+names)
+		}
+		return strings.Join(steps, "; "), nil
 	case mode == "disabled":
 		return "", fmt.Errorf("there is no publication %s, and publication.autocreate.mode=disabled does not create one; "+
 			"run: CREATE PUBLICATION %s FOR TABLE schema.table", v.Publication, name)
@@ -124,7 +138,7 @@ func (v *Inventory) additions() (names []string) {
 		whole[t] = v.coversLaterPartitions(t)
 	}
 	for _, t := range v.WantedTables() {
-		if t.Sent || v.Pub.Exists && v.PublishErrors(t.Leaves()) != nil {
+		if t.Sent || v.Pub.GainsRoot && t.Listed || v.Pub.Exists && v.PublishErrors(t.Leaves()) != nil {
 			continue
 		}
 		if p := t.Ancestor(func(p *Table) bool { return whole[p] }); p != nil {

@@ -30,7 +30,7 @@ func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage, pa
 	if past == nil {
 		fixKey(r, columns, known)
 	}
-	t, err := c.table(ctx, r.Namespace, r.RelationName, columns)
+	t, err := c.table(ctx, r.Namespace, r.RelationName, columns, known)
 	if err == nil {
 		t.Full = r.ReplicaIdentity == 'f'
 	}

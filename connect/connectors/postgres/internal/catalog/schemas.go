@@ -65,18 +65,11 @@ func convert(m *change.Maker, t *change.Table, i int, text *string) (row plugin.
 	return row
 }
 
-var (
-	widenedSuffix     = regexp.MustCompile(`(\.0+| 00:00:00)$`)
-	substituteDefault = regexp.MustCompile(`^(1970-01-01[ 0:+]*|0{8}-[0-]+)$`)
-)
+var substituteDefault = regexp.MustCompile(`^(1970-01-01[ 0:+]*|0{8}-[0-]+)$`)
 
 // stateFill states the fill of a column if a sink would take another from the schema. It reports whether the schema can hold it.
 func stateFill(m *change.Maker, shape *change.Shape, i int, text *string) bool {
 	row := convert(m, shape.Table, i, text)
-	if row.IsNull() && text != nil { // it may be written for a type that the column was widened to later
-		narrow := widenedSuffix.ReplaceAllString(*text, "")
-		row = convert(m, shape.Table, i, &narrow)
-	}
 	values, ok := row.Data.(plugin.Struct)
 	if len(values) == 0 {
 		return ok

@@ -17,6 +17,7 @@ type Table struct {
 	Schema, Name string
 	Captured     bool // matches the table filters, or is the signal table
 	Sent         bool // the publication sends it under its own name
+	Listed       bool // the publication names it
 	Partitioned  bool
 	Parent       *Table // of a partition
 	Partitions   []*Table
@@ -85,6 +86,8 @@ type Publication struct {
 	Inserts, Updates, Deletes, Truncates bool
 	Generated                            bool // stored generated columns are sent
 	Owned                                bool // by the user
+	Own                                  bool // the connector has created it
+	GainsRoot                            bool // it exists, and ViaRoot is yet to be set
 }
 
 // Inventory is a point-in-time view of the publication and all tables. Its methods do not query the server.
@@ -110,10 +113,11 @@ func (c *Catalog) Inventory(ctx context.Context) (v *Inventory, err error) {
 	p := &v.Pub
 	err = c.DB.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, p.oid IS NOT NULL, coalesce(puballtables, $2),
 		coalesce(pubviaroot, $3), pubinsert IS NOT false, pubupdate IS NOT false, pubdelete IS NOT false, pubtruncate IS NOT false,
-		coalesce(to_jsonb(p)->>'pubgencols' = 's', false), pg_has_role(pubowner, 'USAGE') IS NOT false
+		coalesce(to_jsonb(p)->>'pubgencols' = 's', false), pg_has_role(pubowner, 'USAGE') IS NOT false,
+		coalesce(obj_description(p.oid, 'pg_publication') = $4, false)
 		FROM (SELECT) one LEFT JOIN pg_publication p ON pubname = $1`,
-		c.Publication, c.String("publication.autocreate.mode") == "all_tables", c.Flag("publish.via.partition.root")).
-		Scan(&v.Version, &p.Exists, &p.All, &p.ViaRoot, &p.Inserts, &p.Updates, &p.Deletes, &p.Truncates, &p.Generated, &p.Owned)
+		c.Publication, c.String("publication.autocreate.mode") == "all_tables", c.Flag(config.ViaRootKey), c.OwnerComment()).
+		Scan(&v.Version, &p.Exists, &p.All, &p.ViaRoot, &p.Inserts, &p.Updates, &p.Deletes, &p.Truncates, &p.Generated, &p.Owned, &p.Own)
 	if err != nil {
 		return nil, fmt.Errorf("publication %s: %w", c.Publication, err)
 	}
@@ -122,9 +126,24 @@ func (c *Catalog) Inventory(ctx context.Context) (v *Inventory, err error) {
 	}
 	v.Foreign = slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool { return !t.Foreign })
 	v.Tables = slices.DeleteFunc(v.Tables, func(t *Table) bool { return t.Foreign })
+	if !p.ViaRoot && v.needsRoot() {
+		p.ViaRoot, p.GainsRoot = true, p.Exists
+	}
 	p.Generated = p.Generated || !p.Exists && v.needsGenerated()
 	v.skipUnsafeIdentities()
 	return v, nil
+}
+
+// needsRoot reports whether the connector should publish partitions under the name of their root, although no key says so. That is when
+// the include list names a partitioned table and none of its partitions, and no other table would get another topic.
+func (v *Inventory) needsRoot() bool {
+	if v.Has(config.ViaRootKey) || !v.Has("table.include.list") || v.Pub.Exists && (!v.Pub.Own || !v.Pub.Owned) {
+		return false
+	}
+	captured := func(t *Table) bool { return t.Captured }
+	named := slices.ContainsFunc(v.Tables, func(t *Table) bool { return t.Partitioned && t.Captured && !slices.ContainsFunc(t.Leaves(), captured) })
+	moves := slices.ContainsFunc(v.Tables, func(t *Table) bool { return t.Captured && t.Parent != nil && (v.Pub.Exists || v.Pub.All) })
+	return named && !moves
 }
 
 // columnNames is an expression for the names of those columns of table c that meet a condition, null for none.
@@ -145,7 +164,7 @@ const listed = `a.attnum::text = ANY (regexp_split_to_array(to_jsonb(r)->>'pratt
 func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.relkind = 'f',
 		EXISTS (SELECT FROM pg_publication p WHERE p.pubname = $1 AND `+c.bySchema()+`),
-		c.relpersistence = 'u', c.relrowsecurity, c.oid IN (TABLE sent), coalesce(h.inhparent, 0),
+		c.relpersistence = 'u', c.relrowsecurity, c.oid IN (TABLE sent), r.oid IS NOT NULL, coalesce(h.inhparent, 0),
 		(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')) IS TRUE, pg_has_role(c.relowner, 'USAGE'),
 		CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE 'USING INDEX' END,
 		k.indimmediate IS false, `+columnNames("a.attnum = ANY ("+keyOf("k")+")")+", "+columnNames("a.attnum = ANY ("+keyOf("i")+")")+", "+
@@ -164,7 +183,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 	byOID, parents := map[uint32]*Table{}, map[*Table]uint32{}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (*Table, error) {
 		t, parent := &Table{}, uint32(0)
-		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Foreign, &t.BySchema, &t.Unlogged, &t.RowSecurity, &t.Sent, &parent,
+		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Foreign, &t.BySchema, &t.Unlogged, &t.RowSecurity, &t.Sent, &t.Listed, &parent,
 			&t.Readable, &t.Owned, &t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual,
 			&t.ColumnList, &t.FilterColumns)
 		t.Captured = c.Captures(t.Schema, t.Name) || t.String() == c.Signals

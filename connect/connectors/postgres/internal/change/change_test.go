@@ -231,8 +231,8 @@ func TestRecords(t *testing.T) {
 		}
 	}
 	left := []Cell{{Text, "1"}, {Same, ""}, {Same, ""}}
-	if lacks, all := fmt.Sprint(s.Lacks(nil, left, false)), fmt.Sprint(s.Lacks(nil, left, true)); lacks != "[]" || all != "[1 2]" {
-		t.Error(lacks, all)
+	if lacks := fmt.Sprint(s.Lacks(nil, left)); lacks != "[1 2]" {
+		t.Error(lacks)
 	}
 	if r := s.Append(nil, at, Update, nil, left)[0]; r.Failed != nil {
 		t.Error(r.Failed)

@@ -106,11 +106,27 @@ func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []C
 		err = s.checkKeySent(old)
 	}
 	if err != nil {
-		return append(out, s.failed(cells, err))
+		failed := s.failed(cells, err)
+		if op == Read && s.Keyed() { // a repair must not take the row for deleted
+			if key, err := row(s.maker.values, s.keys, cells, nil); err == nil {
+				failed.Key = plugin.Value{Schema: s.layout.Key, Data: key}
+			}
+		}
+		return append(out, failed)
 	}
-	return s.layoutOf(cells).Append(out, &c, func() (plugin.Struct, any) {
+	first := len(out)
+	out = s.layoutOf(cells).Append(out, &c, func() (plugin.Struct, any) {
 		return s.maker.sourceOf(s.Table.Schema, s.Table.Name, at), at.transaction()
 	})
+	if s.inexact {
+		s.addExact(out[first:], old, cells)
+	}
+	return out
+}
+
+// Delete returns the records that delete the row with a key, for a repair.
+func (s *Shape) Delete(at *Moment, key plugin.Value) []*plugin.Record {
+	return s.layoutOf(nil).Delete(key, at.Now, func() (plugin.Struct, any) { return s.maker.sourceOf(s.Table.Schema, s.Table.Name, at), nil })
 }
 
 func sizeOf(cells []Cell) (size int) {

@@ -31,7 +31,8 @@ type field struct {
 	placeholder any           // the placeholder for an unchanged TOAST value, or nil
 	edit        func(any) any // the edit that read applies, or nil
 
-	labels []string // of an enum
+	labels []string                 // of an enum that the stream sends
+	exact  func(text string) string // see [Format.exact]
 }
 
 // Shape is a table's record layout: its topic, schemas and column converters.
@@ -42,6 +43,7 @@ type Shape struct {
 	keys, fields, enums []field
 	maker               *Maker
 	varbits             varbits
+	inexact             bool // a field may need its value in a header
 }
 
 // Shape builds the record layout for a table.
@@ -66,7 +68,8 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 		}
 		s.fields = m.add(s.fields, &value, t, at, m.editOf(t, &t.Columns[at]))
 	}
-	s.enums = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return len(f.labels) == 0 })
+	s.enums = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return len(f.labels) == 0 || t.Columns[f.at].Unsent })
+	s.inexact = slices.ContainsFunc(s.fields, func(f field) bool { return f.exact != nil })
 	s.layout = m.events().Layout(t.Schema, t.Name, m.source, key.Fields, value.Fields)
 	s.Topic = s.layout.Topic
 	s.findVarbits(key.Fields, value.Fields)
@@ -95,8 +98,8 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 			f.null = x.zero
 		}
 	}
-	if edit != nil {
-		f.edit, f.labels, f.shortcut = edit.Apply, nil, nil
+	if f.exact = m.exact(kind); edit != nil {
+		f.edit, f.labels, f.shortcut, f.exact = edit.Apply, nil, nil, nil
 		if edit.Masks() && s.Kind == plugin.String && f.null == nil {
 			f.null = edit.Apply(nil)
 		}
@@ -117,17 +120,19 @@ func (s *Shape) layoutOf(cells []Cell) *debezium.Layout {
 // Keyed reports whether the table's records have keys.
 func (s *Shape) Keyed() bool { return len(s.keys) > 0 }
 
+// Key returns the schema of the records' keys, or nil.
+func (s *Shape) Key() *plugin.Schema { return s.layout.Key }
+
 // Stale reports whether a row has an enum label that did not exist when the shape was built.
 func (s *Shape) Stale(row []Cell) bool {
 	return slices.ContainsFunc(s.enums, func(f field) bool { return row[f.at].Kind == Text && !slices.Contains(f.labels, row[f.at].Text) })
 }
 
-// Lacks returns the columns whose values the server omitted from both the new and the old row. Columns that have a
-// placeholder are included only if all is set.
-func (s *Shape) Lacks(old, row []Cell, all bool) (missing []int) {
+// Lacks returns the columns whose values the server omitted from both the new and the old row.
+func (s *Shape) Lacks(old, row []Cell) (missing []int) {
 	for i := range s.fields {
 		f := &s.fields[i]
-		if row[f.at].Kind == Same && f.read != nil && (old == nil || old[f.at].Kind != Text) && (all || f.placeholder == nil) {
+		if row[f.at].Kind == Same && f.read != nil && (old == nil || old[f.at].Kind != Text) {
 			missing = append(missing, f.at)
 		}
 	}

@@ -25,6 +25,7 @@ type Column struct {
 	Required bool  // NOT NULL
 	Default  string
 	Comment  string
+	Unsent   bool // it is generated, and only a query can read it
 }
 
 // The values of include.unknown.datatypes, for columns whose type has no schema.

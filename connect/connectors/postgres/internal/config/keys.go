@@ -19,6 +19,13 @@ const (
 	WhenNeeded  = "when_needed"
 )
 
+// The keys that several packages read.
+const (
+	ViaRootKey   = "publish.via.partition.root"
+	GeneratedKey = "generated.columns.read"
+	LongKey      = "unavailable.value.read"
+)
+
 // Keys returns the connector's configuration keys.
 func Keys() []plugin.Key {
 	all := databaseKeys()
@@ -92,8 +99,9 @@ func slotKeys() []plugin.Key {
 			Doc:   "How a missing publication is created: for all tables, for the captured tables, not at all, or empty.",
 		},
 		{
-			Name: "publish.via.partition.root", Type: plugin.Flag, Default: "false",
-			Doc: "Whether a new publication reports changes to partitions as changes to their root table.",
+			Name: ViaRootKey, Type: plugin.Flag, Former: "false",
+			Doc: "Whether a new publication reports changes to partitions as changes to their root table. If it is not set, " +
+				"that happens when table.include.list names a partitioned table, but not its partitions.",
 		},
 		{
 			Name: "replica.identity.autoset.values", Type: plugin.Items,
@@ -135,8 +143,14 @@ func recordKeys() []plugin.Key {
 			Name: "unavailable.value.placeholder", Default: toast.DefaultPlaceholder, Importance: plugin.Low,
 			Doc: "Placeholder for an unchanged TOAST value, which the server does not send.",
 		},
-		debezium.Flag("unavailable.value.read", "false",
-			"Whether unchanged TOAST values are read from the table instead. They may then be newer than the change."),
+		{
+			Name: LongKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Doc: "Whether unchanged TOAST values are read from the table instead. They may then be newer than the change.",
+		},
+		{
+			Name: GeneratedKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Doc: "Whether the generated columns that the server does not send are read from the table, with a query for each new row.",
+		},
 	}...)
 }
 
@@ -146,7 +160,7 @@ func snapshotKeys() []plugin.Key {
 			Name: "snapshot.mode", Default: Initial, Importance: plugin.High,
 			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded},
 			Doc: "When existing rows are snapshotted: once (initial), on every start (always), " +
-				"also after changes were lost (when_needed), once without streaming (initial_only), or never (no_data).",
+				"also after changes were lost, followed by a repair (when_needed), once without streaming (initial_only), or never (no_data).",
 		},
 	}...)
 }

@@ -117,7 +117,7 @@ func TestMembers(t *testing.T) {
 		"removed":           {1, []Table{{"a", 10, true, false, Implied}}, Changes{Removed: []string{"a"}}},
 		"excluded too":      {1, []Table{{"a", 10, false, false, Implied}}, Changes{}},
 		"created again":     {1, []Table{{"a", 11, true, false, Implied}}, Changes{Removed: []string{"a"}}},
-		"and added":         {1, []Table{{"a", 11, true, true, 21}}, Changes{Replaced: []string{"a"}}},
+		"and added":         {1, []Table{{"a", 11, true, true, 21}}, Changes{}},
 		"swapped":           {1, []Table{{"a", 11, true, true, Implied}}, Changes{}},
 		"removed and added": {1, []Table{{"a", 10, true, true, 21}}, Changes{Readded: []string{"a"}}},
 		"filtered":          {1, []Table{{"a", 10, true, true, Filtered}}, Changes{}},
@@ -126,7 +126,7 @@ func TestMembers(t *testing.T) {
 		"renamed away":      {1, []Table{{"b", 10, false, true, 20}}, Changes{Renamed: []string{"b"}}},
 		"moved":             {1, []Table{{"b", 10, true, false, Implied}}, Changes{Removed: []string{"b"}}},
 		"dropped":           {1, nil, Changes{Dropped: 1}},
-		"another":           {1, []Table{a, {"b", 11, true, true, 21}}, Changes{Added: []string{"b"}}},
+		"another":           {1, []Table{a, {"b", 11, true, true, 21}}, Changes{}},
 	} {
 		m, _ := Members{}.Update(1, []Table{a})
 		m, got := DecodeMembers(m.Encode()).Update(c.publication, c.now)

@@ -13,7 +13,7 @@ func unfilled(name string) string {
 }
 
 // firstColumn examines a column that the previous check did not see.
-func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
+func (c *Check) firstColumn(t *Layout, i int, hasNewFile bool) {
 	f := &t.Columns[i]
 	if f.Required && f.Default == 0 && !f.Missing && f.Version != t.Created {
 		f.RequiredSince = f.Version
@@ -22,30 +22,42 @@ func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
 		f.Fill = nil
 		return
 	}
-	c.findFill(t, i, rewritten)
+	c.findFill(t, i, hasNewFile)
 	f.FirstDefault = f.Default != 0 && (f.Computed && f.FillUnknown || f.Fill != nil && c.FillIsDefault(t, i+1))
 }
 
-func (c *Check) findFill(t *Layout, i int, rewritten bool) {
+func (c *Check) findFill(t *Layout, i int, hasNewFile bool) {
 	switch f := &t.Columns[i]; {
-	case f.Generated, f.Computed && (f.Missing || rewritten):
+	case f.Generated, f.Computed && (f.Missing || hasNewFile):
 		f.Fill, f.FillUnknown = nil, true
-	case f.Missing || !rewritten || i == 0:
+	case f.Missing || !hasNewFile || i == 0:
 	case c.Old.Publication == 0: // the tables are many, and only a backlog can be older than the column
 		f.FillUnknown = f.Default != 0 || f.Required
 	default:
-		s := c.Guess(t, i+1)
-		if f.FillUnknown = !c.doubt(t, Doubt{Column: i + 1, Cause: unfilled(f.Name)}, s); !f.FillUnknown {
-			f.Fill = s.Fill
-		}
+		f.FillUnknown = true
 	}
 }
 
 // addedColumn examines a new column of a known table.
-func (c *Check) addedColumn(old, t *Layout, i int, rewritten bool) {
-	c.firstColumn(t, i, rewritten)
-	t.Columns[i].Added = true
+func (c *Check) addedColumn(old, t *Layout, i int, hasNewFile bool) {
+	c.firstColumn(t, i, hasNewFile)
+	t.markAdded(&t.Columns[i])
 	t.Suspect(reusesName(old, t, i))
+}
+
+func (t *Layout) markAdded(f *Column) {
+	if f.Added = true; f.Fill != nil { // the older records lack it
+		t.Note("column " + f.Name + " was added with a default")
+	}
+}
+
+// Settle forgets the fills that no schema needs. The stream must have reached Seen, so no change can still show that a column was added.
+func (t *Layout) Settle() {
+	for i := range t.Columns {
+		if f := &t.Columns[i]; !f.Added {
+			f.Fill = nil
+		}
+	}
 }
 
 // findAdded examines the columns that a change lacks, from an index on. That they were added is news if the table was first seen
@@ -57,7 +69,7 @@ func (t *Layout) findAdded(from int) {
 	}
 	t.Copied = from + n
 	for i := t.Copied; i < len(t.Columns); i++ {
-		t.Columns[i].Added = true
+		t.markAdded(&t.Columns[i])
 	}
 	t.Suspect(t.unfilled())
 }

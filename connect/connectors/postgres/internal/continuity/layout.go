@@ -2,15 +2,11 @@ package continuity
 
 import (
 	"bytes"
-	"cmp"
 	"compress/flate"
 	"encoding/base64"
 	"encoding/json"
 	"io"
 	"slices"
-	"strings"
-
-	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // XID is a transaction ID, or 0 for none. The version of a catalog row is the XID that wrote it.
@@ -21,7 +17,7 @@ type XID = uint32
 // The JSON names are a stored format.
 type Layouts struct {
 	Publication uint32    `json:"p"` // OID, 0 before the first check
-	Version     XID       `json:"v"` // of the publication
+	Version     XID       `json:"v"` // of the publication; 0 if the connector has just altered it
 	Owner       uint32    `json:"ow"`
 	Options     int32     `json:"op"` // checksum of the publication's options
 	Filters     uint32    `json:"f"`  // checksum of the table filters
@@ -45,6 +41,7 @@ type Layout struct {
 	Key        []int    `json:"k,omitempty"`
 	KeyVersion XID      `json:"kv,omitempty"` // 0 if the table was created with it
 	Columns    []Column `json:"c"`            // by number, from 1, including dropped ones
+	Chosen     *string  `json:"ck,omitempty"` // the columns that message.key.columns names; nil in older offsets
 	Leaves     []Leaf   `json:"l,omitempty"`  // sorted by OID
 	Digest     uint32   `json:"h"`            // checksum of the catalog's description
 
@@ -53,14 +50,18 @@ type Layout struct {
 	KeyUnsent  bool `json:"ku,omitempty"` // the replica identity lacks a column of the primary key
 	Rekeyed    bool `json:"rk,omitempty"` // earlier versions of the connector took the key from another index
 
-	KeySince  XID    `json:"ks,omitempty"`  // the first version of the key that had these columns
-	FormerKey []int  `json:"fk,omitempty"`  // the key before KeySince, if it is known
-	Copied    int    `json:"cp,omitempty"`  // number of the last column that copies have, 0 if they have no rows yet
-	Seen      uint64 `json:"s"`             // LSN at which the catalog first showed all this
-	Left      uint64 `json:"lf,omitempty"`  // LSN at which the catalog first lacked it
-	Cause     string `json:"gap,omitempty"` // of a gap that is reported once the stream has reached Seen
+	KeySince  XID    `json:"ks,omitempty"` // the first version of the key that had these columns
+	FormerKey []int  `json:"fk,omitempty"` // the key before KeySince, if it is known
+	Copied    int    `json:"cp,omitempty"` // number of the last column that copies have, 0 if they have no rows yet
+	Seen      uint64 `json:"s"`            // LSN at which the catalog first showed all this
+	Left      uint64 `json:"lf,omitempty"` // LSN at which the catalog first lacked it
 
-	Doubts []Doubt `json:"q,omitempty"`
+	// A gap waits here until the stream has reached Seen.
+	Cause     string `json:"gap,omitempty"`
+	Minor     bool   `json:"mn,omitempty"` // see [Layout.Note]
+	Rewritten bool   `json:"rw,omitempty"` // its rows were replaced, which a streamed TRUNCATE may yet explain
+
+	Doubts []struct{} `json:"q,omitempty"` // only read: earlier releases have stored possible gaps here
 }
 
 // Leaf is a table that holds rows: the captured table itself, or one of its partitions.
@@ -69,18 +70,6 @@ type Leaf struct {
 	File     uint32 `json:"f"` // equals the OID until the table is rewritten or truncated
 	Version  XID    `json:"v"`
 	Attached XID    `json:"a,omitempty"` // 0 unless it became a partition after it was created
-	Filled   bool   `json:"r,omitempty"` // it is a partition, and the server's statistics have shown rows; the digest omits this
-}
-
-// markFilled marks the leaves that are filled in another layout of the table. It reports whether that is news.
-func (t *Layout) markFilled(other *Layout) (changed bool) {
-	for _, p := range other.Leaves {
-		i, found := slices.BinarySearchFunc(t.Leaves, p.OID, func(p Leaf, oid uint32) int { return cmp.Compare(p.OID, oid) })
-		if found && p.Filled && !t.Leaves[i].Filled {
-			t.Leaves[i].Filled, changed = true, true
-		}
-	}
-	return changed
 }
 
 // Column is a column of a [Layout].
@@ -96,10 +85,9 @@ type Column struct {
 	Missing        bool   `json:"ms,omitempty"` // the catalog has its value for the rows that are older than the column
 	Generated      bool   `json:"g,omitempty"`  // it is a generated or an identity column
 	Unsent         bool   `json:"u,omitempty"`  // the stream omits it
-	Excluded       bool   `json:"e,omitempty"`  // a column filter or the publication's column list omits it
+	Excluded       bool   `json:"e,omitempty"`  // the records lack it
 
 	Computed bool `json:"c,omitempty"` // its default, or that of its domain, calls a function
-	Domain   bool `json:"dm,omitempty"`
 
 	// Parts are checksums of what determines the text of its values: each enum label and each composite type beneath its type.
 	Parts []int32 `json:"p,omitempty"`
@@ -172,43 +160,50 @@ func (t *Layout) Number(name string) int {
 	return 1 + slices.IndexFunc(t.Columns, func(f Column) bool { return f.Name == name && !f.Dropped })
 }
 
-// LosesBitLengths reports whether a table has bit strings of varying length where no schema can state their leading zeros: in an array,
-// or in the record key. customKey returns the columns that replace a table's own key, or nil.
-func (t *Layout) LosesBitLengths(customKey func(*Layout) []string) bool {
-	for i := range t.Columns {
-		switch f := &t.Columns[i]; {
-		case f.Dropped || f.Excluded:
-		case f.Type == pgtype.VarbitArrayOID:
-			return true
-		case f.Type == pgtype.VarbitOID:
-			if custom := customKey(t); slices.Contains(custom, f.Name) || custom == nil && slices.Contains(t.Key, i+1) {
-				return true
-			}
-		}
-	}
-	return false
+// HasChosenKey reports whether message.key.columns applies to the table.
+func (t *Layout) HasChosenKey() bool { return t.Chosen != nil && *t.Chosen != "" }
+
+// HasOwnKey reports whether the stream has columns that identify a row.
+func (t *Layout) HasOwnKey() bool {
+	return len(t.Key) > 0 && !slices.ContainsFunc(t.Key, func(n int) bool { return t.Columns[n-1].Unsent })
 }
 
-// Suspect records the cause of a gap, unless the table has one that is as certain. It reports whether it did.
+// HasLeaf reports whether a table holds rows of this one.
+func (t *Layout) HasLeaf(oid uint32) bool {
+	return slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.OID == oid })
+}
+
+// Suspect records the cause of a gap, unless it is "" or the table has one. It reports whether it did.
 func (t *Layout) Suspect(cause string) bool {
-	if certainty(cause) <= certainty(t.Cause) {
+	if cause == "" || t.Cause != "" && !t.Minor {
 		return false
 	}
-	t.Cause = cause
+	t.Cause, t.Minor = cause, false
 	return true
 }
 
-// certainty ranks the causes of gaps. Those that say "may have" become advice, so they must not hide the others.
-func certainty(cause string) int {
-	switch {
-	case cause == "":
-		return 0
-	case cause == Rewritten:
-		return 1
-	case strings.Contains(cause, " may have "):
-		return 2
+// Note records the cause of a minor gap: one that a sink follows by itself, or that is not known to change a row.
+func (t *Layout) Note(cause string) {
+	if t.Cause == "" {
+		t.Cause, t.Minor = cause, true
 	}
-	return 3
+}
+
+// Gap returns the cause of the gap that waits for the stream, or "".
+func (t *Layout) Gap() (cause string, minor bool) {
+	if t.Rewritten && (t.Cause == "" || t.Minor) {
+		return rewritten, false
+	}
+	return t.Cause, t.Minor
+}
+
+// ClearGap forgets that gap.
+func (t *Layout) ClearGap() { t.Cause, t.Minor, t.Rewritten = "", false, false }
+
+// Explain accounts for a transaction that has emptied the table and its copies. That explains the table's new files, unless a later
+// transaction has written their catalog rows.
+func (t *Layout) Explain(xid XID) {
+	t.Rewritten = t.Rewritten && slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.File != p.OID && p.Version != xid })
 }
 
 // maxLayoutBytes limits the layouts in an offset, which has to fit in one Kafka record.
@@ -231,6 +226,12 @@ func DecodeLayouts(text string, oldest XID) Layouts {
 	if err != nil || json.NewDecoder(io.LimitReader(flate.NewReader(bytes.NewReader(raw)), 1000*maxLayoutBytes)).Decode(&l) != nil ||
 		slices.Contains(l.Tables, nil) || slices.Contains(l.Former, nil) {
 		return Layouts{}
+	}
+	for _, t := range l.Tables {
+		if len(t.Doubts) > 0 {
+			t.Suspect("it may have rows that were never sent")
+		}
+		t.Doubts = nil
 	}
 	return l
 }

@@ -37,27 +37,6 @@ func TestOrderOfTransactionsWrapsAround(t *testing.T) {
 	}
 }
 
-func TestWidens(t *testing.T) {
-	t.Parallel()
-	of := func(oid uint32, modifier int32) Column { return Column{Type: oid, Modifier: modifier} }
-	numeric := func(precision, scale int32) Column { return of(pgtype.NumericOID, precision<<16|scale+4) }
-	for _, c := range [][2]Column{
-		{of(pgtype.Int2OID, -1), of(pgtype.Int8OID, -1)},
-		{of(pgtype.Int4OID, -1), numeric(12, 2)},
-		{of(pgtype.Float4OID, -1), of(pgtype.Float8OID, -1)},
-		{of(pgtype.Int4OID, -1), of(pgtype.TextOID, -1)},
-		{of(pgtype.DateOID, -1), of(pgtype.TimestampOID, -1)},
-		{numeric(8, 2), numeric(20, 4)},
-		{numeric(8, 2), of(pgtype.NumericOID, -1)},
-		{of(pgtype.VarcharOID, 9), of(pgtype.TextOID, -1)},
-		{of(pgtype.TimestampOID, 3), of(pgtype.TimestampOID, 6)},
-	} {
-		if !widens(c[0].Type, c[0].Modifier, &c[1]) || widens(c[1].Type, c[1].Modifier, &c[0]) {
-			t.Errorf("want only %+v to widen to %+v", c[0], c[1])
-		}
-	}
-}
-
 // TestFirstCheck resumes from an offset without layouts, which reveals only a changed choice of key.
 func TestFirstCheck(t *testing.T) {
 	t.Parallel()
@@ -70,44 +49,42 @@ func TestFirstCheck(t *testing.T) {
 	}
 }
 
-func TestUnreadableTableGetsAGap(t *testing.T) {
+func TestEveryRewriteIsAGap(t *testing.T) {
 	t.Parallel()
-	for rows, want := range map[Rows]string{OlderRows: "", NoRows: "", NewerRows: Rewritten, UnknownRows: Rewritten} {
-		layouts := func(file uint32) *Layouts {
-			return &Layouts{Publication: 1, Tables: []*Layout{{OID: 1, Digest: file, Leaves: []Leaf{{OID: 1, File: file}}}}}
+	for rows, wantMinor := range map[Rows]bool{OlderRows: true, NoRows: true, NewerRows: false, UnknownRows: false} {
+		layouts := func(file, kind uint32) *Layouts {
+			return &Layouts{Publication: 1, Tables: []*Layout{
+				{OID: 1, Digest: file, Columns: []Column{{Type: kind}}, Leaves: []Leaf{{OID: 1, File: file, Version: 7}}},
+			}}
 		}
-		c := Check{Old: layouts(1), Now: layouts(2), Truncates: true, Rows: func(uint32, XID) Rows { return rows }}
-		if c.Run(); c.Now.Tables[0].Cause != want {
-			t.Errorf("%d: the cause is %q", rows, c.Now.Tables[0].Cause)
+		c := Check{Old: layouts(1, pgtype.VarcharOID), Now: layouts(2, pgtype.TextOID), Truncates: true, Rows: func(uint32, XID) Rows { return rows }}
+		c.Run()
+		table := c.Now.Tables[0]
+		table.Explain(6)
+		if cause, minor := table.Gap(); cause != rewritten || minor != wantMinor {
+			t.Errorf("%d: the cause is %q, minor: %v", rows, cause, minor)
+		}
+		if table.Explain(7); table.Rewritten {
+			t.Errorf("%d: its truncation does not explain it", rows)
 		}
 	}
 }
 
-func TestUnreadableSampleGetsAGap(t *testing.T) {
+func TestMinorGapYieldsToAnother(t *testing.T) {
 	t.Parallel()
-	old := &Layouts{Publication: 1, Tables: []*Layout{
-		{Name: "a", OID: 1, Copied: 1, Columns: []Column{{}}, Leaves: []Leaf{{OID: 1, File: 1}}},
-	}}
-	now := &Layouts{Publication: 1, Tables: []*Layout{
-		{Name: "a", OID: 1, Digest: 1, Columns: []Column{{}, {Name: "c"}}, Leaves: []Leaf{{OID: 1, File: 3}}},
-		{Name: "b", OID: 2, Leaves: []Leaf{{OID: 2, File: 2}}},
-	}}
-	(&Check{
-		Old: old, Now: now, Rows: func(uint32, XID) Rows { return OlderRows },
-		Unsent: func(*Layout, uint32, XID) *Sample { return nil }, Guess: func(*Layout, int) *Sample { return nil },
-	}).Run()
-	if a, b := now.Tables[0].Cause, now.Tables[1].Cause; a != unfilled("c") || b != joined {
-		t.Errorf("the causes are %q and %q", a, b)
-	}
-}
-
-func TestCertainCauseReplacesAPossibleOne(t *testing.T) {
 	var l Layout
-	for _, step := range []struct{ cause, want string }{
-		{Rewritten, Rewritten}, {Retyped, Retyped}, {Rewritten, Retyped}, {keyChanged, Retyped}, {joined, joined}, {Replaced, joined}, {"", joined},
-	} {
-		if l.Suspect(step.cause); l.Cause != step.want {
-			t.Fatalf("after %q the cause is %q, want %q", step.cause, l.Cause, step.want)
-		}
+	l.Note("dropped")
+	l.Suspect(joined)
+	l.Note("added")
+	if l.Suspect(Replaced); l.Cause != joined || l.Minor {
+		t.Errorf("got %+v", l)
+	}
+}
+
+func TestStoredDoubtBecomesAGap(t *testing.T) {
+	t.Parallel()
+	l := DecodeLayouts((&Layouts{Tables: []*Layout{{Doubts: make([]struct{}, 1)}}}).Encode(), 0)
+	if l.Tables[0].Cause == "" || l.Tables[0].Doubts != nil {
+		t.Errorf("got %+v", l.Tables[0])
 	}
 }

@@ -7,24 +7,20 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Rewritten is the cause of a gap that a streamed TRUNCATE may yet explain.
-const Rewritten = "its rows were replaced, as by SET UNLOGGED or the TRUNCATE of a partition"
-
-// partlyRewritten takes the place of Rewritten if other partitions have kept their files, which rules out a TRUNCATE of the whole table.
-// VACUUM FULL of an empty partition looks the same.
-const partlyRewritten = "a partition may have lost its rows, as by the TRUNCATE of a partition, which the server does not send"
-
 // Causes that both the catalog and the stream can reveal.
 const (
-	Retyped    = "an enum label or a composite type of one of its columns was altered, which may have changed its values"
-	Replaced   = "another table had its name, or it was not captured for a while"
-	keyChanged = "the columns of its record key changed, so copies may have rows under the old key"
-	joined     = "it had rows before it was captured"
+	Retyped     = "an enum label or a composite type of one of its columns was altered"
+	Replaced    = "another table had its name, or it was not captured for a while"
+	LeafRemoved = "a partition was detached or dropped"
+	keyChanged  = "the columns of its record key changed"
+	joined      = "it had rows before it was captured"
+	rewritten   = "it was rewritten, as by ALTER TABLE or the TRUNCATE of a partition"
 )
 
 func renamed(from, to string) string { return "column " + from + " was renamed to " + to }
+func dropped(name string) string     { return "column " + name + " was dropped" }
 func readded(name string) string     { return "column " + name + " was dropped and added again" }
-func converted(name string) string   { return "ALTER TYPE may have changed the values of column " + name }
+func converted(name string) string   { return "the type of column " + name + " was changed" }
 
 // maxGone bounds the names of former tables that are remembered.
 const maxGone = 256
@@ -44,10 +40,8 @@ const (
 // called only for tables that have changed.
 type Check struct {
 	Rows func(leaf uint32, before XID) Rows
-	// Unsent samples the rows of a leaf that may precede its capture, and those written up to a transaction, which may be 0.
-	Unsent func(t *Layout, leaf uint32, through XID) *Sample
-	// Guess samples a column for its most likely fill, and for the rows that have another value.
-	Guess func(t *Layout, number int) *Sample
+	// JoinedLate reports whether a new leaf may have existed before it was captured, or cannot be examined.
+	JoinedLate func(leaf uint32) bool
 	// FillIsDefault reports whether a column's fill is its default.
 	FillIsDefault func(t *Layout, number int) bool
 
@@ -72,10 +66,11 @@ func (c *Check) Run() (changed bool) {
 		case old == nil:
 			c.first(t, names[t.Name])
 		case old.Digest == t.Digest && !c.publicationAltered():
-			c.Now.Tables[i], changed = old, old.markFilled(t) || changed
+			c.Now.Tables[i], changed = old, changed || old.Chosen == nil && t.Chosen != nil
+			old.Chosen = t.Chosen
 			continue
 		default:
-			c.compare(old, t)
+			c.compare(old, t, names[t.Name])
 		}
 		t.Seen, changed = c.Now.LSN, true
 	}
@@ -86,7 +81,7 @@ func (c *Check) Run() (changed bool) {
 
 // publicationAltered reports whether the publication's options may have changed, if only for a while.
 func (c *Check) publicationAltered() bool {
-	return c.Old.Version != c.Now.Version && (c.Old.Owner == c.Now.Owner || c.Old.Options != c.Now.Options)
+	return c.Old.Version != 0 && c.Old.Version != c.Now.Version && (c.Old.Owner == c.Now.Owner || c.Old.Options != c.Now.Options)
 }
 
 func (c *Check) rememberGone() {
@@ -116,74 +111,42 @@ func (c *Check) keepFormer() {
 
 // first examines a table that the previous check did not see.
 func (c *Check) first(t *Layout, nameWasUsed bool) {
-	rewritten := slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.File != p.OID })
+	hasNewFile := slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.File != p.OID })
 	for i := range t.Columns {
-		c.firstColumn(t, i, rewritten)
+		c.firstColumn(t, i, hasNewFile)
 	}
 	switch {
 	case c.Old.Publication == 0:
 		if t.Copied = len(t.Columns); c.Resumed && t.Rekeyed {
-			t.Cause = "its record key is now its replica identity, because deletes lacked the former key, under which copies may have rows"
+			t.Suspect("its record key is now its replica identity, because deletes lacked the former key")
 		}
 	case nameWasUsed:
-		t.Cause = Replaced
-	default:
-		for _, p := range t.Leaves {
-			t.Suspect(c.unsentRows(t, p))
-		}
-	}
-	if t.Cause != "" || len(t.Doubts) > 0 { // a snapshot may follow
 		t.Copied = len(t.Columns)
-	}
-}
-
-// unsentRows returns a cause if a leaf of a newly captured table has rows that the stream does not bring.
-func (c *Check) unsentRows(t *Layout, p Leaf) string {
-	switch isNew := t.Created == c.Old.Oldest || c.Now.after(t.Created, c.Old.Oldest); {
-	case !isNew || c.Old.Filters != c.Now.Filters || c.publicationAltered():
-		if c.Rows(p.OID, c.Now.Next) != NoRows {
-			return joined
+		t.Suspect(Replaced)
+	default:
+		isNew := t.Created == c.Old.Oldest || c.Now.after(t.Created, c.Old.Oldest)
+		late := !isNew || c.Old.Filters != c.Now.Filters || c.publicationAltered() || c.Now.after(t.Joined, t.Created)
+		if slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return c.hasUnsentRows(t, p, late) }) {
+			t.Suspect(joined)
 		}
-		return ""
-	case t.Joined != t.Created && !c.Now.after(t.Joined, t.Created):
-		return c.newLeaf(t, p, 0)
-	case t.Joined != t.Created && c.hadRows(p, t.Joined):
-		return joined
 	}
-	return c.newLeaf(t, p, t.Joined)
 }
 
-// hadRows reports whether a leaf has rows from before a transaction, or cannot be read.
-func (c *Check) hadRows(p Leaf, before XID) bool {
-	rows := c.Rows(p.OID, before)
-	return rows == OlderRows || rows == UnknownRows
+// hasUnsentRows reports whether a new leaf may have rows that the stream does not bring as they are. It may have been filled before it
+// was attached, published or renamed, and it may have been rewritten since.
+func (c *Check) hasUnsentRows(t *Layout, p Leaf, late bool) bool {
+	isTruncated := p.File != p.OID && p.OID != t.OID // the stream may bring rows, and does not say that they are gone
+	return isTruncated || (late || p.File != p.OID || c.JoinedLate(p.OID)) && c.Rows(p.OID, c.Now.Next) != NoRows
 }
 
-// newLeaf examines a new table or partition. It may have been filled before it was attached, published or renamed, or while it
-// was UNLOGGED. published is the transaction that added it to the publication, or 0.
-func (c *Check) newLeaf(t *Layout, p Leaf, published XID) string {
-	if p.Attached != 0 && c.hadRows(p, p.Attached) {
-		return "a partition with rows was attached"
-	}
-	cause, through := joined, published
-	if p.OID != t.OID {
-		cause = "a partition had rows before it was captured"
-	}
-	if p.File != p.OID && !c.Now.after(through, p.Version) { // a rewrite makes all rows look new
-		through = p.Version
-	}
-	if !c.doubt(t, Doubt{Cause: cause}, c.Unsent(t, p.OID, through)) {
-		return cause
-	}
-	return ""
-}
-
-// compare examines a table that has changed.
-func (c *Check) compare(old, t *Layout) {
-	t.Cause, t.Copied, t.Doubts = old.Cause, old.Copied, old.Doubts
-	t.markFilled(old)
-	if old.Name != t.Name {
+// compare examines a table that has changed. nameWasUsed is about its present name.
+func (c *Check) compare(old, t *Layout, nameWasUsed bool) {
+	t.Cause, t.Minor, t.Rewritten, t.Copied = old.Cause, old.Minor, old.Rewritten, old.Copied
+	if old.Name != t.Name { // it has another topic
 		t.Suspect("it was renamed from " + old.Name)
+		if t.Copied = 0; nameWasUsed {
+			t.Copied = len(t.Columns)
+		}
 	}
 	c.compareKey(old, t)
 	switch {
@@ -191,48 +154,30 @@ func (c *Check) compare(old, t *Layout) {
 	case c.publicationAltered():
 		t.Suspect("the publication was altered, and may have omitted operations")
 	case old.Joined != t.Joined:
-		t.Suspect("it was out of the publication for a while, or its row filter or column list changed, so copies may have missed changes")
+		t.Suspect("it was out of the publication for a while, or its row filter or column list changed")
 	}
-	rewritten, replaced := c.compareLeaves(old, t)
-	explained, touched := explainsRewrite(old, t), false
+	hasNewFile := c.compareLeaves(old, t)
 	for i := range t.Columns {
 		if i >= len(old.Columns) {
-			c.addedColumn(old, t, i, rewritten)
-			continue
+			c.addedColumn(old, t, i, hasNewFile)
+		} else {
+			t.compareColumn(&old.Columns[i], &t.Columns[i])
 		}
-		was, f := &old.Columns[i], &t.Columns[i]
-		f.inherit(was)
-		t.Suspect(compareColumn(was, f))
-		if replaced && wasConverted(was, f, t, explained, touched) {
-			t.Suspect(converted(f.Name))
-		}
-		touched = touched || was.Type != f.Type || was.Modifier != f.Modifier
 	}
 	t.Suspect(t.unfilled())
-	if replaced && !explained {
-		t.Suspect(rewriteCause(old, t))
+	if t.Rewritten && slices.ContainsFunc(t.Columns, func(f Column) bool { return t.wasRewrittenBy(f.Version) }) {
+		t.Suspect(rewritten) // by ALTER TABLE, which a TRUNCATE in the same transaction does not explain
 	}
 }
 
-func rewriteCause(old, t *Layout) string {
-	files := map[uint32]bool{}
-	for _, p := range old.Leaves {
-		files[p.File] = true
-	}
-	if slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return files[p.File] }) {
-		return partlyRewritten
-	}
-	return Rewritten
-}
-
-// TruncatedPartlyAfter reports whether some partitions may have been truncated after a transaction that truncated them all.
-func (l *Layouts) TruncatedPartlyAfter(t *Layout, xid XID) bool {
-	leaves := slices.DeleteFunc(slices.Clone(t.Leaves), func(p Leaf) bool { return p.File == p.OID }) // those were created later
-	return slices.ContainsFunc(leaves, func(p Leaf) bool { return l.after(p.Version, xid) }) &&
-		slices.ContainsFunc(leaves, func(p Leaf) bool { return p.Version != leaves[0].Version })
+func (t *Layout) wasRewrittenBy(xid XID) bool {
+	return slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.Version == xid })
 }
 
 func (c *Check) compareKey(old, t *Layout) {
+	if old.Chosen != nil && t.Chosen != nil && *old.Chosen != *t.Chosen {
+		t.Suspect(keyChanged)
+	}
 	if !slices.Equal(old.Key, t.Key) {
 		t.FormerKey = old.Key
 		t.Suspect(keyChanged)
@@ -250,9 +195,9 @@ func (c *Check) compareKey(old, t *Layout) {
 	t.KeySince, t.FormerKey = old.KeySince, old.FormerKey
 }
 
-// compareLeaves reports whether a leaf has a new file, and whether its rows were replaced in the process. VACUUM FULL and
-// CLUSTER keep the versions of rows, whereas a rewrite by ALTER TABLE and a TRUNCATE leave no old row.
-func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
+// compareLeaves reports whether a leaf has a new file. Each rewrite is a gap, because the catalog does not show what it did to the rows.
+// It is a minor one if a row has kept its version, as VACUUM FULL and CLUSTER let it, or if only a streamed change can have emptied the table.
+func (c *Check) compareLeaves(old, t *Layout) (hasNewFile bool) {
 	before := map[uint32]Leaf{}
 	for _, p := range old.Leaves {
 		before[p.OID] = p
@@ -262,36 +207,33 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 		delete(before, p.OID)
 		switch {
 		case !known:
-			rewritten = rewritten || p.File != p.OID
-			t.Suspect(c.newLeaf(t, p, 0))
+			if hasNewFile = hasNewFile || p.File != p.OID; c.hasUnsentRows(t, p, false) {
+				t.Suspect("a partition had rows before it was captured")
+			}
 		case was.Attached != p.Attached:
-			t.Suspect("a partition was detached for a while, so copies may have missed changes")
+			t.Suspect("a partition was detached for a while")
 		case was.File != p.File:
-			rows := c.Rows(p.OID, c.Old.Oldest)
-			streamed := rows == NoRows && p.OID == t.OID && c.Truncates // whatever emptied it
-			rewritten, replaced = true, replaced || rows != OlderRows && !streamed
+			hasNewFile = true
+			if rows := c.Rows(p.OID, c.Old.Oldest); rows == OlderRows || rows == NoRows && p.OID == t.OID && c.Truncates {
+				t.Note(rewritten)
+			} else {
+				t.Rewritten = true
+			}
 		}
 	}
-	t.Suspect(removalCause(before))
-	return rewritten, replaced
-}
-
-// removalCause returns the cause for the partitions that have left a table. One that seemed empty may have got rows since.
-func removalCause(removed map[uint32]Leaf) (cause string) {
-	for _, p := range removed {
-		if cause = "a partition was detached or dropped"; p.Filled {
-			return cause
-		}
-		cause += ", which may have had rows"
+	if len(before) > 0 {
+		t.Suspect(LeafRemoved)
 	}
-	return cause
+	return hasNewFile
 }
 
 // inherit keeps what is known of a column's past.
 func (f *Column) inherit(was *Column) {
 	f.RequiredSince, f.KeyDefault = was.RequiredSince, cmp.Or(was.KeyDefault, f.KeyDefault)
 	f.Added, f.FillUnknown, f.FirstDefault = was.Added, was.FillUnknown, was.FirstDefault && f.Default == was.Default
-	f.Fill = widenedFill(was, f)
+	if f.Fill = was.Fill; !f.Dropped && (f.isRetyped(was.Type) || f.lacksParts(was)) {
+		f.Fill = nil
+	}
 	if f.Dropped {
 		f.Name, f.Excluded = was.Name, was.Excluded
 	}
@@ -300,19 +242,30 @@ func (f *Column) inherit(was *Column) {
 	}
 }
 
-func compareColumn(was, f *Column) string {
+func (t *Layout) compareColumn(was, f *Column) {
+	f.inherit(was)
 	switch {
 	case f.Dropped || f.Excluded:
+		if !was.Dropped && !was.Excluded && (f.Dropped || !was.Unsent) {
+			t.Note(dropped(f.Name))
+		}
 	case was.Name != f.Name:
-		return renamed(was.Name, f.Name)
+		t.Suspect(renamed(was.Name, f.Name))
 	case was.Excluded || was.Unsent && !f.Unsent:
-		return "column " + f.Name + " was not captured before"
-	case !widens(was.Type, was.Modifier, f):
-		return converted(f.Name)
+		t.Suspect("column " + f.Name + " was not captured before")
+	case f.isRetyped(was.Type):
+		t.Suspect(converted(f.Name))
 	case f.lacksParts(was):
-		return Retyped
+		t.Suspect(Retyped)
+	case f.Generated && was.DefaultVersion != f.DefaultVersion: // a virtual column changes without a rewrite
+		t.Suspect("the expression of column " + f.Name + " was changed")
 	}
-	return ""
+}
+
+// isRetyped reports whether a column's values may read differently than under a former type, even if the table was not rewritten.
+func (f *Column) isRetyped(former uint32) bool {
+	isText := func(oid uint32) bool { return oid == pgtype.TextOID || oid == pgtype.VarcharOID }
+	return f.Type != former && (!isText(f.Type) || !isText(former))
 }
 
 // lacksParts reports whether a column's type was altered so that its values read differently. A new enum label does not do that.
@@ -327,39 +280,4 @@ func reusesName(old, t *Layout, i int) string {
 		return readded(f.Name)
 	}
 	return ""
-}
-
-// explainsRewrite reports whether a column was widened in a way that needs a rewrite, or may have been so unseen. The server
-// also rewrites a table to add a column whose domain has a constraint.
-func explainsRewrite(old, t *Layout) bool {
-	for i, f := range t.Columns {
-		switch {
-		case i >= len(old.Columns):
-			if f.Dropped || f.Domain || isNumber(f.Type) {
-				return true
-			}
-		case f.Dropped != old.Columns[i].Dropped:
-			if was := old.Columns[i].Type; isNumber(was) || was == pgtype.DateOID {
-				return true
-			}
-		case !f.Dropped && needsRewrite(&old.Columns[i], &f):
-			return true
-		}
-	}
-	return false
-}
-
-// wasConverted reports whether a column of a rewritten table shows the traces of ALTER TYPE with USING. That statement
-// writes the column's catalog row and creates its default again, even if the type stays. touched says that an earlier
-// column was altered or dropped, which can write the rows of the later ones too.
-func wasConverted(was, f *Column, t *Layout, explained, touched bool) bool {
-	switch {
-	case f.Dropped || f.Excluded || f.Version == was.Version:
-		return false
-	case was.Type != f.Type || was.Modifier != f.Modifier:
-		return !explained && !touched && slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.Version == f.Version })
-	case was.Default != f.Default || was.Required != f.Required:
-		return false
-	}
-	return !was.Missing && !touched || was.DefaultVersion != f.DefaultVersion // any rewrite erases the missing value
 }

@@ -77,9 +77,9 @@ func (r recall) byPosition() (numbers []int) {
 // message has in its place decides.
 func (r recall) droppedEarlier(i int, name string) bool {
 	f := &r.Columns[i]
-	rewritten := slices.ContainsFunc(r.Columns[:i], func(x Column) bool { return x.Version == f.Version })
+	sameStep := slices.ContainsFunc(r.Columns[:i], func(x Column) bool { return x.Version == f.Version })
 	owner := slices.IndexFunc(r.Columns, func(x Column) bool { return x.Name == name && !x.Dropped })
-	return f.Name != "" && f.Name != name || rewritten && owner > i && owner < r.Copied
+	return f.Name != "" && f.Name != name || sameStep && owner > i && owner < r.Copied
 }
 
 // mayHaveBeen reports whether a column may have had a name at the time of the change.
@@ -105,9 +105,6 @@ func (r recall) column(c *pglogrepl.RelationMessageColumn, number int, touched b
 	r.Suspect(r.migration(c, f))
 	p := PastColumn{Number: number, Required: f.Required && (!r.later(f.RequiredSince) || touched && f.RequiredSince == f.Version)}
 	p.Default = r.Left == 0 && (!r.later(f.DefaultVersion) || f.FirstDefault) // that of a former table may have changed unseen
-	if r.Cause == Rewritten && f.Added && !f.Dropped && needsRewrite(&Column{Type: c.DataType, Modifier: c.TypeModifier}, f) {
-		r.Cause = "" // no check has seen the column before it was widened
-	}
 	return p
 }
 
@@ -117,10 +114,13 @@ func (r recall) migration(c *pglogrepl.RelationMessageColumn, f *Column) string 
 		if f.Name = c.Name; slices.ContainsFunc(r.Columns, func(x Column) bool { return x.Name == c.Name && !x.Dropped && !x.Excluded }) {
 			return readded(c.Name)
 		}
+		if !f.Excluded {
+			r.Note(dropped(c.Name))
+		}
 	case f.Excluded || !r.later(f.Version):
 	case c.Name != f.Name:
 		return renamed(c.Name, f.Name)
-	case !widens(c.DataType, c.TypeModifier, f):
+	case f.isRetyped(c.DataType):
 		return converted(f.Name)
 	}
 	return ""

@@ -44,12 +44,10 @@ const (
 
 // Changes lists what happened to a publication's members, by their current names.
 type Changes struct {
-	Removed  []string // captured, but no longer published
-	Readded  []string // temporarily missing from the publication
-	Replaced []string // re-created, or published in a different way; there may have been a gap
-	Renamed  []string // not captured under their new names
-	Added    []string // newly added to the publication
-	Dropped  int
+	Removed []string // captured, but no longer published
+	Readded []string // temporarily missing from the publication
+	Renamed []string // not captured under their new names
+	Dropped int
 }
 
 func checksum(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
@@ -85,11 +83,6 @@ func (m Members) Update(publication uint32, tables []Table) (Members, Changes) {
 			changes.compare(old, t, publication == m.publication)
 		}
 	}
-	for i := range tables {
-		if t := &tables[i]; m.publication != 0 && t.Captured && t.Entry != Implied && !known[t] {
-			changes.Added = append(changes.Added, t.Name)
-		}
-	}
 	now.tables = append(now.tables, absent[:min(len(absent), maxAbsent)]...)
 	return now, changes
 }
@@ -108,9 +101,7 @@ func (c *Changes) compare(old member, t *Table, samePublication bool) {
 	switch {
 	case !t.Published:
 		c.Removed = append(c.Removed, t.Name)
-	case t.OID != old.OID && t.Entry != Implied, samePublication && old.Entry <= Filtered && t.Entry > Filtered:
-		c.Replaced = append(c.Replaced, t.Name)
-	case t.OID != old.OID: // a table that was always published has taken the name, which the layouts report
+	case t.OID != old.OID: // another table has taken the name, which the layouts report
 	case samePublication && old.Entry > Filtered && t.Entry > Filtered && old.Entry != t.Entry:
 		// The stream itself reports a gap between two publications of one name.
 		c.Readded = append(c.Readded, t.Name)

@@ -143,8 +143,8 @@ func (d *Doctor) checkOperations() {
 	if d.Signals != "" && !p.Inserts {
 		d.Warn("signal.data.collection", "publication %s sends no inserts, so no signals come from the table", d.Publication)
 	}
-	if d.Flag("publish.via.partition.root") && !p.ViaRoot {
-		d.Warn("publish.via.partition.root",
+	if d.Flag(config.ViaRootKey) && !p.ViaRoot {
+		d.Warn(config.ViaRootKey,
 			"publication %s was created without it. Run: ALTER PUBLICATION %s SET (publish_via_partition_root = true)",
 			d.Publication, name)
 	}

@@ -35,18 +35,10 @@ func (d *Doctor) checkTables(ctx context.Context) error {
 	}
 	d.checkCaptured()
 	named := d.Has("table.include.list") || d.Has("schema.include.list")
-	// A task that has lost a table needs snapshot.mode=when_needed before the table is published again: otherwise it
-	// continues without the rows. So that configuration has to be accepted while the table is still missing.
-	var recovers bool
-	err := d.DB.QueryRow(ctx, "SELECT $2 AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)", d.Slot, d.resnapshots()).
-		Scan(&recovers)
-	if err != nil {
-		return err
-	}
 	for _, t := range v.WantedTables() {
 		if !v.Publishes(t) {
 			if v.Pub.Exists && (named || t.String() == d.Signals) {
-				d.reportUnpublished(t, named && !recovers)
+				d.reportUnpublished(t, named)
 			}
 			continue
 		}
@@ -91,7 +83,7 @@ func (d *Doctor) checkAccess(ctx context.Context, t *catalog.Table) error {
 		d.Fail("database.user", "the user lacks the privilege to read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s",
 			t, client.Quote(t.Schema), user, t.Quoted(), user)
 	}
-	needed := snapshot || d.Flag("unavailable.value.read")
+	needed := snapshot || d.Has(config.LongKey) && d.Flag(config.LongKey)
 	if !t.RowSecurity || !needed && d.Signals == "" && !debezium.Enabled(d.Config, "kafka") {
 		return nil
 	}
