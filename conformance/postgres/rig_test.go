@@ -88,7 +88,7 @@ func (d *database) source(more config) config {
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "database.hostname": "127.0.0.1", "database.port": d.server.Port,
 		"database.user": server.Admin, "database.dbname": d.name, "topic.prefix": d.name, "slot.name": d.name, "publication.name": d.name,
 		"key.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter",
-		"key.converter.schemas.enable": false, "value.converter.schemas.enable": false,
+		"key.converter.schemas.enable": false, "value.converter.schemas.enable": false, "decimal.format": "BASE64",
 	}
 	maps.Copy(c, more)
 	return c

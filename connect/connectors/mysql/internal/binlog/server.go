@@ -159,7 +159,8 @@ func (s *session) describe() (*server, error) {
 	if srv.mariaDB { // a replica that was loaded from a backup has the GTIDs of that only in gtid_slave_pos
 		purged, _ := s.gtidsAt(srv.files[0].name, firstPos)
 		srv.executed, srv.purged = s.gtids(s.value("SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)")), s.gtids(purged)
-		srv.repeatsGTIDs = s.value("SELECT @@global.gtid_strict_mode + 0") != "1"
+		strict, _ := s.query("SELECT @@global.gtid_strict_mode + 0") // a server that does not answer counts as lax
+		srv.repeatsGTIDs = len(strict) == 0 || strict[0][0] != "1"
 		return srv, s.err
 	}
 	// An error, as before 8.0.22, leaves read_only as the only sign of a replica.
