@@ -25,9 +25,10 @@ func TestChangeStream(t *testing.T) {
 		d.expect(`{_id: NumberLong(1), list: [1, 5], "a.b": 2, a: {}, "$[]": "$a"}`)
 
 		misfit := `{operationType: "update", documentKey: {_id: 1}, updateDescription: {updatedFields: {"list.x": 1}}}`
-		k.write(values(misfit, `{operationType: "delete", documentKey: {_id: 1}}`, misfit)...)
-		d.expect()
+		k.write(values(misfit)...)
 		k.expectNote("parts of their updates were skipped")
+		k.write(values(`{operationType: "delete", documentKey: {_id: 1}}`, misfit)...)
+		d.expect()
 		d.open().expectNote("lacks documents")
 
 		rig.Wait(d.tb, "a write to find the collection dropped", func() bool {
@@ -55,7 +56,7 @@ func TestConditionDoesNotDescribeForEachBatch(t *testing.T) {
 	for range batches {
 		k.write(insert("1"))
 	}
-	if d.expectCodes("documents_missing"); described()-before >= batches {
+	if d.expectCodes("update_misfit"); described()-before >= batches {
 		t.Error("the collection was described for each batch")
 	}
 }
@@ -119,6 +120,23 @@ func TestRowsWithoutAKey(t *testing.T) {
 			`{op: "d", before: {a: {$ne: null}}}`, `{op: "d", before: {a: 1}}`)...)
 		if d.count(`{}`) != 1 || d.count(`{a: 2}`) != 1 {
 			t.Errorf("got %v", d.documents("t"))
+		}
+	}, debezium, "allow.repeated.writes=true")
+}
+
+// After a crash, the delete would also remove the other row.
+func TestRowsWithoutAKeyNeedTransactions(t *testing.T) {
+	onBoth(t, func(_ *testing.T, d *database) {
+		k, records := d.open(), values(`{op: "c", after: {a: 1}}`, `{op: "c", after: {a: 1}}`, `{op: "d", before: {a: 1}}`)
+		want := 1
+		if d.server == standalone {
+			k.expectFailure("allow.repeated.writes=true", records...)
+			want = 2
+		} else {
+			k.write(records...)
+		}
+		if d.count(`{}`) != want {
+			d.tb.Errorf("got %v", d.documents("t"))
 		}
 	}, debezium)
 }

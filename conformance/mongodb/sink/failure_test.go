@@ -135,7 +135,7 @@ func TestShardWithAnArbiter(t *testing.T) {
 	d.failOnce("commitTransaction", `errorCode: 148`) // ReadConcernMajorityNotEnabled
 	k.write(values(`{_id: 1}`)...)
 	d.expect(`{_id: 1}`)
-	d.expectCodes("shard_has_arbiter")
+	d.expectCodes("no_transactions")
 }
 
 type lossDetector interface {

@@ -280,11 +280,11 @@ func TestIdlePartitionEndsTheMoves(t *testing.T) {
 	for range 20 {
 		idle.check()
 	}
-	if d.expectCodes("documents_missing"); d.countLogs() > 0 {
+	if d.expectCodes("update_misfit"); d.countLogs() > 0 {
 		t.Error("the logs are still there")
 	}
 	idle.write(sent(-3*time.Hour, insert("1"))) // the partition was not idle but unavailable
-	d.expectCodes("documents_missing", "partitions_added")
+	d.expectCodes("partitions_added", "update_misfit")
 }
 
 func TestMovesThatCannotBeOrderedLeaveACondition(t *testing.T) {

@@ -92,5 +92,5 @@ func TestDropAheadOfAnotherPartition(t *testing.T) {
 	second.write(values(`{operationType: "drop"}`)...)
 	first.write(insert("1"))
 	d.open()
-	d.expectCodes("removal_unordered")
+	d.expectCodes("order_unknown")
 }

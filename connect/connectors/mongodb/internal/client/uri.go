@@ -59,7 +59,7 @@ func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 func OptionIgnored() plugin.ConditionType {
 	return plugin.ConditionType{
 		Code: "option_ignored", Severity: plugin.Advice, Doc: "The connection string has an option that is not supported.",
-		Remedy: "Correct or remove them.",
+		Remedy: "Correct or remove them.", Repair: plugin.Configure,
 	}
 }
 

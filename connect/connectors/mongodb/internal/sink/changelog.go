@@ -317,7 +317,7 @@ func (b *batch) writeLogs(ctx context.Context, logs map[string]*changeLog) error
 			l.replay()
 		}
 		if misfit := l.trim(b.stretches[l.last.record.Origin.Place].passed); misfit != "" {
-			b.raise(l.last.Namespace, misfit, misfitTexts()[misfit])
+			b.raise(l.last.Namespace, misfitCode(misfit), misfitTexts()[misfit])
 		}
 		changes = append(changes, mongo.NewReplaceOneModel().SetFilter(bson.M{"_id": l.ID}).SetReplacement(l).SetUpsert(true))
 	}

@@ -192,7 +192,7 @@ func (b *batch) reject(at int, err error, certain bool) error {
 	}
 	w := &b.writes[at]
 	if w.Kind == mapping.Patch && b.skipsFailures {
-		b.raise(w.Namespace, updateRejected, "has rejected an update, which later updates do not make up for")
+		b.raise(w.Namespace, updateMisfit, "has rejected an update, which later updates do not make up for")
 	}
 	return plugin.BadRecord(w.index, fmt.Errorf("%s rejected the document: %w", w.target.name, err))
 }

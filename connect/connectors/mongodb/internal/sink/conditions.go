@@ -20,62 +20,49 @@ import (
 
 // The codes of the conditions.
 const (
-	documentsMissing  = "documents_missing"
 	updateMisfit      = "update_misfit"
-	updateRejected    = "update_rejected"
 	dropSkipped       = "drop_skipped"
 	truncationSkipped = "truncation_skipped"
 	valuesMissing     = "values_missing"
 	timesRounded      = "times_rounded"
 	defaultMissing    = "default_missing"
-	keyTypeChanged    = "key_type_changed"
 	orderUnknown      = "order_unknown"
-	removalUnordered  = "removal_unordered"
 	partitionsAdded   = "partitions_added"
 	noTransactions    = "no_transactions"
-	shardHasArbiter   = "shard_has_arbiter"
 	seriesDiffers     = "time_series_differs"
 )
 
 func conditionTypes() []plugin.ConditionType {
-	const (
-		// A reset of the MongoDB source skips the pending changes of all its collections.
-		copyAgain = "stop the source, let the sink catch up, rename or drop all collections that the source feeds (but not weir_offsets), " +
-			"restart the sink's tasks, reset the source's offsets, and resume it with startup.mode=copy_existing."
-		snapshot = "let the sink catch up, rename or drop the collection, restart the sink's tasks, and take a snapshot of each table that it has."
-		either   = "If the copy differs, let the sink catch up, rename or drop the collection, and have the source send all of it again; " +
-			"before a reset of the source, do that for all collections that it feeds. Then dismiss this condition."
-	)
+	// A reset of a source skips the pending changes of all its tables.
+	const rebuild = "stop the source, let the sink catch up, rename or drop all collections that the source feeds (but not weir_offsets), " +
+		"restart the sink's tasks, reset the source's offsets, and resume it with a snapshot."
+	const either = "Dismiss this condition if the copy is equal. Otherwise " + rebuild
+	with := func(repair plugin.Repair, t plugin.ConditionType) plugin.ConditionType {
+		t.Repair = repair
+		return t
+	}
 	return []plugin.ConditionType{
-		conditions.DataDiffers(documentsMissing, "An update without a fullDocument has found no document.", "To rebuild the copy, "+copyAgain),
-		conditions.DataDiffers(updateMisfit, "The changed fields of an update do not fit the stored document.", "To rebuild the copy, "+copyAgain),
-		conditions.DataDiffers(updateRejected, "errors.tolerance has skipped an update without a fullDocument.",
-			"Remove the cause, which the dead letter names, and use full documents in the source. Then "+copyAgain),
-		conditions.DataDiffers(dropSkipped, "The source has dropped or renamed a collection, whose copy the sink leaves as it is.",
-			"To rebuild the copy, "+copyAgain),
-		conditions.DataDiffers(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.",
-			"To rebuild the copy, "+snapshot),
-		conditions.DataDiffers(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
-			"Set REPLICA IDENTITY FULL on the source table. Then "+snapshot),
-		conditions.LastingAdvice(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
-			"change.data.capture.dates=exact keeps all digits, as numbers or text. Take a snapshot after you set it."),
-		conditions.LastingAdvice(defaultMissing, "A collection has the rows of several tables, so its old documents do not get the default of a new column.",
-			"Take a snapshot of the table."),
-		conditions.LastingAdvice(keyTypeChanged, "The type of a table's key has changed while the sink was behind on several partitions.",
-			"To rebuild the copy, "+snapshot),
-		conditions.LastingAdvice(orderUnknown, "The records of a document may have been applied out of order, as when two forms of its _id are in different partitions.",
-			either),
-		conditions.LastingAdvice(removalUnordered, "A drop or a truncation has found the collection empty, but older records may follow from other partitions.",
-			either),
-		conditions.LastingAdvice(partitionsAdded, "A topic has new partitions, and a key's records could not be put in order: their timestamps are equal "+
+		with(plugin.Resend, conditions.DataDiffers(updateMisfit, "An update without a fullDocument has found no document, does not fit it, or was rejected and skipped.",
+			"Remove the cause that a dead letter names, and use full documents in the source. Then "+rebuild)),
+		with(plugin.Resend, conditions.DataDiffers(dropSkipped, "A source that does not repair its topics has dropped or renamed a collection.",
+			"To rebuild the copy, "+rebuild)),
+		with(plugin.Resend, conditions.DataDiffers(truncationSkipped, "A truncation was skipped, because the records of the collection come from several partitions.",
+			"To rebuild the copy, "+rebuild)),
+		with(plugin.Resend, conditions.DataDiffers(valuesMissing, "A new document lacks a long value that its record omits as unchanged.",
+			"Set REPLICA IDENTITY FULL on the source table. Then "+rebuild)),
+		with(plugin.Configure, conditions.LastingAdvice(timesRounded, "change.data.capture.dates=all has cut times to milliseconds.",
+			"change.data.capture.dates=exact keeps all digits, as numbers or text. Take a snapshot after you set it.")),
+		with(plugin.Resend, conditions.LastingAdvice(defaultMissing, "A collection has the rows of several tables, so its old documents get the default of a new "+
+			"column only if the source sends them again.", either)),
+		with(plugin.Resend, conditions.LastingAdvice(orderUnknown, "Records from several partitions may have been applied out of order: two forms of an _id, "+
+			"a key whose type has changed, or a drop or a truncation and the records before it.", either)),
+		with(plugin.Resend, conditions.LastingAdvice(partitionsAdded, "A topic has new partitions, and a key's records could not be put in order: their timestamps are equal "+
 			"or go back, some were written before the sink knew of the partitions, a document has 4 MB of changes, a task without "+
-			"transactions was paused for 30 s, or the write model updates fields or uses a business key.", either),
-		conditions.Advice(noTransactions, "The server is standalone, or the collection is a time series or capped.",
-			"Transactions need a replica set, which may have one member, and an ordinary collection."),
-		conditions.Advice(shardHasArbiter, "A shard has an arbiter, so the sink writes without transactions.",
-			"Replace the arbiter with a member that has data, and restart the sink's tasks."),
-		conditions.Advice(seriesDiffers, "A time series exists with another expiry, granularity or meta field than the configured one.",
-			"Change the collection with collMod, or the keys."),
+			"transactions was paused for 30 s, or the write model updates fields or uses a business key.", either)),
+		with(plugin.Configure, conditions.Advice(noTransactions, "The server is standalone, a shard has an arbiter, or the collection is a time series or capped.",
+			"Transactions need a replica set, which may have one member, and an ordinary collection. In shards, replace arbiters with members that have data.")),
+		with(plugin.Configure, conditions.Advice(seriesDiffers, "A time series exists with another expiry, granularity or meta field than the configured one.",
+			"Change the collection with collMod, or the keys.")),
 		client.OptionIgnored(),
 	}
 }
@@ -115,7 +102,7 @@ func (s *sink) raiseNote(w *write) {
 // endsWithCollection reports whether a condition is gone once its collection is.
 func endsWithCollection(c plugin.TaskCondition) bool {
 	own := slices.ContainsFunc(conditionTypes(), func(t plugin.ConditionType) bool { return t.Code == c.Code }) // the worker names topics
-	return own && c.Table != "" && c.Code != removalUnordered && c.Code != partitionsAdded
+	return own && c.Table != "" && c.Code != orderUnknown && c.Code != partitionsAdded
 }
 
 // forget clears the conditions of a collection that does not exist.
@@ -132,7 +119,7 @@ func (s *sink) skipRemoval(ctx context.Context, w *write, code, text string, uno
 	case !errors.Is(err, mongo.ErrNoDocuments):
 		return fmt.Errorf("read %s: %w", w.Namespace, client.Explain(err))
 	case unordered:
-		s.raise(w.Namespace, removalUnordered, "may get documents from other partitions that the source has removed since, all at once")
+		s.raise(w.Namespace, orderUnknown, "may get documents from other partitions that the source has removed since, all at once")
 	}
 	return nil
 }
@@ -181,9 +168,9 @@ func (s *sink) adoptNotes(ctx context.Context) error {
 	}
 	for line := range strings.SplitSeq(lines, "\n") {
 		for words, code := range map[string]string{
-			" lacks documents that": documentsMissing, " has documents that differ": updateMisfit, " has rejected an update": updateRejected,
+			" lacks documents that": updateMisfit, " has documents that differ": updateMisfit, " has rejected an update": updateMisfit,
 			" keeps documents that": dropSkipped, " keeps rows that": truncationSkipped, " may lack long values": valuesMissing,
-			" has times that": timesRounded, " has the rows of several": defaultMissing, " needs a snapshot:": keyTypeChanged,
+			" has times that": timesRounded, " has the rows of several": defaultMissing, " needs a snapshot:": orderUnknown,
 		} {
 			if name, rest, found := strings.Cut(line, words); found {
 				cause, _, _ := strings.Cut(strings.Replace(rest, ". ", "; ", 1), "; ")

@@ -21,6 +21,7 @@ import (
 
 const (
 	offsetsKey     = "offsets.namespace"
+	repeatsKey     = "allow.repeated.writes"
 	minWireVersion = 13 // MongoDB 5.0, the first that stores names with dots and dollar signs
 
 	standaloneNote = "The server is standalone, and has no transactions: after a crash or a rebalance, records may be written again or " +
@@ -34,6 +35,9 @@ func Connector() plugin.Connector {
 		Doc: "Writes records and change events into MongoDB collections, each exactly once.",
 		Keys: slices.Concat(client.Keys(), mapping.Keys(), client.ErrorKeys(), []plugin.Key{{
 			Name: offsetsKey, Group: "Namespace", Doc: "Collection for the offsets, as DATABASE.COLLECTION. The default is weir_offsets in database.",
+		}, {
+			Name: repeatsKey, Type: plugin.Flag, Default: "false", Former: "true", Group: "Writes", Importance: plugin.Low,
+			Doc: "Whether a row without a key is updated or deleted where there are no transactions, although a crash can do that twice.",
 		}}),
 		Tasks: func(_ context.Context, c plugin.Config, maxTasks int) ([]map[string]string, error) {
 			return slices.Repeat([]map[string]string{c.All()}, maxTasks), nil

@@ -220,7 +220,7 @@ func (o *offsets) endLogs(ctx context.Context, topic string, m moves) error {
 			return err
 		}
 		for _, name := range names {
-			o.conditions.Raise(plugin.TaskCondition{Code: code, Table: name, Text: name + " " + text + "."})
+			o.conditions.Raise(plugin.TaskCondition{Code: misfitCode(code), Table: name, Text: name + " " + text + "."})
 		}
 	}
 	if err := o.deleteLogs(ctx, logs); err != nil {

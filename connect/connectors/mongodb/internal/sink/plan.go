@@ -158,7 +158,18 @@ func (w *write) resolve(current []byte) (code string) {
 	return code
 }
 
-// misfitTexts returns the texts for the codes of [write.resolve].
+// documentsMissing is a result of [write.resolve] that logs store, and that is reported as updateMisfit.
+const documentsMissing = "documents_missing"
+
+// misfitCode returns the code of the condition for a result of [write.resolve].
+func misfitCode(misfit string) string {
+	if misfit == documentsMissing {
+		return updateMisfit
+	}
+	return misfit
+}
+
+// misfitTexts returns the texts for the results of [write.resolve].
 func misfitTexts() map[string]string {
 	return map[string]string{
 		valuesMissing:    mapping.LacksValue,
@@ -181,7 +192,7 @@ func isWhole(w *write, current []byte) bool {
 // raiseMisfit reports a write that does not fit the stored document. That of a repeated write may be from a later time.
 func (b *batch) raiseMisfit(w *write, code string) {
 	if !w.repeated {
-		b.raise(w.Namespace, code, misfitTexts()[code])
+		b.raise(w.Namespace, misfitCode(code), misfitTexts()[code])
 	} else if b.atomic { // a user has moved the offsets back
 		b.raise(w.Namespace, orderUnknown, "has documents that do not fit the records that are written again, perhaps because they are newer")
 	}

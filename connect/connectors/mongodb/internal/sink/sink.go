@@ -47,6 +47,7 @@ type sink struct {
 	raised        map[finding]bool // in this batch
 	transactional bool             // the server has transactions
 	skipsFailures bool             // errors.tolerance
+	allowsRepeats bool
 
 	// applied has the records of a failed batch that were written without a transaction. The worker delivers them again, and expects
 	// that they were not written.
@@ -83,7 +84,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	s := &sink{
 		server: server, session: session, mapper: m, targets: map[mapping.Namespace]*target{}, applied: map[plugin.Origin]bool{},
-		raised: map[finding]bool{}, transactional: !server.IsStandalone(),
+		raised: map[finding]bool{}, transactional: !server.IsStandalone(), allowsRepeats: t.Config.Flag(repeatsKey),
 		offsets: &offsets{
 			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
 			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
@@ -112,7 +113,7 @@ func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []
 	if s.transactional && client.Code(err) == cannotPrepare {
 		s.transactional = false
 		s.conditions.Raise(plugin.TaskCondition{
-			Code: shardHasArbiter, Text: "A shard has an arbiter, which rules out transactions across shards: a task that was expelled may still write records a second time.",
+			Code: noTransactions, Text: "A shard has an arbiter, which rules out transactions across shards: a task that was expelled may still write records a second time.",
 		})
 		err = s.writeInOrder(ctx, records, spans)
 	}
@@ -155,6 +156,9 @@ func (s *sink) writeBatch(ctx context.Context, records []*plugin.Record, spans [
 		return err
 	}
 	b := batch{sink: s, atomic: atomic, splittable: len(records) > 1, stretches: s.stretchesOf(records)}
+	if err := b.checkRepeatable(); err != nil {
+		return err
+	}
 	if err := b.storeRoutes(ctx); err != nil {
 		return err
 	}
@@ -287,6 +291,27 @@ type batch struct {
 	atomic     bool // it is written in a transaction
 	splittable bool
 	stretches  map[plugin.Place]*stretch
+}
+
+// checkRepeatable refuses the writes that need a transaction and would have none. A row without a key is found by its old values, so
+// after a crash the same change would find an equal row. All other writes are recognized by their results; see [batch.plan].
+func (b *batch) checkRepeatable() error {
+	if b.atomic || b.allowsRepeats {
+		return nil
+	}
+	i := slices.IndexFunc(b.writes, func(w write) bool { return w.Filter != nil && w.Rules.TakesRows() })
+	if i < 0 {
+		return nil
+	}
+	if b.splittable { // the records before it are written, and another collection may be the one without transactions
+		return errSplit
+	}
+	w := &b.writes[i]
+	return &plugin.TaskError{
+		Code: noTransactions, Table: w.Namespace.String(), Topic: w.record.Origin.Topic, Repair: plugin.Configure,
+		Cause:  fmt.Errorf("%s has no transactions, so a crash could change a row without a key twice", w.Namespace),
+		Remedy: "write to an ordinary collection of a replica set, or accept that with " + repeatsKey + "=true",
+	}
 }
 
 // chooseWrite returns the function that sends the writes.

@@ -106,7 +106,7 @@ func (b *batch) followKey(ctx context.Context, w *write, t *table, id tableID) e
 	}
 	if t.KeyTypes != "" && at.mayPrecede(t.KeySince) {
 		if at.Partition != t.KeySince.Partition { // within a partition, it is read a second time
-			b.raise(w.Namespace, keyTypeChanged, "needs a snapshot: table "+w.Namespace.Collection+" may have outdated rows, because the type "+
+			b.raise(w.Namespace, orderUnknown, "needs a snapshot: table "+w.Namespace.Collection+" may have outdated rows, because the type "+
 				"of its key changed while the sink was behind on several partitions")
 		}
 		return nil

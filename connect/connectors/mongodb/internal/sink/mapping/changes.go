@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
@@ -25,6 +26,9 @@ func (m *Mapper) mapChangeStream(w *Write) error {
 	case "insert", "replace", "update", "delete":
 		return m.mapDocumentChange(w, string(name))
 	case "drop", "rename": // dropDatabase follows the drops of its collections
+		if slices.ContainsFunc(m.record.Headers, func(h plugin.Header) bool { return h.Name == bsondelta.RepairHeader }) {
+			break
+		}
 		w.Kind, w.Note = Drop, "keeps documents that the source has lost in a "+string(name)
 		return nil
 	}
