@@ -28,15 +28,18 @@ func TestKeyStaysWithItsIndex(t *testing.T) {
 	}
 }
 
-func TestRemovedCascadeLeavesAGap(t *testing.T) {
+func TestCascadesThatNoRepairMayFollow(t *testing.T) {
 	d := open(t)
-	d.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY, CONSTRAINT f FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
-	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
-	if awaitNote(task, "write.as.replica"); strings.Contains(task.Conditions, "same foreign keys") {
+	user := d.name + "_reader"
+	d.createTens("a")
+	d.run("CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)", "INSERT INTO b VALUES (10)",
+		"CREATE USER "+user, "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user, "GRANT SELECT ON b TO "+user)
+	task := d.task(config{"snapshot.mode": "no_data", "database.user": user, "table.include.list": d.name + ".b"}).MustStart()
+	if awaitNote(task, "cannot see "+d.name+".a"); strings.Contains(task.Conditions, "differ") {
 		t.Errorf("the status is %q", task.Conditions)
 	}
-	d.run("ALTER TABLE b DROP FOREIGN KEY f")
-	awaitNote(task, d.name+".b (a former foreign key")
+	d.run("DELETE FROM a")
+	awaitNote(task, d.name+".b (a foreign key has cascaded to it). It is not repaired, because snapshot.mode is no_data")
 }
 
 func TestTablesThatAreLeftOut(t *testing.T) {

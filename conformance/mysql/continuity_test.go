@@ -72,8 +72,7 @@ func TestPurgedBinlog(t *testing.T) {
 	other.Offset = maps.Clone(task.Offset)
 	setAdvisedOffset(t, task, "has purged")
 	wantInserted(t, task, 3)
-	cdc.Equal(t, cdc.Summaries(other.MustStart().Next(4)[2:3]), "Struct{id=2} r after Struct{id=2}")
-	other.ReadUntil("the gap", func() bool { return strings.Contains(other.Conditions, "changes were lost") })
+	other.MustStart().ReadUntil("the gap", func() bool { return strings.Contains(other.Conditions, "changes were lost") })
 }
 
 func TestResetBinlog(t *testing.T) {

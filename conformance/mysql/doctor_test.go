@@ -144,7 +144,6 @@ func TestDoctorChecksTables(t *testing.T) {
 		"CREATE TABLE child (id int PRIMARY KEY, CONSTRAINT parent FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
 	const overrides = "snapshot.select.statement.overrides"
 	for words, c := range map[string]config{
-		"parent cascades":   nil,
 		"no table matches":  {"table.include.list": db.name + ".typo"},
 		"hides nothing":     {"column.mask.with.3.chars": "a.id"},
 		"their own keys":    {"message.key.columns": db.name + ".a:typo"},

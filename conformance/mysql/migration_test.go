@@ -41,10 +41,10 @@ func TestGapsOfABacklogLastUntilASnapshot(t *testing.T) {
 		"SET explicit_defaults_for_timestamp = 0", "ALTER TABLE d ADD n timestamp", "UPDATE d SET v = 1 WHERE id = 10",
 		"ALTER TABLE e MODIFY v bigint, ADD UNIQUE (v), ADD at timestamp NULL DEFAULT '2020-01-01 00:00:00'", "UPDATE e SET v = 1 WHERE id = 10",
 		"SET binlog_format = 'STATEMENT'", "UPDATE f SET v = 0")
-	m.wantGaps("abdfgh")
+	m.wantGaps("abdefgh")
 	m.Stop()
 	m.Conditions = ""
-	m.wantGaps("abdfgh")
+	m.wantGaps("abdefgh")
 	m.signal("execute-snapshot", `{"data-collections": ["DB.[a-g]"]}`)
 	d.run("DROP TABLE h")
 	m.wantGaps("")
@@ -112,8 +112,8 @@ func TestOffsetWithoutDefinitionsKeepsKeySchemas(t *testing.T) {
 	d.run("ALTER TABLE a MODIFY s varchar(9)", "INSERT INTO a (id) VALUES (1)",
 		"ALTER TABLE a MODIFY k int DEFAULT 3 COMMENT 'x', MODIFY id bigint AUTO_INCREMENT, MODIFY v bigint", "INSERT INTO a (id) VALUES (2)")
 	for _, r := range task.MustStart().Next(2) {
-		if got := r.Key.Schema.Fields[1].Schema.Default; got != int32(3) || task.Conditions != "" {
-			t.Errorf("got the default %v, and the note %q", got, task.Conditions)
+		if got := r.Key.Schema.Fields[1].Schema.Default; got != int32(3) {
+			t.Errorf("got the default %v", got)
 		}
 	}
 }
@@ -169,19 +169,6 @@ func TestAbandonedSnapshotLeavesGaps(t *testing.T) {
 	m.Stop()
 	m.Values["snapshot.mode"] = "no_data"
 	m.wantGaps("b")
-}
-
-func TestStatusNamesCascades(t *testing.T) {
-	d := open(t)
-	d.createTens("a")
-	user := d.name + "_reader"
-	d.run("CREATE USER "+user, "GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user)
-	task := d.task(config{"snapshot.mode": "no_data", "database.user": user}).MustStart()
-	d.run("CREATE TABLE c (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE NO ACTION)",
-		"CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE NO ACTION ON UPDATE CASCADE)")
-	task.ReadUntil("the note", func() bool { return strings.Contains(task.Conditions, "cascade to "+d.name+".b") })
-	d.run("DROP TABLE b")
-	task.ReadUntil("no note", func() bool { return !strings.Contains(task.Conditions, "cascade") })
 }
 
 func TestChecksumStatementsDoNotStopTheTask(t *testing.T) {

@@ -165,7 +165,7 @@ func (d *database) source(more config) config {
 		"connector.class": "io.debezium.connector.mysql.MySqlConnector", "database.hostname": "127.0.0.1", "database.port": d.server.Port,
 		"database.user": d.server.Admin, "database.server.id": 5000 + connectorIDs.Add(1), "database.include.list": d.name, "topic.prefix": d.name,
 		"key.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter",
-		"key.converter.schemas.enable": false, "value.converter.schemas.enable": false,
+		"key.converter.schemas.enable": false, "value.converter.schemas.enable": false, "decimal.format": "BASE64",
 	}
 	maps.Copy(c, more)
 	return c

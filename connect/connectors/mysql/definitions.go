@@ -25,7 +25,7 @@ func (s *source) loadHistory(ctx context.Context) error {
 		s.history = history.New()
 	}
 	for _, effect := range s.history.Hide(s.builder.Hides) {
-		s.addGap(effect.Table, effect.Cause)
+		s.addGap(gapOf(effect))
 	}
 	if s.history.Filters == filters {
 		return nil
@@ -46,8 +46,8 @@ func (s *source) loadHistory(ctx context.Context) error {
 		if t.KeyKnown {
 			s.history.SetKey(name, t.Key)
 		}
-		if !first && s.wantsRows(name.String()) && s.mayHaveRows(ctx, name) {
-			s.addGap(name.String(), "it had rows when it came into the table filters")
+		if used := s.history.Reclaim(name); !first && s.wantsRows(name.String()) && (used || s.mayHaveRows(ctx, name)) {
+			s.addGap(gapOf(history.Effect{Table: name.String(), Cause: "it came into the table filters", Unread: !used}))
 		}
 	}
 	s.forgetFormerTables()
@@ -154,7 +154,7 @@ func (s *source) learn(ctx context.Context, name ddl.Name, logged *table.Table) 
 // completeTable adds to a captured table what its table map lacks.
 func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 	name := ddl.Name{Database: t.Database, Table: t.Name}
-	cause := s.history.CheckTableMap(t.Table)
+	cause := ""
 	if s.history.Tables[name.String()] == nil && s.wantsRows(name.String()) && s.isHidden(ctx, name) {
 		cause = "the user lacks the privilege SELECT on it, so the snapshot may have left out its rows"
 	}
@@ -164,7 +164,7 @@ func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 		}
 	}
 	s.setKey(name, t.Unique)
-	s.addGap(t.String(), cause)
+	s.addGap(gapOf(history.Effect{Table: t.String(), Cause: cause}))
 	unknown := s.history.Complete(t.Table)
 	if len(unknown) == 0 {
 		return nil
@@ -186,6 +186,7 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	s.lookahead.Pass()
+	clear(s.keyedTables)
 	effects := s.history.Apply(statement, s.Captures)
 	if s.unmatched || len(effects) > 0 { // a table may have been created or dropped
 		if err := s.reportFilters(ctx); err != nil {
@@ -194,7 +195,7 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 	}
 	for _, effect := range effects {
 		if s.unsaved = true; effect.Cause != "" {
-			s.addGap(effect.Table, effect.Cause)
+			s.addGap(gapOf(effect))
 			continue
 		}
 		s.Log.Warn("a table was dropped or renamed; its rows get no delete events", slog.String("table", effect.Table))
@@ -206,16 +207,16 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		return err
 	}
 	if statement.Kind != ddl.AlterTable {
-		return s.findCascades(ctx, statement)
+		return s.followForeignKeys(ctx, statement)
 	}
 	name := statement.Tables[0]
 	if t := s.history.Tables[name.String()]; t != nil && !t.Empty && (statement.Rekeys || s.history.HasUnknownFill(name)) {
 		if err := s.learn(ctx, name, nil); err != nil {
 			return err
 		}
-		s.addGap(name.String(), s.history.AbandonFills(name))
+		s.history.AbandonFills(name)
 	}
-	return s.findCascades(ctx, statement)
+	return s.followForeignKeys(ctx, statement)
 }
 
 // checkNewNames fails if a statement has given two tables the same topic, and they still have it.

@@ -24,7 +24,7 @@ const maxCachedTables = 50_000
 // streamedTable is a table as the binlog defines it.
 type streamedTable struct {
 	*table.Table
-	shape   *change.Shape // nil for a signal table that is not captured
+	shape   *change.Shape // nil for a signal table or a parent that is not captured
 	signals bool
 }
 
@@ -72,6 +72,9 @@ func (s *source) handleEvent(ctx context.Context, e *binlog.Event) error {
 
 func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 	t, err := s.lookUpTable(ctx, e.Table)
+	if err != nil && s.isOnlyParent(e.Table.Database+"."+e.Table.Name) {
+		return s.skipOrFail(&binlog.TableError{Table: e.Table.Database + "." + e.Table.Name, Err: err})
+	}
 	if err != nil {
 		return err
 	}
@@ -83,9 +86,16 @@ func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 	if t.signals && c.op == debezium.Create {
 		err = s.handleSignalRow(ctx, t.Table, c.after)
 	}
-	if err != nil || t.shape == nil {
+	if len(s.foreignKeys) > 0 {
+		s.followRow(t.Table, &c)
+	}
+	if err != nil || t.shape == nil || s.awaitsSnapshot(t.shape) {
 		return err
 	}
+	return s.emitChange(ctx, e, c)
+}
+
+func (s *source) emitChange(ctx context.Context, e *binlog.Event, c rowChange) (err error) {
 	var owed *rowChange
 	if s.snapshot != nil {
 		if owed, err = s.filterChange(ctx, &c); err != nil || c.before == nil && c.after == nil {
@@ -118,7 +128,7 @@ func (s *source) lookUpTable(ctx context.Context, mapped *logevent.Table) (t *st
 		if err := s.completeTable(ctx, t); err != nil {
 			return nil, err
 		}
-		if t.shape, err = s.builder.Shape(t.Table); err != nil {
+		if t.shape, err = s.shapeOf(t.Table); err != nil {
 			return nil, err
 		}
 	}
@@ -192,21 +202,23 @@ func (s *source) handleDDL(ctx context.Context, e *binlog.Event) error {
 		s.Log.Warn("a database was dropped; its rows get no delete events", slog.String("database", e.Statement.Database))
 	}
 	if e.Statement.Kind == ddl.Truncate {
-		return s.emitTruncate(ctx, e, e.Statement.Tables[0])
+		return s.handleTruncate(ctx, e, e.Statement.Tables[0])
 	}
 	return nil
 }
 
-func (s *source) emitTruncate(ctx context.Context, e *binlog.Event, name ddl.Name) error {
-	if !s.Captures(name.Database, name.Table) {
-		return nil
+func (s *source) handleTruncate(ctx context.Context, e *binlog.Event, name ddl.Name) error {
+	switch {
+	case !s.Captures(name.Database, name.Table), e.Statement.Anywhere:
+	case !s.builder.Skips(debezium.Truncate):
+		return s.emitTruncate(ctx, s.sourceOf(e), name)
+	case !s.history.IsEmpty(name.String()):
+		s.addGap(debezium.Gap{Table: name.String(), Cause: debezium.Truncated})
 	}
-	if s.builder.Skips(debezium.Truncate) {
-		if !s.history.IsEmpty(name.String()) {
-			s.addGap(name.String(), debezium.Truncated)
-		}
-		return nil
-	}
+	return nil
+}
+
+func (s *source) emitTruncate(ctx context.Context, at *change.Source, name ddl.Name) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	t, err := s.server.Catalog.Table(ctx, s.db, name.Database, name.Table)
@@ -220,6 +232,6 @@ func (s *source) emitTruncate(ctx context.Context, e *binlog.Event, name ddl.Nam
 	if err != nil {
 		return err
 	}
-	s.emit(s.sourceOf(e), rowChange{shape: shape, op: debezium.Truncate})
+	s.emit(at, rowChange{shape: shape, op: debezium.Truncate})
 	return nil
 }

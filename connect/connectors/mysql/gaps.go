@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"slices"
@@ -9,22 +8,31 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/cascade"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/history"
 )
 
 const failureModeKey = "event.processing.failure.handling.mode"
 
-// addGap notes that the copies of a table differ from it, unless cause is "" or the table is yet to be read for the first time.
-func (s *source) addGap(table, cause string) {
-	if cause == "" {
-		return
-	}
-	if s.progress != nil && s.Snapshots.Includes(table) && s.progress.IsUnstarted(s.history.Split(table)) {
+// addGap notes that the copies of a table may differ from it, unless the gap has no cause or the table is yet to be read for the first time.
+func (s *source) addGap(gap debezium.Gap) {
+	if gap.Cause == "" || s.progress != nil && s.Snapshots.Includes(gap.Table) && s.progress.IsUnstarted(s.history.Split(gap.Table)) {
 		return
 	}
 	s.unsaved = true
-	s.queue.AddGap(s.Log, debezium.Gap{Table: table, Cause: cause})
+	s.queue.AddGap(s.Log, gap)
+}
+
+func gapOf(e history.Effect) debezium.Gap {
+	gap := debezium.Gap{Table: e.Table, Cause: e.Cause}
+	if e.Followed {
+		gap.Kind = debezium.Minor
+	} else if e.Unread {
+		gap.Kind = debezium.Unread
+	}
+	return gap
 }
 
 // setKey notes a table's own key. A new one is a gap, unless message.key.columns chooses the record key.
@@ -35,7 +43,7 @@ func (s *source) setKey(name ddl.Name, key []string) {
 		columns = append(columns, c.Name)
 	}
 	if chosen, _ := s.KeyColumns.ForTable(name.String(), columns); chosen == nil {
-		s.addGap(name.String(), cause)
+		s.addGap(debezium.Gap{Table: name.String(), Cause: cause})
 	}
 }
 
@@ -48,11 +56,6 @@ func (s *source) oweSnapshots() {
 	if s.takesSnapshots() && s.SnapshotMode != config.Always {
 		s.queue.FollowSnapshotList(s.Log, s.String(debezium.SnapshotListKey), tables)
 	}
-}
-
-// settleGaps adjusts the gaps of the tables that a repeated snapshot has read.
-func (s *source) settleGaps() {
-	s.queue.SnapshotSkipped = false
 }
 
 // forgetFormerTables clears the gaps and the changed values of the tables that were dropped or are no longer captured.
@@ -70,8 +73,11 @@ func (s *source) forgetFormerTables() {
 func (s *source) skipOrFail(err error) error {
 	failed, named := errors.AsType[*binlog.TableError](err)
 	switch mode := strings.ToLower(strings.TrimSpace(s.String(failureModeKey))); {
+	case named && s.isOnlyParent(failed.Table):
+		s.noteCascades(s.graph.Below(failed.Table))
+		return nil
 	case named && errors.Is(err, binlog.ErrStatement) && s.isToolTable(failed.Table):
-		s.addGap(failed.Table, "a tool logged its changes as statements; omit it with table.exclude.list")
+		s.addGap(debezium.Gap{Table: failed.Table, Cause: "a tool logged its changes as statements"})
 		return nil
 	case mode == "warn":
 		s.Log.Warn("skipping a change that cannot be read", slog.Any("error", err))
@@ -81,10 +87,11 @@ func (s *source) skipOrFail(err error) error {
 		return err
 	}
 	if named && s.history.Tables[failed.Table] != nil {
-		s.addGap(failed.Table, "a change that could not be read was skipped")
+		s.addGap(debezium.Gap{Table: failed.Table, Cause: "a change that could not be read was skipped"})
+		s.noteCascades(s.graph.Below(failed.Table))
 	} else if !named || failed.Table != s.Signals {
 		for _, name := range s.history.Names() {
-			s.addGap(name, "a change to unknown tables was skipped, which may have been to this one")
+			s.addGap(debezium.Gap{Table: name, Cause: "a change to unknown tables was skipped"})
 		}
 	}
 	return nil
@@ -97,24 +104,9 @@ func (s *source) isToolTable(table string) bool {
 	return strings.HasPrefix(table, "percona.") && !strings.Contains(included, "percona")
 }
 
-// findCascades lists the captured tables that foreign keys change. After a statement, which may be nil, it reads only the tables
-// that the statement names.
-func (s *source) findCascades(ctx context.Context, statement *ddl.Statement) error {
-	affected := func(table string) bool {
-		return statement == nil || statement.Kind == ddl.DropDatabase && strings.HasPrefix(table, statement.Database+".") ||
-			slices.ContainsFunc(statement.Tables, func(n ddl.Name) bool { return n.String() == table })
-	}
-	if statement != nil && !statement.References && len(statement.Renames) == 0 && !slices.ContainsFunc(s.cascades, affected) {
-		return nil
-	}
-	keys, err := s.server.Catalog.Cascades(ctx, func(database, table string) bool {
-		return s.Captures(database, table) && affected(database+"."+table)
+// isOnlyParent reports whether the task reads the changes of a table only for their cascades.
+func (s *source) isOnlyParent(table string) bool {
+	return slices.ContainsFunc(s.foreignKeys, func(k cascade.Key) bool {
+		return k.Parent.String() == table && !s.Captures(k.Parent.Database, k.Parent.Table)
 	})
-	s.cascades = slices.DeleteFunc(s.cascades, affected)
-	for _, k := range keys {
-		s.cascades = append(s.cascades, k.Database+"."+k.Table)
-	}
-	slices.Sort(s.cascades)
-	s.cascades, s.cascadesShown, s.unsaved = slices.Compact(s.cascades), false, true
-	return err
 }

@@ -59,7 +59,8 @@ func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error
 
 // needsChunk reports whether a chunk can be read. A chunk need not see a transaction that was streamed only in part.
 func (s *source) needsChunk() bool {
-	return s.queue.Running() && s.window == nil && s.snapshot == nil && !s.reader.Position().Partial()
+	return s.queue.Running() && s.window == nil && s.snapshot == nil && !s.reader.Position().Partial() &&
+		(s.failedAt == nil || s.reader.Position().Reached(*s.failedAt))
 }
 
 // advanceChunks reads the next chunk, and emits it once the stream has reached its watermark.
@@ -83,22 +84,29 @@ func (s *source) advanceChunks(ctx context.Context) error {
 func (s *source) openWindow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	chunk, err := s.chunker.Read(ctx, s.queue.Requests[0], s.reader.Position())
-	if errors.Is(err, snapshot.ErrNoKey) {
-		return s.startBlockingSnapshot(s.lifetime) //nolint:contextcheck // the snapshot outlives the timeout of a chunk
+	r, err := s.nextChunk(ctx)
+	if r == nil || err != nil {
+		return err
 	}
-	if errors.Is(err, snapshot.ErrRequest) {
-		s.finishRequest(s.Explain(err))
-		return nil
+	var chunk *snapshot.Chunk
+	if err = snapshot.ErrNoKey; r.Repair == nil || !r.Blocking {
+		chunk, err = s.chunker.Read(ctx, *r, s.reader.Position())
+	}
+	switch {
+	case errors.Is(err, snapshot.ErrNoKey) && (r.Repair == nil || r.Blocking):
+		return s.startBlockingSnapshot(s.lifetime) //nolint:contextcheck // the snapshot outlives the timeout of a chunk
+	case errors.Is(err, snapshot.ErrNoKey), errors.Is(err, snapshot.ErrRequest):
+		return s.failRequest(ctx, err)
 	}
 	if chunk == nil {
 		s.status.Retried(s.queue.Requests[0].Table, errChunkRetried)
 		return err
 	}
 	s.status.Progressed()
-	s.expectRows(s.queue.Requests[0])
+	s.failedAt = nil
+	s.expectRows(*r)
 	s.history.AddFills(chunk.Table) // DDL that the stream has yet to reach discards the chunk
-	shape, err := s.builder.Shape(chunk.Table)
+	shape, err := s.shapeOf(chunk.Table)
 	if err != nil {
 		s.finishRequest(err)
 		return nil
@@ -128,7 +136,7 @@ func (s *source) finishRequest(failure error) {
 	if s.queue.Finish(s.Log, failure); s.history.Tables[name] == nil { // dropped, or no longer captured
 		s.queue.CloseGap(name)
 	}
-	s.unsaved = true
+	s.unsaved, s.failedAt = true, nil
 }
 
 func (s *source) emitWindow() {
@@ -140,9 +148,14 @@ func (s *source) emitWindow() {
 	s.out = s.out[:first+n]
 }
 
-func (s *source) emitIncremental(rows ...rowChange) {
+// sourceOfChunk returns the source metadata of a record that no event has caused.
+func (s *source) sourceOfChunk(marker string) *change.Source {
 	now, position := time.Now(), s.reader.Position()
-	at := &change.Source{Time: now, Now: now, Snapshot: "incremental", File: position.File, Pos: position.Pos}
+	return &change.Source{Time: now, Now: now, Snapshot: marker, File: position.File, Pos: position.Pos}
+}
+
+func (s *source) emitIncremental(rows ...rowChange) {
+	at := s.sourceOfChunk("incremental")
 	for _, row := range rows {
 		s.emit(at, row)
 	}
@@ -195,11 +208,18 @@ func (s *source) reconcileDDL(statement *ddl.Statement) {
 	if w := s.window; w != nil && snapshot.Affects(statement, config.Quote(w.Table.Database, w.Table.Name)) {
 		s.window = nil
 	}
-	if len(s.queue.Requests) == 0 || !snapshot.MovesRows(statement) {
+	if len(s.queue.Requests) == 0 {
 		return
 	}
 	r := s.queue.Requests[0]
-	if r.Key != nil && slices.ContainsFunc(statement.Tables, func(n ddl.Name) bool { return strings.EqualFold(n.String(), r.Table) }) {
+	if r.Repair != nil { // another repair follows if the statement has changed rows
+		if s.history.Tables[r.Table] == nil {
+			s.queue.ResumeAfter(nil, nil) // it does not begin again
+			s.window = nil
+		}
+		return
+	}
+	if r.Key != nil && snapshot.MovesRows(statement) && slices.ContainsFunc(statement.Tables, func(n ddl.Name) bool { return strings.EqualFold(n.String(), r.Table) }) {
 		s.Log.Warn("a table was altered or replaced during the snapshot; reading it again from the start", slog.String("table", r.Table))
 		s.queue.ResumeAfter(nil, nil)
 	}

@@ -2,6 +2,8 @@ package mysql
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
@@ -16,6 +18,7 @@ type state struct {
 	counts   debezium.Transaction // of the transaction whose BEGIN was emitted
 	progress *snapshot.Progress   // nil unless a snapshot is unfinished
 	queue    debezium.Queue
+	deferred map[string]bool  // see cascadeState
 	history  *history.History // nil until it has been loaded
 }
 
@@ -27,6 +30,9 @@ func (s *state) offset() map[string]any {
 	offset := s.position.Offset()
 	s.counts.AddTo(offset)
 	s.queue.AddTo(offset)
+	if len(s.deferred) > 0 {
+		offset["cascading"] = debezium.EncodeStrings(slices.Sorted(maps.Keys(s.deferred)))
+	}
 	if s.progress != nil {
 		s.progress.AddTo(offset)
 	}
@@ -38,7 +44,10 @@ func (s *state) offset() map[string]any {
 
 // parseOffset decodes an offset written by Weir, Debezium or a user.
 func parseOffset(offset map[string]any) (s state, err error) {
-	s = state{counts: debezium.ParseTransaction(offset), queue: debezium.ParseQueue(offset)}
+	s = state{counts: debezium.ParseTransaction(offset), queue: debezium.ParseQueue(offset), deferred: map[string]bool{}}
+	for _, name := range debezium.DecodeStrings(offset["cascading"]) {
+		s.deferred[name] = true
+	}
 	if s.position, err = binlog.ParseOffset(offset); err != nil {
 		return s, err
 	}

@@ -51,9 +51,9 @@ func TestReleasedDefinitions(t *testing.T) {
 				"ALTER TABLE orders ADD other int":              false,
 				"ALTER TABLE orders ADD note int":               true, // copies still have the dropped column
 			} {
-				parsed := ddl.Parse(statement, ddl.Session{Database: "shop"})
+				parsed := ddl.Parse(statement, ddl.Session{Database: "shop", Strict: true})
 				effects := loadRecordedState(t, file).history.Apply(&parsed, func(_, _ string) bool { return true })
-				if gap := len(effects) > 0; gap != wantGap {
+				if gap := len(effects) > 0 && !effects[0].Followed; gap != wantGap {
 					t.Errorf("%s: got %v, want a gap: %v", statement, effects, wantGap)
 				}
 			}

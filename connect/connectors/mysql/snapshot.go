@@ -22,6 +22,7 @@ type runningSnapshot struct {
 	source change.Source
 	shape  *change.Shape // of the table being read
 	more   bool          // the last batch had no offset
+	begun  bool          // it has emitted a truncation
 }
 
 func (s *source) openSnapshot(ctx context.Context) error {
@@ -78,7 +79,7 @@ func (s *source) abandonSnapshot() {
 	s.progress = nil
 	for _, name := range s.history.Names() {
 		if s.Snapshots.Includes(name) && !progress.IsFinished(s.history.Split(name)) {
-			s.addGap(name, "the initial snapshot was abandoned")
+			s.addGap(debezium.Gap{Table: name, Cause: "the initial snapshot was abandoned"})
 		}
 	}
 }
@@ -94,7 +95,7 @@ func (s *source) finishSnapshot() {
 	s.closeSnapshot()
 	switch r := s.progress.Request(); {
 	case r == nil && s.progress.IsRepeated():
-		s.settleGaps()
+		s.queue.SnapshotSkipped = false
 	case r != nil && !s.isStopped():
 		s.finishRequest(nil)
 	}
@@ -182,6 +183,9 @@ func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
 		s.finishSnapshot()
 		return s.endBatch(false), nil
 	}
+	if err := s.beginRows(ctx); err != nil {
+		return plugin.Batch{}, err
+	}
 	for {
 		row, err := n.Next(ctx)
 		switch {
@@ -208,12 +212,22 @@ func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
 	return s.endBatch(true), nil
 }
 
+// beginRows emits the truncation with which the repair of a table without a key begins.
+func (s *source) beginRows(ctx context.Context) error {
+	n, r := s.snapshot, s.progress.Request()
+	if n.begun || r == nil || !r.Truncates() {
+		return nil
+	}
+	n.begun, n.source.Now, n.source.Snapshot = true, time.Now(), "false"
+	return s.emitTruncate(ctx, &n.source, s.history.Split(r.Table))
+}
+
 func (s *source) emitSnapshotRow(row *snapshot.Row) (err error) {
 	n := s.snapshot
 	if row.Number == 1 {
 		s.history.NoteRows(row.Table.String())
 		s.history.AddFills(row.Table)
-		if n.shape, err = s.builder.Shape(row.Table); err != nil {
+		if n.shape, err = s.shapeOf(row.Table); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/doctor"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/history"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
@@ -62,7 +64,6 @@ type source struct {
 	naming   debezium.Naming
 	signals  *signaltopic.Topic
 	status   *debezium.Status
-	repairer *debezium.Repairer
 
 	snapshot *runningSnapshot
 	reader   *binlog.Reader
@@ -70,10 +71,11 @@ type source struct {
 	chunker snapshot.Chunker
 	window  *window // nil unless a chunk waits for the stream
 
-	definitions   debezium.LargeField
-	cascades      []string // the captured tables that foreign keys change
-	cascadesShown bool     // the status has them
-	unmatched     bool     // a table filter matches nothing
+	repairState
+	cascadeState
+
+	definitions debezium.LargeField
+	unmatched   bool // a table filter matches nothing
 
 	out     []*plugin.Record // the next batch
 	size    int              // approximate bytes of its rows
@@ -96,7 +98,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	offset := s.definitions.Offset(t, partition(t.Config))
 	s.naming = config.Strategies().Naming(t.Config, offset)
 	s.status = debezium.NewStatus(&t, s.naming)
-	s.repairer = debezium.NewRepairer(&t, &s.queue, func(name string) (debezium.Captured, bool) { return debezium.Captured{}, s.history.Tables[name] != nil })
+	s.repairState = repairState{repairer: debezium.NewRepairer(&t, &s.queue, s.findCaptured), keyedTopics: map[string]bool{}, keyedTables: map[string]bool{}}
+	s.deferred = map[string]bool{}
 	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
 	if err = s.inspectServer(ctx); err == nil {
@@ -116,9 +119,7 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 	}
 	s.server, err = snapshot.NewServer(ctx, s.Settings, s.db, binlog.Options{
 		Dial: s.DialBinlog, ServerID: s.ServerID, Queries: s.Flag("include.query"), Log: s.Log,
-		Captures: func(database, table string) bool {
-			return s.Captures(database, table) || s.isSignalTable(database, table)
-		},
+		Captures: s.Captures, // until the foreign keys are known
 	})
 	if err != nil {
 		return err
@@ -134,13 +135,13 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 	case message != "":
 		s.Log.Warn("too many tables are captured", slog.String("reason", message))
 	}
+	if err := s.loadCascades(ctx, nil); err != nil {
+		return err
+	}
 	if err := s.reportFilters(ctx); err != nil {
 		return err
 	}
-	if err := s.checkTopics(tables); err != nil {
-		return err
-	}
-	return s.findCascades(ctx, nil)
+	return s.checkTopics(tables)
 }
 
 // reportFilters reports the table filters that match nothing, and the tables whose copies can lack rows.
@@ -149,7 +150,7 @@ func (s *source) reportFilters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.reportEngines(tables)
+	s.reportUnlogged(tables)
 	cause := doctor.CheckFilters(s.Settings, tables)
 	s.unmatched = cause.Text != ""
 	stall.Report(ctx, cause)
@@ -206,6 +207,7 @@ func (s *source) resume(ctx context.Context, offset map[string]any) (err error) 
 		return err
 	}
 	s.oweSnapshots()
+	s.oweCascades()
 	if offset["incremental_snapshot_collections"] != nil || offset["snapshot"] == "BLOCKING" {
 		s.Log.Warn("a snapshot that a signal started in Debezium is not resumed; send the signal again")
 	}
@@ -226,22 +228,29 @@ func (s *source) resume(ctx context.Context, offset map[string]any) (err error) 
 	return s.openReader(ctx)
 }
 
-// handleLoss starts a new snapshot if err says that the position is lost, and snapshot.mode allows it.
+// handleLoss continues at the end of the binlog if err says that the position is lost, and snapshot.mode allows it. Every table gets a gap,
+// and a new snapshot reads those that no repair may.
 func (s *source) handleLoss(ctx context.Context, err error) error {
 	switch {
 	case !errors.Is(err, binlog.ErrLost):
 		return err
 	case s.SnapshotMode == config.WhenNeeded || s.SnapshotMode == config.Always:
-		s.Log.Warn("changes are missing; taking a new snapshot, which does not emit the deletes among them", slog.Any("reason", err))
-		if err := s.startSnapshot(ctx, snapshot.Repeat()); err != nil {
+		s.Log.Warn("changes are missing, so all tables are read again", slog.Any("reason", err))
+		var repaired []ddl.Name
+		if s.SnapshotMode == config.WhenNeeded && s.history != nil {
+			for _, name := range slices.DeleteFunc(s.history.Names(), func(name string) bool { return !s.repairer.Allows(name) }) {
+				repaired = append(repaired, s.history.Split(name))
+			}
+		}
+		if err := s.startSnapshot(ctx, snapshot.Repeat(repaired...)); err != nil {
 			return err
 		}
 		for _, name := range s.history.Names() {
-			if name != s.Signals {
-				s.addGap(name, debezium.LostChanges)
+			if name != s.Signals || slices.Contains(repaired, s.history.Split(name)) {
+				s.addGap(debezium.Gap{Table: name, Cause: debezium.LostChanges, Kind: debezium.Lost})
 			}
 		}
-		return nil
+		return s.loadCascades(ctx, nil)
 	case s.progress != nil:
 		return fmt.Errorf("%w. The snapshot is unfinished, so setting an offset also skips its remaining rows", err)
 	}
@@ -303,6 +312,7 @@ func (s *source) endBatch(behind bool) plugin.Batch {
 	if s.reader != nil {
 		s.position = s.reader.Position()
 	}
+	s.flushCascades()
 	s.unsaved, s.moved, s.behind, s.savedAt = false, false, behind, time.Now()
 	s.report()
 	position := plugin.Position{Partition: partition(s.Config), Offset: s.naming.AddTo(s.signals.AddTo(s.offset()))}

@@ -20,6 +20,8 @@ const (
 	saveInterval = 5 * time.Second
 	// signalInterval is how often an idle task checks for signals from the topic.
 	signalInterval = 200 * time.Millisecond
+	// gapInterval is how often it checks whether a failed repair is to be retried.
+	gapInterval = time.Second
 )
 
 // streamState is the state of a task while it has a reader.
@@ -49,8 +51,15 @@ func (s *source) openReader(ctx context.Context) (err error) {
 	if s.snapshot == nil { // its lock could block heartbeat.action.query
 		s.heartbeatInterval = s.Duration("heartbeat.interval.ms")
 	}
+	s.newParents = false
 	s.reader, err = binlog.Open(ctx, s.server.Binlog, s.position)
 	return err
+}
+
+// reopenReader continues at the stored position, with the tables that the task now needs.
+func (s *source) reopenReader(ctx context.Context) error {
+	s.closeReader()
+	return s.openReader(ctx)
 }
 
 func (s *source) closeReader() {
@@ -64,32 +73,41 @@ func (s *source) closeReader() {
 // With an error it also returns the preceding records, if the reader has not moved past the event that failed.
 func (s *source) readChanges(ctx, wait context.Context) (plugin.Batch, error) {
 	for s.reader != nil {
+		if s.newParents && !s.inTxn {
+			return s.endBatch(false), s.reopenReader(ctx)
+		}
+		if err := s.scheduleRepairs(); err != nil {
+			return s.endBatch(false), err
+		}
 		if err := s.runPeriodicWork(ctx); err != nil {
 			return plugin.Batch{}, err
 		}
 		if s.isReady() {
 			return s.endBatch(s.isFull() && s.reader != nil && s.reader.Waiting()), nil
 		}
-		e, err := s.reader.Next(wait, s.wakeUp())
-		switch {
-		case err != nil && errors.Is(err, wait.Err()):
-			return plugin.Batch{}, errInterrupted
-		case err != nil:
+		switch intact, err := s.readEvent(ctx, wait); {
+		case err == nil:
+		case intact:
 			return s.endBatch(false), err
-		case e == nil:
-		case s.snapshot != nil:
-			err = s.catchUp(ctx, e)
 		default:
-			err = s.handleEvent(ctx, e)
-		}
-		if err != nil && e.Kind == binlog.Unreadable {
-			return s.endBatch(false), err
-		}
-		if err != nil {
 			return plugin.Batch{}, err
 		}
 	}
 	return s.endBatch(false), nil
+}
+
+// readEvent handles the next event, if one arrives before other work is due. With an error it reports whether the batch can be stored.
+func (s *source) readEvent(ctx, wait context.Context) (intact bool, err error) {
+	e, err := s.reader.Next(wait, s.wakeUp())
+	switch {
+	case err != nil && errors.Is(err, wait.Err()):
+		return false, errInterrupted
+	case err != nil, e == nil:
+		return true, err
+	case s.snapshot != nil:
+		return e.Kind == binlog.Unreadable, s.catchUp(ctx, e)
+	}
+	return e.Kind == binlog.Unreadable, s.handleEvent(ctx, e)
 }
 
 // isReady reports whether the batch should be returned now.
@@ -122,8 +140,11 @@ func (s *source) wakeUp() <-chan time.Time {
 	if s.signals.Active() {
 		wait = min(wait, signalInterval)
 	}
+	if len(s.queue.Gaps) > 0 {
+		wait = min(wait, gapInterval)
+	}
 	if s.needsChunk() {
-		wait = min(wait, time.Until(s.chunker.RetryAt))
+		wait = min(wait, max(time.Until(s.chunker.RetryAt), time.Until(s.repairer.WaitEnd())))
 	}
 	s.timer.Reset(wait)
 	return s.timer.C

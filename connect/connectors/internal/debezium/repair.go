@@ -174,6 +174,7 @@ type Step struct {
 	Records  []*plugin.Record // to be returned by Read as they are
 	Read     *Request         // its next chunk is to be read; nil to wait until [Repairer.WaitEnd]
 	Finished bool             // the request has left the queue
+	Compared bool             // and its repair has passed every key that is gone to Delete
 }
 
 // Next returns the next step of the running request. describe is called when a repair begins, and its error is returned as it is.
@@ -213,7 +214,7 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 		}
 	case sourcestate.Done:
 		q.Finish(r.log, nil)
-		r.handle, r.examineTime, step.Finished = nil, time.Time{}, true
+		r.handle, r.examineTime, step.Finished, step.Compared = nil, time.Time{}, true, next.Compared
 	}
 	return step, nil
 }

@@ -33,11 +33,10 @@ func (e *TableError) Error() string { return fmt.Sprintf("table %s: %v", e.Table
 func (e *TableError) Unwrap() error { return e.Err }
 
 var (
-	errIncident   = errors.New("the server reports an incident: it made changes that it could not log")
-	errNoEnd      = errors.New("its end is not in the binlog, so it is unknown whether it committed")
-	errNoMap      = errors.New("rows come without their table map; an offset that is set by hand must be the start of a transaction")
-	errSavepoint  = errors.New("it rolls back to a savepoint that the binlog does not have under that spelling")
-	errNameCoding = errors.New("it names a table in a character set other than UTF-8 or latin1")
+	errIncident  = errors.New("the server reports an incident: it made changes that it could not log")
+	errNoEnd     = errors.New("its end is not in the binlog, so it is unknown whether it committed")
+	errNoMap     = errors.New("rows come without their table map; an offset that is set by hand must be the start of a transaction")
+	errSavepoint = errors.New("it rolls back to a savepoint that the binlog does not have under that spelling")
 )
 
 // mappedTable is a table map with the result of the filter.
@@ -212,7 +211,7 @@ func (a *assembler) addQuery(e *logevent.Event) error {
 	text, database := string(q.Text), string(q.Database)
 	s := ddl.Parse(text, ddl.Session{
 		Database: database, ANSIQuotes: q.ANSIQuotes, NoBackslashEscapes: q.NoBackslashEscapes,
-		LowerCaseNames: a.lowerCaseNames, MariaDB: a.mariaDB, Strict: q.Strict,
+		LowerCaseNames: a.lowerCaseNames, MariaDB: a.mariaDB, Strict: q.Strict, Ambiguous: q.Ambiguous,
 	})
 	switch {
 	case a.applyControl(s):
@@ -220,8 +219,6 @@ func (a *assembler) addQuery(e *logevent.Event) error {
 	case s.Kind == ddl.Other, g.tentative:
 	case s.Kind == ddl.Write:
 		a.checkWrite(s.Tables)
-	case s.Kind == ddl.Truncate && !utf8.ValidString(s.Tables[0].String()):
-		a.reject(errNameCoding)
 	default:
 		a.emit(g, change{kind: DDL, pos: e.Pos, timestamp: e.Timestamp, query: text, ddl: &schemaChange{database, s}})
 		if s.Kind == ddl.CreateTable && s.Unlogged {

@@ -10,6 +10,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/gtid"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -27,8 +28,10 @@ func choices(effect string, resume Position) string {
 }
 
 func lost(p Position, cause, effect string, resume Position) error {
-	return fmt.Errorf("%w, %s: %s. %s. With snapshot.mode=when_needed, the connector takes the snapshot by itself",
-		ErrLost, p, cause, choices(effect, resume))
+	return &plugin.TaskError{
+		Code: "changes_lost", Position: p.String(), Repair: plugin.Configure, Cause: fmt.Errorf("%w, %s: %s", ErrLost, p, cause),
+		Remedy: "if this server has the right rows, set snapshot.mode=when_needed, which repairs all tables. Otherwise: " + choices(effect, resume),
+	}
 }
 
 const skipToEnd = "skip to the present end of the binlog"

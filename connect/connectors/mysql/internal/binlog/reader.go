@@ -2,6 +2,7 @@ package binlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/gtid"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // Reader returns the events after a position. It does not reconnect: after an error, close it and open another. It is not
@@ -159,9 +161,15 @@ func (r *Reader) apply(c *change) bool {
 
 // report makes an Unreadable event, and reports whether it is the first of its kind in the transaction.
 func (r *Reader) report(cause error) bool {
-	r.event = Event{Kind: Unreadable, Txn: r.txn, Pos: r.txn.Pos, Time: r.txn.Time, Err: fmt.Errorf("cannot read the transaction %s: %w. "+
-		"To continue without this change, set event.processing.failure.handling.mode=warn. To take a new snapshot, "+
-		"stop the connector and run weir connect offsets NAME --reset", r.txn, cause)}
+	failure := &plugin.TaskError{
+		Code: "change_unreadable", Position: r.txn.String(), Repair: plugin.Configure,
+		Cause:  fmt.Errorf("cannot read the transaction %s: %w", r.txn, cause),
+		Remedy: "to skip this change and repair its table, set event.processing.failure.handling.mode=warn",
+	}
+	if named, ok := errors.AsType[*TableError](cause); ok {
+		failure.Table = named.Table
+	}
+	r.event = Event{Kind: Unreadable, Txn: r.txn, Pos: r.txn.Pos, Time: r.txn.Time, Err: failure}
 	first := !r.reported[cause.Error()]
 	r.reported[cause.Error()] = true
 	return first

@@ -173,7 +173,6 @@ func TestUnreadable(t *testing.T) {
 		"without their table map":            func(s *fakeServer) { s.commit("#30") },
 		"savepoint":                          func(s *fakeServer) { s.commit("SAVEPOINT e", "t:1", "ROLLBACK TO é") },
 		"its end":                            func(s *fakeServer) { s.write("BEGIN", "t:1") },
-		"character set":                      func(s *fakeServer) { s.write("TRUNCATE \xb1\xed") },
 		"XA transaction p":                   func(s *fakeServer) { s.write("XA COMMIT p") },
 		"binlog_row_image":                   damage(func(rows []byte) { rows[9] = 0 }),
 		"malformed":                          damage(func(rows []byte) { rows[11]++ }),

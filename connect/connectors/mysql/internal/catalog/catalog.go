@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
@@ -35,11 +36,12 @@ type Catalog struct {
 	foldsNames     bool // the server compares table names without case
 	collations     map[string]table.Collation
 	collationNames map[int]string
+	rules          map[ddl.Name]map[string]string // of foreign keys, by their table and name
 }
 
 // New reads the server's flavor and collations.
 func New(ctx context.Context, db *sql.DB) (*Catalog, error) {
-	c := &Catalog{db: db}
+	c := &Catalog{db: db, rules: map[ddl.Name]map[string]string{}}
 	err := db.QueryRowContext(ctx, "SELECT @@version LIKE '%MariaDB%', @@lower_case_table_names <> 0").Scan(&c.mariaDB, &c.foldsNames)
 	if err != nil {
 		return nil, fmt.Errorf("read the server's version: %w", err)
@@ -56,7 +58,10 @@ func (c *Catalog) SameName(a, b string) bool {
 }
 
 // Name identifies a table.
-type Name struct{ Database, Table, Engine string }
+type Name struct {
+	Database, Table, Engine string
+	Versioned               bool // it is one of MariaDB's system-versioned tables
+}
 
 // String returns the name with its database.
 func (n Name) String() string { return n.Database + "." + n.Table }
@@ -66,17 +71,26 @@ func (n Name) IsInnoDB() bool { return strings.EqualFold(n.Engine, "InnoDB") }
 
 // Tables returns all base tables, sorted by [Name.String].
 func (c *Catalog) Tables(ctx context.Context, q Querier) ([]Name, error) {
-	rows, err := query(ctx, q, "SELECT table_schema, table_name, engine FROM information_schema.tables "+
+	rows, err := query(ctx, q, "SELECT table_schema, table_name, engine, table_type FROM information_schema.tables "+
 		"WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')")
 	if err != nil {
 		return nil, fmt.Errorf("list the tables: %w", err)
 	}
 	names := make([]Name, len(rows))
 	for i, r := range rows {
-		names[i] = Name{r["table_schema"], r["table_name"], r["engine"]}
+		names[i] = Name{r["table_schema"], r["table_name"], r["engine"], r["table_type"] == "SYSTEM VERSIONED"}
 	}
 	slices.SortFunc(names, func(a, b Name) int { return cmp.Compare(a.String(), b.String()) })
 	return names, nil
+}
+
+// EstimateRows returns the number of rows that the server's statistics have for a table, or 0.
+func (c *Catalog) EstimateRows(ctx context.Context, database, name string) (int64, error) {
+	rows, err := query(ctx, c.db, "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?", database, name)
+	if len(rows) == 0 {
+		return 0, err
+	}
+	return int64(rows[0].number("table_rows")), err
 }
 
 // Table returns a table's current definition.

@@ -122,7 +122,7 @@ func TestHiddenColumns(t *testing.T) {
 			"ret\xff": "map[n:18446744073709551615 short:se stars:***]",
 		} {
 			r = s.Append(nil, &Source{}, debezium.Delete, user(id, -1), nil)[0]
-			if got := fmt.Sprint(r.Value.Data); got != want || r.Failed == nil || strings.Contains(r.Failed.Error(), "ret") || !r.Key.IsNull() {
+			if got := fmt.Sprint(r.Value.Data); got != want || r.Failed == nil || strings.Contains(fmt.Sprint(r.Failed, r.Key.Data), "ret") {
 				t.Errorf("%s: the failed record is %s, %v", name, got, r.Failed)
 			}
 		}

@@ -143,5 +143,9 @@ func (s *Shape) failed(row table.Row, cause error) *plugin.Record {
 			shown[f.name] = s.Table.Text(row, f.at)
 		}
 	}
-	return s.layout.Failed(s.name, shown, cause)
+	r := s.layout.Failed(s.name, shown, cause)
+	if key, err := convertRow(s.keys, row); err == nil && len(key) > 0 { // a repair must know that the row exists
+		r.Key = plugin.Value{Schema: s.layout.Key, Data: key}
+	}
+	return r
 }

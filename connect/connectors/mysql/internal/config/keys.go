@@ -140,7 +140,7 @@ func recordKeys() []plugin.Key {
 		{
 			Name: "event.processing.failure.handling.mode", Aliases: []string{"event.deserialization.failure.handling.mode"},
 			Default: "fail", OneOf: []string{"fail", "warn", "skip", "ignore"},
-			Doc: "Behavior when the binlog has a change without its rows, such as a statement: the task fails, or the change is lost.",
+			Doc: "Behavior when the binlog has a change without its rows, such as a statement: the task fails, or skips the change and repairs its table.",
 		},
 	}...)
 }
@@ -181,7 +181,7 @@ func ignoredKeys() []plugin.Key {
 		ignored("rows that were rolled back are always left out", "binlog.buffer.size"),
 		ignored("one task reads the tables in the order of their names", `snapshot.max.threads snapshot.max.threads.multiplier
 			legacy.snapshot.max.threads snapshot.tables.order.by.row.count`),
-		ignored("a signal starts the snapshot of a table that was added to the filters", "snapshot.new.tables"),
+		ignored("a table that was added to the filters is always read", "snapshot.new.tables"),
 		ignored("it belongs to an unsupported mode", "snapshot.locking.mode.custom.name gtid.source.filter.dml.events"),
 		ignored("all transactions after the offset's GTIDs are read", "gtid.new.channel.position gtid.ignore.on.recovery"),
 		ignored("errors.tolerance and errors.deadletterqueue.topic.name control how failed records are handled",

@@ -32,7 +32,6 @@ type Column struct {
 	Name     string
 	Type     string   // in lower case, such as "integer"
 	Args     []string // the length and scale, or the labels
-	Charset  string   // "" for the table's
 	Comment  string
 	Default  Literal
 	Unsigned bool
@@ -129,11 +128,13 @@ func (l *lexer) readClause(s *Statement) {
 		return
 	}
 	explicit := l.accept("COLUMN")
+	s.Unlogged = s.Unlogged || l.is("SYSTEM") && l.peek().is("VERSIONING") // it adds or removes columns and rows
 	switch {
 	case verb.is("ADD"):
 		l.readDefinitions(s)
 	case !explicit && l.atOtherItem():
 		s.Rekeys, s.DropsKey = true, s.DropsKey || l.is("PRIMARY")
+		s.Unlinks = s.Unlinks || verb.is("DROP") && l.is("FOREIGN", "CONSTRAINT")
 	case explicit || !verb.is("RENAME"):
 		l.readChange(s, &verb)
 	}
@@ -218,11 +219,8 @@ func (l *lexer) readAttribute(c *Column) bool {
 		c.Default = l.readDefault()
 	case l.accept("COMMENT"):
 		c.Comment = l.value()
-	case l.accept("CHARACTER", "CHAR", "CHARSET", "COLLATE"):
+	case l.accept("CHARACTER", "CHAR"):
 		l.accept("SET")
-		if c.Charset == "" {
-			c.Charset, _, _ = strings.Cut(strings.ToLower(l.text), "_")
-		}
 	case l.accept("SET"): // ON DELETE SET DEFAULT
 		l.accept("DEFAULT")
 	default:

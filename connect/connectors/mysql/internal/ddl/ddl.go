@@ -2,7 +2,12 @@
 // having accepted the statement, so unknown syntax is never an error.
 package ddl
 
-import "strings"
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
 
 // Kind classifies a statement.
 type Kind byte
@@ -55,6 +60,10 @@ type Statement struct {
 	Rekeys     bool     // it may change the table's key
 	DropsKey   bool     // it has DROP PRIMARY KEY
 	References bool     // it may add a foreign key
+	Unlinks    bool     // it may drop one
+
+	Unclear  bool // its character set may hide clauses
+	Anywhere bool // or the names of the tables that it changes
 
 	Strict, MariaDB bool // as in the Session
 }
@@ -67,10 +76,27 @@ type Session struct {
 	LowerCaseNames     bool
 	MariaDB            bool
 	Strict             bool // the server refuses to adjust values
+	Ambiguous          bool // a character can end in the byte of a backslash or a backtick
 }
 
 // Parse describes a statement.
 func Parse(text string, session Session) Statement {
+	s := parse(text, session)
+	isUnreadable := func(text string) bool {
+		return !utf8.ValidString(text) || session.Ambiguous && strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+	}
+	s.Unclear = session.Ambiguous && isUnreadable(text) && (s.Kind == CreateTable || s.Kind == AlterTable)
+	s.Anywhere = s.Unclear && s.Kind == AlterTable && namesOthers.MatchString(text) || isUnreadable(s.Database) ||
+		slices.ContainsFunc(s.Tables, func(n Name) bool {
+			return isUnreadable(n.Table) || n.Database != session.Database && isUnreadable(n.Database)
+		})
+	return s
+}
+
+// namesOthers matches the clauses of ALTER TABLE that can name another table.
+var namesOthers = regexp.MustCompile(`(?i)\b(rename|exchange|convert)\b`)
+
+func parse(text string, session Session) Statement {
 	l := lexer{Session: session, rest: text}
 	l.advance()
 	for l.accept("SET") { // MariaDB's SET STATEMENT variable=value FOR statement
@@ -195,7 +221,7 @@ func (l *lexer) parseAlter() Statement {
 	}
 	s := l.parseDefinition(AlterTable)
 	l.readClauses(&s)
-	s.Unlogged = dropsDuplicates
+	s.Unlogged = s.Unlogged || dropsDuplicates
 	for l.seek("RENAME", "TABLE", "DROP", "TRUNCATE", "IMPORT", "DISCARD") {
 		switch {
 		case l.accept("RENAME"):

@@ -43,9 +43,9 @@ func (d *doctor) checkTables(ctx context.Context) error {
 	d.checkTopics(names)
 	d.checkOverrides(names)
 	if d.HidesColumns() || len(d.KeyColumns) > 0 {
-		err = d.checkColumns(ctx, c, names)
+		return d.checkColumns(ctx, c, names)
 	}
-	return errors.Join(err, d.checkCascades(ctx, c))
+	return nil
 }
 
 // CheckFilters returns a cause that has a text if the table filters match none of the tables that the user can see.
@@ -137,13 +137,4 @@ func (d *doctor) checkColumns(ctx context.Context, c *catalog.Catalog, names []c
 		d.warn("message.key.columns", "it matches no column of the captured tables, so they keep their own keys")
 	}
 	return nil
-}
-
-func (d *doctor) checkCascades(ctx context.Context, c *catalog.Catalog) error {
-	keys, err := c.Cascades(ctx, d.Captures)
-	for _, k := range keys {
-		d.warn(tablesKey, "the binlog lacks the changes that the foreign key %s cascades to %s.%s. "+
-			"Let the application change those rows before their parent", k.Name, k.Database, k.Table)
-	}
-	return err
 }

@@ -2,10 +2,10 @@ package history
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
@@ -14,12 +14,24 @@ import (
 // Effect is a change for which the binlog has no rows.
 type Effect struct {
 	Table string
-	Cause string // why copies of the table differ from it, or "" if no table has the name any longer
+	Cause string // why copies of the table may differ from it, or "" if no table has the name any longer
+	// Followed says that a sink makes the change itself when it meets the new schema. Only the topic and quiet copies need the rows again.
+	Followed bool
+	Unread   bool // its topic has no rows yet
 }
 
 // Apply follows a statement other than TRUNCATE, and returns its effects on the captured tables, in order.
 func (h *History) Apply(s *ddl.Statement, captures func(database, table string) bool) []Effect {
 	a := applier{History: h, statement: s, captures: captures}
+	if s.Anywhere && (s.Kind != ddl.CreateTable || s.Removes) {
+		for _, name := range h.Names() {
+			h.Tables[name].Empty = false
+			a.doubt(h.Split(name))
+		}
+	}
+	if slices.ContainsFunc(s.Tables, func(n ddl.Name) bool { return !utf8.ValidString(n.String()) }) {
+		return a.effects
+	}
 	switch s.Kind {
 	case ddl.CreateTable:
 		a.create(s.Tables[0])
@@ -36,6 +48,9 @@ func (h *History) Apply(s *ddl.Statement, captures func(database, table string) 
 			}
 		}
 	default:
+	}
+	if s.Unclear {
+		a.doubt(s.Tables[0])
 	}
 	for _, r := range s.Renames {
 		a.rename(r)
@@ -64,7 +79,18 @@ func (a *applier) isCaptured(name ddl.Name) bool { return a.captures(name.Databa
 
 func (a *applier) report(name ddl.Name, cause string) {
 	if cause != "" {
-		a.effects = append(a.effects, Effect{name.String(), cause})
+		a.effects = append(a.effects, Effect{Table: name.String(), Cause: cause})
+	}
+}
+
+// doubt accounts for a statement that was not understood.
+func (a *applier) doubt(name ddl.Name) {
+	if a.Tables[name.String()] == nil {
+		return
+	}
+	t := a.edit(name)
+	if t.Doubt(); !t.Empty {
+		a.report(name, "a statement was not understood, because of its character set")
 	}
 }
 
@@ -83,8 +109,7 @@ func (a *applier) drop(name string) {
 // reuse gives a name to a table, and reports whether its topic has the rows of another.
 func (a *applier) reuse(name ddl.Name, t *Table) bool {
 	a.Tables[name.String()], a.encoded, t.Database = t, "", name.Database
-	used := slices.Contains(a.Gone, name.String())
-	a.Gone = slices.DeleteFunc(a.Gone, func(gone string) bool { return gone == name.String() })
+	used := a.Reclaim(name)
 	t.Empty = t.Empty && !used
 	return used
 }
@@ -105,7 +130,7 @@ func (a *applier) create(name ddl.Name) {
 		t.Columns = append(t.Columns, fromStatement(&s.Clauses[i].Column, s.MariaDB))
 	}
 	if a.reuse(name, t) {
-		a.report(name, "it was created in place of another table, whose rows got no deletes")
+		a.report(name, "it was created in place of another table")
 	}
 	t.clearFills()
 }
@@ -123,7 +148,7 @@ func (a *applier) rename(r ddl.Rename) {
 	case used:
 		a.report(r.To, "it was replaced by "+r.From.String())
 	case !t.Empty:
-		a.report(r.To, "it was renamed from "+r.From.String()+", and its topic lacks the earlier rows")
+		a.effects = append(a.effects, Effect{Table: r.To.String(), Cause: "it was renamed from " + r.From.String(), Unread: true})
 	}
 }
 
@@ -147,24 +172,28 @@ func (a *applier) alter() {
 		return
 	}
 	t := a.edit(name)
-	cause := cmp.Or(t.alter(s), t.convert(s.Charset))
-	if s.DropsKey && !t.KeyKnown { // otherwise the new key is compared with the old one
-		cause = "its primary key was dropped or replaced, so copies may have rows under the old key"
+	effect := t.alter(s)
+	switch {
+	case s.Removes:
+		effect = Effect{Cause: "ALTER TABLE removed rows, such as those of a partition"}
+	case s.DropsKey && !t.KeyKnown: // otherwise the new key is compared with the old one
+		effect = Effect{Cause: "its primary key was dropped or replaced"}
+	case s.Charset != "":
+		effect = Effect{Cause: "it was converted to the character set " + s.Charset}
 	}
-	if s.Removes {
-		cause = "ALTER TABLE removed rows, such as those of a partition"
-	}
-	if t.Empty {
+	if effect.Table = name.String(); t.Empty {
 		t.clearFills()
-	} else {
-		a.report(name, cause)
+	} else if effect.Cause != "" {
+		a.effects = append(a.effects, effect)
 	}
 }
 
-// alter applies the clauses of a statement, and returns the cause of a gap or "". They name the columns as those were before
-// the statement, so it can swap two names.
-func (t *Table) alter(s *ddl.Statement) (cause string) {
-	before := &Table{Columns: slices.Clone(t.Columns), Key: t.Key}
+// alter applies the clauses of a statement. They name the columns as those were before the statement, so it can swap two names.
+//
+// Every clause may change rows, except a new default and a new column that is null. Whether a conversion has kept the values depends
+// on the session and on the values, and a repair finds that out.
+func (t *Table) alter(s *ddl.Statement) (effect Effect) {
+	before := &Table{Columns: slices.Clone(t.Columns)}
 	for i := range s.Clauses {
 		if c := &s.Clauses[i]; c.Action != ddl.Add && c.Action != ddl.SetDefault {
 			if t.remove(c.Old); !strings.EqualFold(c.Old, c.Name) || c.Action == ddl.Drop {
@@ -173,9 +202,11 @@ func (t *Table) alter(s *ddl.Statement) (cause string) {
 		}
 	}
 	for i := range s.Clauses {
-		cause = cmp.Or(cause, t.applyClause(before, &s.Clauses[i], s))
+		if e := t.applyClause(before, &s.Clauses[i], s); e.Cause != "" && (effect.Cause == "" || effect.Followed) {
+			effect = e
+		}
 	}
-	return cause
+	return effect
 }
 
 func (t *Table) dropName(before *Table, c *ddl.Clause) {
@@ -184,81 +215,83 @@ func (t *Table) dropName(before *Table, c *ddl.Clause) {
 	}
 }
 
-func (t *Table) applyClause(before *Table, clause *ddl.Clause, s *ddl.Statement) (cause string) {
+func (t *Table) applyClause(before *Table, clause *ddl.Clause, s *ddl.Statement) Effect {
 	old := before.column(clause.Old)
 	switch {
 	case clause.Action == ddl.Add:
 		return t.add(clause, s.MariaDB)
 	case clause.Conditional && old == nil:
-	case clause.Action == ddl.Drop && hasName(t.Key, clause.Old):
-		return "column " + clause.Old + " of its key was dropped"
 	case clause.Action == ddl.Drop:
+		return Effect{Cause: "column " + clause.Old + " was dropped", Followed: !hasName(t.Key, clause.Old)}
 	case clause.Action == ddl.SetDefault:
 		if c := t.column(clause.Old); c != nil {
 			c.setDefault(clause.Default)
 		}
 	default:
-		return t.replace(before, clause, s)
+		return t.replace(cmp.Or(old, &Column{Name: clause.Old}), clause, s)
 	}
-	return ""
+	return Effect{}
 }
 
-func (t *Table) add(clause *ddl.Clause, mariaDB bool) (cause string) {
+func (t *Table) add(clause *ddl.Clause, mariaDB bool) Effect {
 	if clause.Conditional && t.column(clause.Name) != nil {
-		return ""
+		return Effect{}
 	}
 	c := fromStatement(&clause.Column, mariaDB)
-	switch c.Fill = new(c.value(clause.Default)); {
-	case c.AutoIncrement, clause.Generated, clause.Default.Kind == ddl.Computed:
-		cause = "was added with computed values"
-	case clause.NotNull && clause.Default.Kind == ddl.Null:
-		if *c.Fill = c.implicitValue(); !c.Fill.Set {
-			cause = "was added as NOT NULL without a default"
-		}
-	}
-	if hasName(t.Dropped, c.Name) {
-		cause = "was dropped and added again"
+	if c.Fill = new(c.value(clause.Default)); clause.NotNull && clause.Default.Kind == ddl.Null {
+		*c.Fill = c.implicitValue()
 	}
 	t.remove(c.Name)
-	if t.Columns = append(t.Columns, c); cause == "" {
-		return ""
+	t.Columns = append(t.Columns, c)
+	if hasName(t.Dropped, c.Name) {
+		return Effect{Cause: "column " + c.Name + " was dropped and added again"}
 	}
-	return "column " + c.Name + " " + cause
+	// A session's settings can give a TIMESTAMP a default.
+	computed := c.AutoIncrement || clause.Generated || c.Type == table.Timestamp
+	if !computed && !clause.NotNull && clause.Default.Kind == ddl.Null {
+		return Effect{}
+	}
+	return Effect{Cause: "column " + c.Name + " was added with values", Followed: c.Fill.Set && !computed}
 }
 
 // replace applies MODIFY, CHANGE or RENAME COLUMN.
-func (t *Table) replace(before *Table, clause *ddl.Clause, s *ddl.Statement) (cause string) {
-	old := cmp.Or(before.column(clause.Old), &Column{Name: clause.Old})
+func (t *Table) replace(old *Column, clause *ddl.Clause, s *ddl.Statement) Effect {
 	c := *old
 	if c.Name = clause.Name; clause.Action == ddl.Redefine {
 		c = fromStatement(&clause.Column, s.MariaDB)
 		c.Fill = old.fillAs(c.Type)
-		switch kept := !clause.Generated && before.keepsValues(old, &c, s.Strict); {
-		case !kept && old.Type == "":
-			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values, since its earlier type is unknown", c.Name, c.Declared)
-		case !kept:
-			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values", c.Name, c.Declared)
-		case old.Type == table.Timestamp && !old.Nullable && c.Nullable: // it has no NULL to lose, whatever the session's settings
-			c.Nullable, c.Default.Unknown = false, true
-		case !s.Strict: // for [History.CheckTableMap]
-			c.Charset = cmp.Or(c.Charset, old.Charset)
+		if old.Type == table.Timestamp && !old.Nullable && c.Nullable { // the session's settings decide whether it stays required
+			c.Default.Unknown = true
 		}
 	}
 	if t.Columns = append(t.Columns, c); old.Name != c.Name {
-		return fmt.Sprintf("column %s was renamed to %s", old.Name, c.Name)
+		return Effect{Cause: "column " + old.Name + " was renamed to " + c.Name}
 	}
-	return cause
+	return Effect{Cause: "column " + c.Name + " was changed to " + c.Declared, Followed: s.Strict && !clause.Generated && c.extends(old)}
 }
 
-// convert applies CONVERT TO CHARACTER SET.
-func (t *Table) convert(set string) (cause string) {
-	for i := range t.Columns {
-		if c := &t.Columns[i]; set != "" && c.hasCharset() {
-			if !holdsCharset(c.Charset, set) {
-				cause = "it was converted to the character set " + set + ", which may have rewritten its text"
-			}
-			c.Charset = set
-		}
+// extends reports whether a column has the kind of type that it had, with at least its digits and labels. In strict mode, the server then
+// fails rather than change a value. That only spares the tables that cannot be repaired a stop.
+func (c *Column) extends(old *Column) bool {
+	switch {
+	case c.AutoIncrement && !old.AutoIncrement, c.Type == table.Timestamp && old.Nullable && !c.Nullable: // those replace nulls
+		return false
+	case old.Type.IsInteger():
+		return c.Type.IsInteger()
 	}
-	return cause
+	return c.Type == old.Type && c.hasRoomFor(old)
+}
+
+// hasRoomFor compares two columns of one type.
+func (c *Column) hasRoomFor(old *Column) bool {
+	switch c.Type {
+	case table.Text, table.Blob:
+		return (c.Length == table.Unlimited || old.Length != table.Unlimited && c.Length >= old.Length) && (old.isPadded() || !c.isPadded())
+	case table.Enum, table.Set:
+		return len(c.Labels) >= len(old.Labels) && slices.Equal(c.Labels[:len(old.Labels)], old.Labels)
+	case table.Decimal, table.Time, table.DateTime, table.Timestamp:
+		return c.Scale >= old.Scale
+	default:
+		return c.Declared == old.Declared
+	}
 }

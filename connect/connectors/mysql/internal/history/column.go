@@ -19,7 +19,6 @@ type Column struct {
 	Declared      string     `json:"declared,omitempty"`
 	Length        int        `json:"length,omitempty"`
 	Scale         int        `json:"scale,omitempty"`
-	Charset       string     `json:"charset,omitempty"` // "" for the table's
 	Labels        []string   `json:"labels,omitempty"`
 	Unsigned      bool       `json:"unsigned,omitempty"`
 	Nullable      bool       `json:"nullable,omitempty"`
@@ -74,16 +73,9 @@ func (c *Column) contradicts(logged *table.Table) bool {
 	})
 }
 
-func charsetOf(c *table.Column) string {
-	if c.Collation.Charset == nil {
-		return ""
-	}
-	return c.Collation.Charset.Name
-}
-
 func fromCatalog(c *table.Column) Column {
 	column := Column{
-		Name: c.Name, Type: c.Type, Declared: c.Declared, Length: c.Length, Scale: c.Scale, Charset: charsetOf(c), Labels: c.Labels,
+		Name: c.Name, Type: c.Type, Declared: c.Declared, Length: c.Length, Scale: c.Scale, Labels: c.Labels,
 		Unsigned: c.Unsigned, Nullable: c.Nullable, AutoIncrement: c.AutoIncrement, Comment: c.Comment,
 	}
 	switch {
@@ -123,7 +115,7 @@ func argument(d *ddl.Column, i, otherwise int) int {
 func fromStatement(d *ddl.Column, mariaDB bool) Column {
 	name, serial := typeName(d, mariaDB), d.Type == "serial"
 	c := Column{
-		Name: d.Name, Declared: name, Charset: d.Charset, Comment: d.Comment, Nullable: !d.NotNull,
+		Name: d.Name, Declared: name, Comment: d.Comment, Nullable: !d.NotNull,
 		AutoIncrement: d.AutoIncrement || serial,
 	}
 	c.setType(name, d)

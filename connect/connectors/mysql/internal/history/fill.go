@@ -79,13 +79,12 @@ func (h *History) HasUnknownFill(name ddl.Name) bool {
 	return t != nil && slices.ContainsFunc(t.Columns, func(c Column) bool { return c.lacksFill() })
 }
 
-// AbandonFills returns the cause of a gap if [History.Learn] has not found such a default either.
-func (h *History) AbandonFills(name ddl.Name) (cause string) {
+// AbandonFills gives up on such defaults if [History.Learn] has not found them either. Only a repair brings their values.
+func (h *History) AbandonFills(name ddl.Name) {
 	t := h.edit(name)
 	for i := range t.Columns {
 		if c := &t.Columns[i]; c.lacksFill() {
-			c.Fill, cause = &Value{}, "column "+c.Name+" was added with a default that records cannot carry"
+			c.Fill = &Value{}
 		}
 	}
-	return cause
 }

@@ -1,8 +1,8 @@
 // Package history keeps the definitions of the captured tables as they are at the stream's position. It does no I/O.
 //
 // A table map lacks defaults, comments and some types, and the catalog has only today's. So the definitions are read from the
-// catalog once, follow the DDL in the binlog, and are stored in the offset. Having the definition before a statement also
-// shows whether the statement changed rows without logging them.
+// catalog once, follow the DDL in the binlog, and are stored in the offset. It also finds the statements that may have
+// changed rows without logging them.
 package history
 
 import (
@@ -35,7 +35,9 @@ const (
 type History struct {
 	Filters string            `json:"filters"` // identifies the table filters that chose the tables
 	Tables  map[string]*Table `json:"tables"`  // by database.table
-	Gone    []string          `json:"gone"`    // names whose topics have the rows of a table that was dropped or renamed
+	Gone    []string          `json:"gone"`    // names whose topics have the rows of a table that was dropped, renamed or excluded
+	// Cascades says that the cascades of foreign keys have been followed. It is false in the offsets of release e07592e2.
+	Cascades bool `json:"cascades,omitempty"`
 
 	encoded string // "" after a change
 	hides   func(database, table, column string) bool
@@ -52,7 +54,7 @@ type Table struct {
 }
 
 // New returns a history without tables.
-func New() *History { return &History{Tables: map[string]*Table{}} }
+func New() *History { return &History{Tables: map[string]*Table{}, Cascades: true} }
 
 // Parse is the inverse of [History.AddTo]. It returns nil if the offset has no history.
 func Parse(offset map[string]any) (*History, error) {
@@ -101,7 +103,7 @@ func (h *History) Hide(hides func(database, table, column string) bool) (effects
 		for i := range t.Columns {
 			c := &t.Columns[i]
 			if c.Hidden && !t.Empty && !hides(parts.Database, parts.Table, c.Name) {
-				effects = append(effects, Effect{name, "column " + c.Name + " was omitted or masked before"})
+				effects = append(effects, Effect{Table: name, Cause: "column " + c.Name + " was omitted or masked before"})
 			}
 			c.Hidden = false
 		}
@@ -114,7 +116,7 @@ func (h *History) redacted() *History {
 	if h.hides == nil {
 		return h
 	}
-	stored := &History{Filters: h.Filters, Tables: make(map[string]*Table, len(h.Tables)), Gone: h.Gone}
+	stored := &History{Filters: h.Filters, Tables: make(map[string]*Table, len(h.Tables)), Gone: h.Gone, Cascades: h.Cascades}
 	for name, t := range h.Tables {
 		clone, parts := *t, h.Split(name)
 		clone.Columns, stored.Tables[name] = slices.Clone(t.Columns), &clone
@@ -145,8 +147,19 @@ func (h *History) Refilter(filters string, captures func(database, table string)
 	h.Filters, h.encoded = filters, ""
 	maps.DeleteFunc(h.Tables, func(name string, _ *Table) bool {
 		parts := h.Split(name)
-		return !captures(parts.Database, parts.Table)
+		left := !captures(parts.Database, parts.Table)
+		if left {
+			h.Gone = remember(h.Gone, name)
+		}
+		return left
 	})
+}
+
+// Reclaim reports whether the topic of a table that enters the history has rows from before.
+func (h *History) Reclaim(name ddl.Name) bool {
+	used := slices.Contains(h.Gone, name.String())
+	h.Gone, h.encoded = slices.DeleteFunc(h.Gone, func(gone string) bool { return gone == name.String() }), ""
+	return used
 }
 
 // edit returns a table for a change, and adds it if it is unknown.
@@ -205,7 +218,7 @@ func (h *History) Complete(logged *table.Table) (unknown []*table.Column) {
 			c = &t.Columns[len(t.Columns)-1]
 			c.Default.Unknown = true
 		}
-		c.Nullable, c.Labels, c.Charset = l.Nullable, l.Labels, charsetOf(l)
+		c.Nullable, c.Labels = l.Nullable, l.Labels
 		l.Type, l.Declared, l.Comment = c.Type, c.Declared, c.Comment
 		if l.Default, l.DefaultsToNow = c.Default.cell(l), c.Default.Now; c.Default.Unknown {
 			unknown = append(unknown, l)
@@ -215,33 +228,13 @@ func (h *History) Complete(logged *table.Table) (unknown []*table.Column) {
 	return unknown
 }
 
-// CheckTableMap returns the cause of a gap that a statement did not show. MODIFY gives a column the table's character set
-// unless it names one, and a session's settings can make a TIMESTAMP required.
-func (h *History) CheckTableMap(logged *table.Table) (cause string) {
-	t := h.Tables[logged.String()]
-	if t == nil || t.Empty {
-		return ""
-	}
-	for i := range logged.Columns {
-		l := &logged.Columns[i]
-		switch c, set := t.column(l.Name), charsetOf(l); {
-		case c == nil:
-		case c.Charset != "" && set != "" && !holdsCharset(c.Charset, set):
-			return "column " + c.Name + " was converted to the character set " + set + ", which may have rewritten its text"
-		case c.isImplicitlyRequired(l):
-			return "column " + c.Name + " became NOT NULL implicitly, and the server gave its rows a time"
-		}
-	}
-	return ""
-}
-
 // SetKey notes a table's key. If that has changed, it returns the cause of a gap.
 func (h *History) SetKey(name ddl.Name, key []string) (cause string) {
 	t := h.edit(name)
 	key = slices.DeleteFunc(slices.Clone(key), func(column string) bool { return column == "row_end" }) // MariaDB's catalog hides it
 	same := len(key) == len(t.Key) && !slices.ContainsFunc(key, func(column string) bool { return !hasName(t.Key, column) })
 	if t.KeyKnown && !t.Empty && !same {
-		cause = fmt.Sprintf("its key changed from (%s) to (%s), so copies may have rows under the old key", strings.Join(t.Key, ", "), strings.Join(key, ", "))
+		cause = fmt.Sprintf("its key changed from (%s) to (%s)", strings.Join(t.Key, ", "), strings.Join(key, ", "))
 	}
 	t.Key, t.KeyKnown = key, true
 	return cause

@@ -2,10 +2,10 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/connect/connectors/mysql/internal/charset"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
@@ -26,6 +26,8 @@ func run(t *testing.T, script string) (h *History, gaps map[string]string) {
 		for _, e := range h.Apply(&s, func(_, name string) bool { return name[0] != '_' || strings.Contains(name, "t_") }) {
 			if gaps[e.Table] += e.Cause; e.Cause == "" {
 				delete(gaps, e.Table)
+			} else if e.Followed {
+				gaps[e.Table] += ", followed"
 			}
 		}
 		if i == 0 {
@@ -42,21 +44,15 @@ func run(t *testing.T, script string) (h *History, gaps map[string]string) {
 	return h, gaps
 }
 
-func TestMigrationsThatCopiesFollow(t *testing.T) {
+func TestMigrationsThatKeepTheRows(t *testing.T) {
 	for _, script := range []string{
-		"ALTER TABLE t MODIFY a bigint, MODIFY COLUMN m numeric(20,4), CHANGE s s varchar(40), MODIFY w datetime(6) AFTER id",
-		"ALTER TABLE t MODIFY id bigint NOT NULL, MODIFY e enum('z','x','y'), MODIFY s text CHARACTER SET utf8mb4",
-		"ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
-		"ALTER TABLE t MODIFY COLUMN t.s varchar(500) CHARSET latin1, CHANGE d.t.a t.a bigint",
-		"ALTER TABLE t ADD f float; ALTER TABLE t MODIFY f double",
-		"ALTER TABLE t ADD b int, ADD (c int NOT NULL DEFAULT -1, period text DEFAULT ('a')), DROP a, ADD UNIQUE KEY u (b, c), DROP INDEX i",
+		"ALTER TABLE t ADD b int, ADD (c int DEFAULT NULL, period text), ADD UNIQUE KEY u (b, c), DROP INDEX i",
 		"ALTER TABLE t ADD COLUMN IF NOT EXISTS a int NOT NULL, DROP IF EXISTS b, ALTER a SET DEFAULT 1; ALTER TABLE t ADD b int",
 		"ALTER TABLE t PARTITION BY HASH (id) PARTITIONS 2; ALTER TABLE t REMOVE PARTITIONING",
 		"ALTER TABLE t REORGANIZE PARTITION p, q INTO (PARTITION r VALUES LESS THAN (5)); ALTER TABLE t RENAME INDEX a TO b",
 		"CREATE TABLE u LIKE t; ALTER TABLE u RENAME COLUMN a TO b; RENAME TABLE u TO v; DROP TABLE v; CREATE TABLE v (a int)",
 		"CREATE TABLE IF NOT EXISTS t (a int)",
-		"ALTER TABLE t ADD b int NOT NULL, ADD c int AFTER serial, ADD d int CONSTRAINT serial REFERENCES d.auto_increment (id)",
-		"ALTER TABLE t MODIFY a decimal(12,2), ADD b int, ADD c int, ADD d date; ALTER TABLE t MODIFY b double, MODIFY c text, MODIFY d datetime",
+		"ALTER TABLE t ADD c int AFTER serial, ADD d int CONSTRAINT serial REFERENCES d.auto_increment (id)",
 		"RENAME TABLE t TO _t_del", "RENAME TABLE t TO __t_old", "RENAME TABLE t TO _t_20240101000000_del",
 		"ALTER TABLE t RENAME COLUMN a TO b; DROP DATABASE d",
 	} {
@@ -68,35 +64,32 @@ func TestMigrationsThatCopiesFollow(t *testing.T) {
 
 func TestMigrationsThatLeaveAGap(t *testing.T) {
 	for script, want := range map[string]string{
-		"ALTER TABLE t CHANGE a m int, RENAME COLUMN m TO a":         "d.t:column a was renamed to m",
-		"ALTER TABLE t DROP a; ALTER TABLE t ADD A int":              "added again",
-		"ALTER TABLE t ADD b datetime DEFAULT CURRENT_TIMESTAMP(3)":  "computed",
-		"ALTER TABLE t ADD b int DEFAULT (1 + a)":                    "computed",
-		"ALTER TABLE t ADD b int GENERATED ALWAYS AS (a) STORED":     "computed",
-		"ALTER TABLE t ADD b serial":                                 "computed",
-		"ALTER TABLE t ADD b timestamp NOT NULL":                     "without a default",
-		"ALTER TABLE t MODIFY a int unsigned":                        "rewritten",
-		"ALTER TABLE t MODIFY a int NOT NULL":                        "rewritten",
-		"ALTER TABLE t MODIFY id int AUTO_INCREMENT":                 "rewritten",
-		"ALTER TABLE t MODIFY m decimal(20,1)":                       "rewritten",
-		"ALTER TABLE t MODIFY s char(9)":                             "rewritten",
-		"ALTER TABLE t MODIFY e enum('x')":                           "rewritten",
-		"ALTER TABLE t MODIFY w datetime":                            "rewritten",
-		"ALTER TABLE t CONVERT TO CHARSET ascii":                     "rewritten",
-		"RENAME TABLE _u TO u; DROP TABLE u; CREATE TABLE u (a int)": "d.u:it was created",
-		"ALTER TABLE u DROP PRIMARY KEY":                             "d.u:its primary key",
-		"ALTER TABLE t MODIFY a decimal(11,2)":                       "rewritten",
-		"ALTER TABLE t MODIFY a double unsigned":                     "rewritten",
-		"ALTER TABLE t MODIFY a varchar(10)":                         "rewritten",
-		"ALTER TABLE t MODIFY unknown text":                          "earlier type is unknown",
-		"RENAME TABLE t TO _at_old":                                  "renamed",
-		"ALTER TABLE t DROP id":                                      "of its key",
-		"ALTER TABLE t DROP PARTITION p":                             "removed rows",
-		"ALTER TABLE _u EXCHANGE PARTITION p WITH TABLE t":           "d.t:ALTER TABLE moved rows",
-		"ALTER TABLE t CHANGE a b int; RENAME TABLE t TO u":          "map[d.u:it was renamed from d.t",
-		"RENAME TABLE t TO _del, _gho TO t":                          "d.t:it was replaced by d._gho",
-		"DROP TABLE t; CREATE TABLE t (a int)":                       "in place of",
-		"CREATE OR REPLACE TABLE t (a int)":                          "in place of",
+		"ALTER TABLE t CHANGE a m int, RENAME COLUMN m TO a":          "d.t:column a was renamed to m",
+		"ALTER TABLE t DROP a, ADD A int":                             "added again]",
+		"ALTER TABLE t DROP a":                                        "dropped, followed",
+		"ALTER TABLE t DROP id":                                       "dropped]",
+		"ALTER TABLE t ADD b int NOT NULL":                            "with values, followed",
+		"ALTER TABLE t ADD b text DEFAULT ('a')":                      "with values, followed",
+		"ALTER TABLE t ADD b int DEFAULT 1, MODIFY a bigint":          "changed to bigint]",
+		"ALTER TABLE t ADD b datetime DEFAULT CURRENT_TIMESTAMP(3)":   "with values]",
+		"ALTER TABLE t ADD b int DEFAULT (1 + a)":                     "with values]",
+		"ALTER TABLE t ADD b int GENERATED ALWAYS AS (a) STORED":      "with values]",
+		"ALTER TABLE t ADD b serial":                                  "with values]",
+		"ALTER TABLE t ADD b timestamp":                               "with values]",
+		"ALTER TABLE t MODIFY COLUMN t.s varchar(500) CHARSET latin1": "column s was changed",
+		"ALTER TABLE t MODIFY unknown text":                           "changed to text",
+		"ALTER TABLE t CONVERT TO CHARSET ascii":                      "converted",
+		"ALTER TABLE t DROP SYSTEM VERSIONING":                        "moved rows",
+		"RENAME TABLE _u TO u; DROP TABLE u; CREATE TABLE u (a int)":  "d.u:it was created",
+		"ALTER TABLE u DROP PRIMARY KEY":                              "d.u:its primary key",
+		"RENAME TABLE t TO _at_old":                                   "renamed",
+		"ALTER TABLE t DROP PARTITION p":                              "removed rows",
+		"ALTER TABLE _u EXCHANGE PARTITION p WITH TABLE t":            "d.t:ALTER TABLE moved rows",
+		"ALTER TABLE t CHANGE a b int; RENAME TABLE t TO u":           "map[d.u:it was renamed from d.t",
+		"RENAME TABLE t TO _del, _gho TO t":                           "d.t:it was replaced by d._gho",
+		"DROP TABLE t; CREATE TABLE t (a int)":                        "in place of",
+		"CREATE OR REPLACE TABLE t (a int)":                           "in place of",
+		"TRUNCATE \xe7\xe0":                                           "d.t:a statement was not understood",
 	} {
 		if _, gaps := run(t, script); len(gaps) != 1 || !strings.Contains(fmt.Sprint(gaps), want) {
 			t.Errorf("%s: got %v, want %s", script, gaps, want)
@@ -105,14 +98,30 @@ func TestMigrationsThatLeaveAGap(t *testing.T) {
 }
 
 func TestStrictModeRefusesToClip(t *testing.T) {
-	for clause, kept := range map[string]bool{
-		"a int unsigned": true, "a tinyint": true, "a varchar(3)": true, "s varchar(2)": true, "m decimal(5,2)": true, "unknown text": true,
-		"a float": false, "m decimal(9,1)": false, "m bigint": false, "s char(5)": false, "unknown bigint": false,
+	for clause, followed := range map[string]bool{
+		"a int unsigned": true, "a tinyint": true, "s varchar(9)": true, "s text": true, "m decimal(5,2)": true, "e enum('x','y','z')": true,
+		"a float": false, "a serial": false, "m decimal(9,1)": false, "m bigint": false, "s char(5)": false, "s varchar(2)": false,
+		"e enum('y','x')": false, "w datetime": false, "unknown bigint": false,
 	} {
 		h, _ := run(t, "DO 0")
 		s := ddl.Parse("ALTER TABLE t MODIFY "+clause, ddl.Session{Database: "d", Strict: true})
-		if effects := h.Apply(&s, func(string, string) bool { return true }); (len(effects) == 0) != kept {
+		if effects := h.Apply(&s, func(string, string) bool { return true }); len(effects) != 1 || effects[0].Followed != followed {
 			t.Errorf("%s: got %v", clause, effects)
+		}
+	}
+}
+
+// In sjis, the bytes 0x95 0x5c are one character, and 0x5c alone is a backslash.
+func TestStatementsThatAreNotUnderstood(t *testing.T) {
+	for text, want := range map[string]int{
+		"ALTER TABLE t COMMENT '\x95\x5c', DROP a": 1, "ALTER TABLE u COMMENT '\x95\x5c', RENAME TO t": 1,
+		"ALTER TABLE t COMMENT 'x'": 0, "ALTER TABLE _u COMMENT '\x95\x5c', DROP a": 0, "CREATE TABLE u (a int COMMENT '\x95\x5c')": 0,
+	} {
+		h, _ := run(t, "DO 0")
+		s := ddl.Parse(text, ddl.Session{Database: "d", Ambiguous: true})
+		effects := h.Apply(&s, func(_, name string) bool { return name != "_u" })
+		if got := len(slices.DeleteFunc(effects, func(e Effect) bool { return e.Table != "d.t" })); got != want {
+			t.Errorf("%q: got %d gaps", text, got)
 		}
 	}
 }
@@ -141,7 +150,7 @@ func TestDefaultsOfStatements(t *testing.T) {
 	} {
 		h, _ := run(t, "ALTER TABLE t ADD b "+definition)
 		fill := *h.Tables["d.t"].column("b").Fill
-		unknown := h.AbandonFills(ddl.Name{Database: "d", Table: "t"}) != ""
+		unknown := h.HasUnknownFill(ddl.Name{Database: "d", Table: "t"})
 		if unknown != (want == "?") || !unknown && string(fill.Text) != want {
 			t.Errorf("%s: got %q, %v", definition, fill.Text, unknown)
 		}
@@ -187,15 +196,5 @@ func TestIncompleteStatementsDoNotPanic(*testing.T) {
 	const text = `ALTER TABLE t ADD (a enum('a\'') DEFAULT ((b'1')), b int), CHANGE c d float(30) COMMENT 'x', ALTER a SET DEFAULT _x''`
 	for n := range text {
 		New().Apply(&parse(text[:n])[0], func(string, string) bool { return true })
-	}
-}
-
-func TestTableMapShowsAnImplicitConversion(t *testing.T) {
-	h, _ := run(t, "ALTER TABLE t MODIFY s varchar(9)")
-	for set, lossy := range map[string]bool{"ascii": true, "utf8mb4": false} {
-		column := table.Column{Name: "s", Collation: table.Collation{Charset: &charset.Charset{Name: set}}}
-		if cause := h.CheckTableMap(&table.Table{Database: "d", Name: "t", Columns: []table.Column{column}}); (cause != "") != lossy {
-			t.Errorf("%s: got %q", set, cause)
-		}
 	}
 }

@@ -132,6 +132,8 @@ type Query struct {
 	Text                           []byte // in the client's character set, except that latin1 is converted to UTF-8
 	ANSIQuotes, NoBackslashEscapes bool
 	Strict                         bool // sql_mode has STRICT_TRANS_TABLES or STRICT_ALL_TABLES
+	// Ambiguous is set for a character set such as sjis or gbk, in which a character can end in the byte of a backslash or a backtick.
+	Ambiguous bool
 }
 
 // ParseQuery decodes a query event, a compressed one, or that of a LOAD DATA statement.
@@ -173,7 +175,10 @@ func (q *Query) readStatus(c Cursor) bool {
 		case catalog:
 			c.Bytes(c.Int(1))
 		case charset:
-			return slices.Contains([]int{5, 8, 15, 31, 47, 48, 49, 94}, c.Int(2))
+			const noPad = 1024 // added to the ID of a collation by MariaDB
+			id := c.Int(2)
+			q.Ambiguous = id < 2*noPad && slices.Contains([]int{1, 13, 28, 84, 87, 88, 95, 96, 248, 249, 250}, id%noPad)
+			return slices.Contains([]int{5, 8, 15, 31, 47, 48, 49, 94}, id)
 		default:
 			return false
 		}

@@ -118,6 +118,9 @@ func (c *Chunker) readRows(ctx context.Context, r debezium.Request, locking bool
 		return nil, err
 	}
 	defer x.close()
+	if r.Repair != nil && c.name.Versioned { // the topic has history rows, which the repair would delete
+		x.name += " FOR SYSTEM_TIME ALL"
+	}
 	if len(x.key) == 0 {
 		if err := c.substituteKey(ctx, x, r); err != nil {
 			return nil, err

@@ -36,8 +36,14 @@ type cursor struct {
 	signature string
 }
 
-// Repeat returns the Progress of a new snapshot whose topics already have records.
-func Repeat() *Progress { return &Progress{repeated: true} }
+// Repeat returns the Progress of a new snapshot whose topics already have records. It leaves out some tables.
+func Repeat(omitted ...ddl.Name) *Progress {
+	p := &Progress{repeated: true}
+	for _, t := range omitted {
+		p.finished.set(config.Quote(t.Database, t.Table), true)
+	}
+	return p
+}
 
 // Requested returns the Progress of a snapshot that reads one table for a signal. It is not stored: the request stays in the
 // offset until the table, which has no key to resume at, has been read.
