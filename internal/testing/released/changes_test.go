@@ -32,7 +32,7 @@ func TestDataOfChangeSinks(t *testing.T) {
 		p.expect("copied rows", p.query(p.copies, "SELECT item FROM db_public_orders"), "updated", "marker", "last")
 		p.awaitItem("lossy", "last")
 		p.expect("conditions of the copy", p.conditions("copy"))
-		p.expect("conditions of the lossy sink", p.conditions("lossy"), "rows_not_truncated")
+		p.expect("conditions of the lossy sink", p.conditions("lossy"), "rows_not_deleted")
 	})
 }
 

@@ -158,6 +158,19 @@ func (e *Event) AppendTable(out []byte) []byte {
 	return out
 }
 
+// AppendSource appends what tells the source table of a captured row from others, or nothing for a tombstone. A flattened row has
+// the name of its schema, and a field in its key if ByLogicalTableRouter has merged the tables.
+func (e *Event) AppendSource(out []byte, from *plugin.Record) []byte {
+	if e.Envelope {
+		return e.AppendTable(append(out, '/'))
+	}
+	if e.Row.Schema == nil {
+		return out
+	}
+	shard, _ := field(from.Key, "__dbz__physicalTableIdentifier").Data.(string)
+	return append(append(out, e.Row.Schema.Name...), shard...)
+}
+
 // Created returns when the source connector created the event, in nanoseconds since 1970, or 0 if that is not known. Older versions of
 // Debezium have only milliseconds; their events also get their position in the database's log.
 func (e *Event) Created() (nanos, log int64) {

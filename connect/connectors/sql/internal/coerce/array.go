@@ -36,7 +36,7 @@ func toArray(c *Column, v value) (any, bool, error) {
 	switch list, ok := v.data.([]any); {
 	case ok:
 		err = w.list(elemOf(v.schema), list)
-	case c.elem.unchecked(): // only the server can check the items, and knows their delimiter
+	case c.elem.Unchecked(): // only the server can check the items, and knows their delimiter
 		return v.data, false, nil
 	default:
 		err = w.literal(v.numberText())

@@ -103,19 +103,3 @@ func schemaTypes(s *plugin.Schema, keyed bool) (types [3]string, ok bool) {
 	}[s.Kind]
 	return types, ok
 }
-
-// Outdated reports whether the column has the type that earlier versions created for such a value, and that type is
-// narrower than the one that [ColumnType] returns.
-func (c *Column) Outdated(s *plugin.Schema, data any) bool {
-	switch t, _ := typeOf(s, data); {
-	case data == nil:
-		return false
-	case s == nil && (t == Integer || t == Float):
-		created, _ := ColumnType(c.database, nil, data, false)
-		return c.base == "bigint" || c.rule.class == floats && created != "DOUBLE"
-	case s != nil && t == Decimal && c.rule.class == numerics:
-		_, _, created := decimalTypes(s)
-		return created == "TEXT"
-	}
-	return false
-}

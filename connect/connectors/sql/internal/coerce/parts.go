@@ -34,8 +34,8 @@ func (c *Column) Resolve(compounds map[string]Compound) {
 	}
 }
 
-// unchecked reports whether only the server can check the values of a column.
-func (c *Column) unchecked() bool {
+// Unchecked reports whether only the server can check the values of a column.
+func (c *Column) Unchecked() bool {
 	return c.rule.class == others && c.parts == nil && c.lastField == ""
 }
 

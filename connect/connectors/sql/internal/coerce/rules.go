@@ -13,7 +13,7 @@ const (
 	// converted means that the column stores the equal value of its own type, such as 12 for "12". A value without an
 	// equivalent fails.
 	converted
-	// nearest means that the column keeps as much precision as it has, which is logged once.
+	// nearest means that the column keeps as much precision as it has, and the caller decides whether that will do.
 	nearest
 )
 
@@ -40,6 +40,14 @@ const (
 	numerics // SQLite's INTEGER and NUMERIC affinities
 	untyped  // SQLite's BLOB affinity
 )
+
+// String returns a name that is stored, and must not change.
+func (c class) String() string {
+	return [...]string{
+		"other", "integer", "decimal", "float", "boolean", "text", "enum", "set", "binary", "bits", "date", "time", "timestamp", "json", "array",
+		"vector", "numeric", "untyped",
+	}[c]
+}
 
 // rule is one row of the rule table.
 type rule struct {

@@ -3,6 +3,7 @@ package coerce
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -114,6 +115,9 @@ func (c *Column) formatTimestamp(t time.Time, layout string) (string, error) {
 	return "", outOfRange(t.Format(layout))
 }
 
+// zeroDate matches the dates of MySQL whose month or day is zero.
+var zeroDate = regexp.MustCompile(`^\d{4}-(00-\d\d|\d\d-00)( \d\d:\d\d:\d\d(\.\d*)?)?$`)
+
 // otherTimestamp leaves text that is not in ISO 8601 form to the server where that is safe.
 // PostgreSQL reads many forms, but it ignores their time zone in a column that has none, and it
 // reads words such as "now" as the current time.
@@ -125,7 +129,7 @@ func (c *Column) otherTimestamp(text string) (any, bool, error) {
 		ignoresZone := c.rule.class == timestamps && !c.zoned && strings.Trim(clock, "0123456789:. ") != ""
 		safe = strings.TrimLeft(word, "+-") == "infinity" || strings.ContainsAny(word, "0123456789") && !ignoresZone
 	} else {
-		safe = strings.HasPrefix(word, "0000-00-00") && strings.Trim(word, "0-:. ") == "" // sql_mode decides
+		safe = zeroDate.MatchString(word) // sql_mode decides
 	}
 	if !safe {
 		return nil, false, fmt.Errorf("takes times such as 2026-01-31T10:11:12Z, not %.60q; "+

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -182,4 +183,43 @@ func (c *Column) Conflates(text string) bool {
 func (c *Column) Shortens(data any) bool {
 	f, isDouble := data.(float64)
 	return isDouble && c.rule.class == floats && c.precision < 64 && !c.scaled && float64(float32(f)) != f && !math.IsNaN(f)
+}
+
+// Family returns a name that columns share if they differ only in their limits.
+func (c *Column) Family() string {
+	switch {
+	case c.database == SQLite:
+		name, _, _ := strings.Cut(strings.ToLower(c.Declared), "(")
+		return name
+	case c.elem != nil:
+		return c.elem.Family() + "[]"
+	case c.rule.class == others:
+		return c.base
+	case c.zoned && c.database == PostgreSQL:
+		return c.rule.class.String() + " with time zone"
+	}
+	return c.rule.class.String()
+}
+
+// HasDates reports whether the column is one for dates or timestamps.
+func (c *Column) HasDates() bool { return c.rule.class == dates || c.rule.class == timestamps }
+
+// IsFinest reports whether the database has no type of the column's kind that rounds less: times end at microseconds, and the numbers in
+// MySQL's JSON are floats.
+func (c *Column) IsFinest() bool {
+	if c.elem != nil {
+		return c.elem.IsFinest()
+	}
+	return c.tick == time.Microsecond || c.rule.class == documents
+}
+
+// DropsPrefix reports whether a column for numbers would lose the start of text such as 007 or +49.
+func (c *Column) DropsPrefix(data any) bool {
+	text, _ := data.(string)
+	digits := strings.TrimPrefix(text, "-")
+	if len(digits) < 2 || digits[0] != '+' && (digits[0] != '0' || digits[1] < '0' || digits[1] > '9') {
+		return false
+	}
+	_, isNumber := parseNumber(text)
+	return isNumber && c.base != "year" && slices.Contains([]class{integers, decimals, floats, numerics}, c.rule.class)
 }

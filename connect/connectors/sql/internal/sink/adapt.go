@@ -39,7 +39,7 @@ func (s *sink) adapt(t *table, r *record) (next *record, err error) {
 			return nil, recordError{fmt.Errorf("table %s, field %s: %w", t.Table, r.names[i], err)}
 		}
 	}
-	if len(unchanged) > 0 {
+	if s.preferExact(t, r); len(unchanged) > 0 {
 		next = s.omit(t, r, unchanged)
 	}
 	return next, nil
@@ -94,10 +94,10 @@ func (s *sink) decodeBytes(t *table, name string, data any) (any, error) {
 	switch text, _ := data.(string); {
 	case err != nil || t.isBase64[name] || !changeevent.IsBase64(text):
 	case changeevent.IsHex(text):
-		s.raise(codes.HexOrBase64, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
+		s.raise(codes.EncodingUnclear, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
 	default:
 		t.isBase64[name] = true
-		s.resolve(codes.HexOrBase64, t.Table, name)
+		s.resolve(codes.EncodingUnclear, t.Table, name)
 	}
 	return decoded, err
 }

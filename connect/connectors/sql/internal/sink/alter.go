@@ -16,60 +16,63 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // With auto.evolve, a column follows a source that has widened or dropped it. That happens only when a record with a schema would
 // otherwise fail, or when a copy (see fieldtypes.go) would store another value. SQLite cannot alter a column.
 
-func (s *sink) mayAlter() bool { return s.evolve && s.db.Kind != database.SQLite }
-
-const migrationAdvice = "If the source's column has changed, alter the column, or drop the table, restart the task, " +
-	"and take a snapshot of the source table"
+func (s *sink) mayAlter(t *table) bool { return (s.evolve || t.owned) && s.db.Kind != database.SQLite }
 
 // rejectValue widens a column that rejects a value, or else returns the error of the record.
 func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, cause error) error {
+	cause = fmt.Errorf("table %s: %w", t.Table, cause)
 	if r.schemas[p.field] == nil {
-		return recordError{fmt.Errorf("table %s: %w", t.Table, cause)}
+		return recordError{cause}
 	}
 	if err := s.widen(ctx, t, r, p); err != nil {
 		return err
 	}
-	err := recordError{fmt.Errorf("table %s: %w. %s", t.Table, cause, migrationAdvice)}
 	if s.fitsNewColumn(r, p.field) {
-		return migrationError{err}
+		return migrationError{recordError{rebuildError(t.Table, cause)}}
 	}
-	return err
+	return recordError{cause}
 }
 
-// roundValue widens a column that would round a value, if it is a copy or the sink has made it. If there is no wider type, a copy stops
-// where a new table would keep the value. Other values are rounded, as their table may be meant to do, and the status says so.
+// roundValue widens a column that would round a value, if it is a copy or the sink has made it. Otherwise the record fails, unless the
+// user accepts that, or no type of the database would do better.
 func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) error {
-	if schema := r.schemas[p.field]; schema != nil && schema != p.rounds {
-		var err error
-		if first, _ := r.firstType(p.field); first.Created || r.isCopy(p.field) {
-			err = s.widen(ctx, t, r, p)
-		}
-		f, isDouble := r.values[p.field].(float64)
-		switch {
-		case errors.As(err, new(refusedAlterError)):
+	schema, refused := r.schemas[p.field], false
+	if first, _ := r.firstType(p.field); schema != nil && schema != p.rounds && (t.owned || first.Created || r.isCopy(p.field)) {
+		err := s.widen(ctx, t, r, p)
+		if refused = errors.As(err, new(refusedAlterError)); refused {
 			s.warnOnce(t, p.column.Name, err.Error())
-		case err != nil:
+		} else if err != nil {
 			return err
-		case isDouble && float64(float32(f)) == f: // a real has fewer digits only as text
-			return nil
-		case r.isCopy(p.field) && !p.column.RoundsByDesign() && s.fitsNewColumn(r, p.field):
-			return wouldAlter(t, p)
 		}
-		p.rounds = schema
 	}
+	f, isDouble := r.values[p.field].(float64)
+	switch {
+	case isDouble && float64(float32(f)) == f && !p.column.RoundsByDesign(): // a real has fewer digits only as text
+		return nil
+	case schema != nil && schema == p.rounds, p.column.IsFinest(), p.column.RoundsByDesign() && r.captured:
+	case schema != nil && !refused && r.isCopy(p.field) && s.fitsNewColumn(r, p.field) && (!s.rounds || r.exact == nil):
+		return wouldAlter(t, p)
+	case !s.rounds:
+		return lossError(t, p, "round the value; give it a wider type")
+	}
+	p.rounds = schema
 	s.raise(codes.ValuesRounded, t.Table, p.column.Name, "has less precision than the values, and rounds them")
 	return nil
 }
 
+func lossError(t *table, p *param, what string) error {
+	return recordError{fmt.Errorf("table %s: column %s (%s) would %s, or set %s=true", t.Table, p.column.Name, p.column.Declared, what, sinkkeys.Round)}
+}
+
 func wouldAlter(t *table, p *param) error {
-	return migrationError{fmt.Errorf("table %s: column %s (%s) would round or alter a value. %s",
-		t.Table, p.column.Name, p.column.Declared, migrationAdvice)}
+	return needsRebuild(t.Table, fmt.Errorf("table %s: column %s (%s) would round or alter a value", t.Table, p.column.Name, p.column.Declared))
 }
 
 // respellValue handles text that a column of another type would store in a form of its own. A field that has become text needs a text
@@ -85,9 +88,21 @@ func (s *sink) respellValue(ctx context.Context, t *table, r *record, p *param) 
 			return wouldAlter(t, p)
 		}
 	}
-	if p.respells = schema; p.column.IsInteger() {
-		s.raise(codes.TextAsNumber, t.Table, p.column.Name, "stores text such as 007 as a number")
+	p.respells = schema
+	return nil
+}
+
+// keepPrefix handles text such as 007 for a column of numbers.
+func (s *sink) keepPrefix(ctx context.Context, t *table, r *record, p *param) error {
+	if schema := r.schemas[p.field]; schema != nil && schema != p.respells {
+		if err := s.respellValue(ctx, t, r, p); err != nil {
+			return err
+		}
 	}
+	if !s.rounds {
+		return lossError(t, p, "store text such as 007 as 7; give it a text type")
+	}
+	s.raise(codes.ValuesRounded, t.Table, p.column.Name, "stores text such as 007 as a number")
 	return nil
 }
 
@@ -117,7 +132,7 @@ func (s *sink) widen(ctx context.Context, t *table, r *record, p *param) error {
 	schema, data := r.schemas[p.field], r.values[p.field]
 	_, isNumber := changeevent.Integer(data)
 	// A time that is stored as a number outgrows its column when its unit changes, and the old rows would keep the old unit.
-	if !s.mayAlter() || isNumber && changeevent.IsTimeAsNumber(schema, p.column.Declared) {
+	if !s.mayAlter(t) || isNumber && changeevent.IsTimeAsNumber(schema, p.column.Declared) {
 		return nil
 	}
 	fresh, err := s.newColumn(r, p.field)
@@ -157,10 +172,10 @@ func (s *sink) missingLabel(err error, c *change) error {
 		return nil
 	}
 	p := c.params[n-1]
-	if p.isEnum && s.mayAlter() {
+	if p.isEnum && s.mayAlter(c.table) {
 		return missingLabelError{c, n - 1}
 	}
-	return plugin.BadRecord(-1, fmt.Errorf("%s %s: column %s: %w. %s", c.kind, c.table.Table, p.column.Name, err, migrationAdvice))
+	return plugin.BadRecord(-1, rebuildError(c.table.Table, fmt.Errorf("%s %s: column %s: %w", c.kind, c.table.Table, p.column.Name, err)))
 }
 
 // addLabels adds the values of a change to the end of an enum. It returns errAltered if it has.
@@ -207,7 +222,7 @@ func (s *sink) nullColumn(err error, c *change) *database.Column {
 // requiredColumn returns a [requiredColumnError] if that is the cause of a change's error, and the sink may make the column nullable.
 // A null in a field that was always optional fails its record unless it is from change capture: the constraint may be meant to reject it.
 func (s *sink) requiredColumn(err error, c *change) error {
-	if c == nil || !c.whole || !s.mayAlter() {
+	if c == nil || !c.whole || !s.mayAlter(c.table) {
 		return nil
 	}
 	column := s.nullColumn(err, c)
@@ -218,7 +233,7 @@ func (s *sink) requiredColumn(err error, c *change) error {
 	case i < 0, c.params[i].hadNull && c.params[i].followsNull:
 		return requiredColumnError{c.table, column.Name}
 	case c.params[i].hadNull:
-		return s.classify(fmt.Errorf("column %s of table %s is NOT NULL: %w. %s", column.Name, c.table.Table, err, migrationAdvice), c)
+		return s.classify(rebuildError(c.table.Table, fmt.Errorf("column %s of table %s is NOT NULL: %w", column.Name, c.table.Table, err)), c)
 	}
 	return nil
 }
@@ -250,7 +265,7 @@ func (s *sink) alterColumn(ctx context.Context, t *table, column, action string,
 // alter runs statements that change a column, and returns errAltered if they succeed. Their failure is never the record's.
 func (s *sink) alter(ctx context.Context, t *table, column string, statements ...string) error {
 	if cause := s.execDDL(ctx, "ALTER", t.Table, statements...); cause != nil {
-		err := fmt.Errorf("table %s: column %s cannot follow the records: %s. %s", t.Table, column, cause.Error(), migrationAdvice)
+		err := rebuildError(t.Table, fmt.Errorf("table %s: column %s cannot follow the records: %s", t.Table, column, cause.Error()))
 		if dberror.IsRefusal(cause) {
 			err = refusedAlterError{err}
 		}
@@ -262,3 +277,6 @@ func (s *sink) alter(ctx context.Context, t *table, column string, statements ..
 
 // refusedAlterError is the error of an ALTER that would fail again.
 type refusedAlterError struct{ error }
+
+// Unwrap returns the underlying error.
+func (e refusedAlterError) Unwrap() error { return e.error }

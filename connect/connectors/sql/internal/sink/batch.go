@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/plugin"
@@ -151,6 +150,9 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 		b.index = i
 		name, row, err := s.planRecord(ctx, b, records[i:])
 		truncates = truncates || row != nil && row.kind == truncate
+		if failure, ok := errors.AsType[*plugin.TaskError](err); ok {
+			failure.Topic = records[i].Origin.SourceTopic
+		}
 		switch {
 		case err == nil:
 		case i > 0 && errors.As(err, new(migrationError)):
@@ -218,8 +220,11 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 
 func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, remaining int) error {
 	if r.mismatchedKey != "" {
-		s.raise(codes.KeyFromValue, t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. "+
-			"It is taken from the value, as before, so a tombstone does not find it")
+		s.warnOnce(t, r.mismatchedKey, "the key and the value differ in this field, and it is taken from the value, so a tombstone does not find the row")
+	}
+	if r.read && !t.gotSnapshot {
+		t.gotSnapshot = true
+		s.resolveAwaited(t.Table)
 	}
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
 		return err

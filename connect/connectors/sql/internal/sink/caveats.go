@@ -22,10 +22,10 @@ func (s *sink) caveatFor(r *record, i int, c *coerce.Column, keyed bool) *caveat
 		return &caveat{c.Conflates, codes.KeyCollation, "has the collation " + c.Collation + ", so keys that differ only in case, " +
 			"accents or trailing spaces share a row"}
 	case r.schemas[i] == nil && s.events == nil && changeevent.IsBinary(strings.ToLower(kind)):
-		return &caveat{changeevent.IsBase64, codes.Base64AsBytes, "takes bytes, and gets the characters of text that may be their base64 form"}
+		return &caveat{changeevent.IsBase64, codes.EncodingUnclear, "takes bytes, and gets the characters of text that may be their base64 form"}
 	case r.schemas[i] == nil && (r.captured || s.events != nil) && isText(strings.ToLower(kind)):
 		return &caveat{
-			changeevent.SeemsEncoded, codes.Base64AsText,
+			changeevent.SeemsEncoded, codes.EncodingUnclear,
 			"gets text without a schema that looks like the base64 form of a decimal or of bytes",
 		}
 	}

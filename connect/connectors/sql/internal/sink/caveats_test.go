@@ -49,7 +49,7 @@ func TestStatusNotes(t *testing.T) {
 	}
 }
 
-func TestUnsupportedNamingIsRefusedOrNoted(t *testing.T) {
+func TestUnsupportedNamingIsRefusedOrLogged(t *testing.T) {
 	t.Parallel()
 	e := newEventSink(t)
 	for setting, refused := range map[string]bool{
@@ -58,11 +58,12 @@ func TestUnsupportedNamingIsRefusedOrNoted(t *testing.T) {
 		"column.naming.strategy=io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy": false,
 	} {
 		key, _, _ := strings.Cut(setting, "=")
+		e.log.Reset()
 		if err := firstError(checkSink(t.Context(), e.config(setting))); (err != nil) != refused {
 			t.Errorf("%s: got %v", setting, err)
 		}
-		if e.start(setting); strings.HasPrefix(e.note, key+" has no effect") != refused {
-			t.Errorf("%s: the note is %q", setting, e.note)
+		if e.start(setting); strings.Contains(e.log.String(), "key="+key) != refused {
+			t.Errorf("%s: the log is %q", setting, &e.log)
 		}
 	}
 }

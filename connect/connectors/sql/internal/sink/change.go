@@ -103,6 +103,8 @@ func (s *sink) checkValue(ctx context.Context, t *table, r *record, p *param, v 
 		}
 	case rounded:
 		return s.roundValue(ctx, t, r, p)
+	case p.column.DropsPrefix(data):
+		return s.keepPrefix(ctx, t, r, p)
 	case schema == nil:
 	case schema != p.respells && p.column.Respells(data, v):
 		return s.respellValue(ctx, t, r, p)
@@ -196,9 +198,6 @@ func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) err
 	if s.storedName(name) != name {
 		t.longNames[f.Name] = name
 		s.warnOnce(t, f.Name, "the field name is too long and is truncated to 63 bytes")
-	}
-	if (s.create || s.evolve) && t.types[f.Name].Outdated(r.schemas[f.index], r.values[f.index]) {
-		s.warnOnce(t, f.Name, "a new column for this field would have a type that holds every digit; this one keeps its type")
 	}
 	return nil
 }

@@ -5,11 +5,11 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 )
 
@@ -120,10 +120,10 @@ func (s *sink) resolveTable(ctx context.Context, topic string, configured databa
 		return configured, fmt.Errorf("check whether the connector wrote the table %s: %w", plain, err)
 	}
 	if !keep {
-		s.resolve(codes.LegacyTableName, plain, "")
 		return configured, nil
 	}
-	s.raise(codes.LegacyTableName, plain, "", "is written as before, but a new connector would write "+configured.String())
+	s.log.Info("the connector's state names another table than its configuration; to switch, stop the connector and rename the table",
+		slog.String("table", plain.String()), slog.String("configured", configured.String()))
 	return plain, nil
 }
 

@@ -77,7 +77,7 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 						if err := e.db.QueryRow("SELECT id FROM "+table+" WHERE id = ?", i).Scan(new(int)); err != nil {
 							t.Fatalf("step %d, %s: %v; the tables are %s", i, step, err, e.dump())
 						}
-						if table == legacy && !strings.Contains(e.log.String(), "would write "+current) {
+						if table == legacy && !strings.Contains(e.log.String(), "configured="+current) {
 							t.Errorf("no warning: %s", &e.log)
 						}
 					case 'o':

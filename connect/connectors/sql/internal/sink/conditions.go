@@ -141,19 +141,27 @@ func (s *sink) reportSkipped(ctx context.Context, from *plugin.Record, e *change
 	if err != nil {
 		return ignoreRecordFault(err)
 	}
-	code := codes.RowsNotDeleted
-	if reason == skipsTruncate {
-		if code = codes.RowsNotTruncated; !pending && s.partitionsOf(from) == 1 && s.lacksRows(ctx, t) {
-			return nil
-		}
+	if reason == skipsTruncate && !pending && s.partitionsOf(from) == 1 && s.lacksRows(ctx, t) {
+		return nil
 	}
-	if s.isNew(warningKey{t, "", code}) {
+	if code := codes.RowsNotDeleted; s.isNew(warningKey{t, "", code}) {
 		s.conditions.Raise(plugin.TaskCondition{
 			Code: code, Table: conditionTable(t),
 			Text: "The rows that were removed from the source of topic " + from.Topic + " stay in its table: " + reason + ".",
 		})
 	}
 	return nil
+}
+
+// renameConditions gives the stored conditions the codes that have replaced theirs.
+func (s *sink) renameConditions() {
+	for _, c := range s.conditions.All() {
+		if code := codes.Successor(c.Code); code != "" {
+			s.conditions.Clear(c)
+			c.Code, c.Remedy = code, ""
+			s.conditions.Raise(c)
+		}
+	}
 }
 
 // notesKey is where the state of format a50876c4 has notes about written rows.
@@ -169,9 +177,9 @@ func (s *sink) convertNotes(ctx context.Context) error {
 		return err
 	}
 	byWords := map[string]string{
-		skipsTruncate: codes.RowsNotTruncated, skipsDelete: codes.RowsNotDeleted, " has less precision ": codes.ValuesRounded, " stores text such ": codes.TextAsNumber,
-		" may lack long values": codes.LongValueUncertain, " was added without ": codes.ColumnNotFilled, " has the collation ": codes.KeyCollation,
-		" takes bytes, ": codes.Base64AsBytes, " looks like the base64 ": codes.Base64AsText,
+		skipsTruncate: codes.RowsNotDeleted, skipsDelete: codes.RowsNotDeleted, " has less precision ": codes.ValuesRounded, " stores text such ": codes.ValuesRounded,
+		" may lack long values": codes.LongValueMissing, " was added without ": codes.RowsAwaited, " has the collation ": codes.KeyCollation,
+		" takes bytes, ": codes.EncodingUnclear, " looks like the base64 ": codes.EncodingUnclear,
 	}
 	for _, n := range notes {
 		text, _, _ := strings.Cut(n.Text, "; ") // the remedy follows

@@ -10,11 +10,11 @@ import (
 func TestConditionsAboutRowsLastAsLongAsTheRows(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ record, want, remedy string }{
-		{`{"id":2,"added":1}`, codes.ColumnNotFilled, "DROP TABLE t"},
-		{`{"op":"t","source":{"table":"t"}}`, codes.RowsNotTruncated, "DELETE FROM t"},
+		{`{"id":2,"added":1}`, codes.RowsAwaited, "DROP TABLE t"},
+		{`{"op":"t","source":{"table":"t"}}`, codes.RowsNotDeleted, "DELETE FROM t"},
 	} {
 		e := newEventSink(t)
-		restart := func() { e.resume(newChangeLog(), "table.name.format=t") }
+		restart := func() { e.resume(newChangeLog(), "table.name.format=t", "truncate.enabled=false") }
 		restart()
 		e.mustWrite(schemaless(t, `{"id":1}`, `{"id":1}`))
 		e.mustWrite(schemaless(t, `{"id":2}`, c.record))

@@ -183,7 +183,7 @@ func TestRecordsBecomeRows(t *testing.T) {
 			settings: "delete.enabled=false",
 			records:  records{tea, event("d", 1, ""), tombstone}, want: table + "1 tea", log: "delete.enabled=true",
 		},
-		"no truncation": {records: records{tea, emptied}, want: table + "1 tea", log: "truncate.enabled=true"},
+		"no truncation": {settings: "truncate.enabled=false", records: records{tea, emptied}, want: table + "1 tea", log: "truncate.enabled=true"},
 		"truncation":    {settings: "truncate.enabled=true", records: records{emptied, tea, emptied, event("c", 2, "a")}, want: table + "2 a"},
 		"metadata": {records: records{
 			withValue(structOf("io.debezium.connector.common.Heartbeat", "ts_ms", "1")), event("m", 3, ""),

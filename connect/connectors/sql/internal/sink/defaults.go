@@ -69,8 +69,23 @@ func (s *sink) reportUnfilled(ctx context.Context, t database.Table, r *record, 
 	if (r.kind == insert || r.clears) && !r.captured || known && first.Kind == "" { // the older rows had the field, and it was null
 		return
 	}
-	// The statement that adds the column reports what is wrong with the table.
-	if found, _ := queryText(ctx, s.db, "SELECT 1 FROM "+database.Quoted(s.db, t)+" LIMIT 1"); found != "" || r.first != nil && r.first.changed {
-		s.raise(codes.ColumnNotFilled, t, r.names[i], "was added without a default, so the older rows have null")
+	s.awaitRows(ctx, t, r, r.names[i], "was added without a default, so the older rows have null")
+}
+
+// awaitRows raises a condition if a table has rows that are right only once the source has sent them again, and it has not begun to.
+func (s *sink) awaitRows(ctx context.Context, t database.Table, r *record, column, predicate string) {
+	// The statement that changes the column reports what is wrong with the table.
+	found, _ := queryText(ctx, s.db, "SELECT 1 FROM "+database.Quoted(s.db, t)+" LIMIT 1")
+	if !r.read && (found != "" || r.first != nil && r.first.changed) {
+		s.raise(codes.RowsAwaited, t, column, predicate)
+	}
+}
+
+// resolveAwaited is called when a snapshot or a repair of a table has begun.
+func (s *sink) resolveAwaited(t database.Table) {
+	for _, c := range s.conditions.All() {
+		if c.Code == codes.RowsAwaited && c.Table == conditionTable(t) {
+			s.resolve(c.Code, t, c.Column)
+		}
 	}
 }

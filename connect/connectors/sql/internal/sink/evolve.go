@@ -37,7 +37,7 @@ func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) 
 		return t, err
 	}
 	missing := s.missing(t, r)
-	if len(missing) > 0 && (!s.evolve || r.kind == remove) {
+	if len(missing) > 0 && (!s.evolve && (!t.owned || !r.captured) || r.kind == remove) {
 		return t, fmt.Errorf("table %s has no column %s; add it, set auto.evolve=true, "+
 			"or leave the field out with fields.whitelist or ReplaceField", name, strings.Join(missing, ", "))
 	}
@@ -107,7 +107,7 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 	statements, err := s.createStatements(ctx, name, r)
 	if err == nil {
 		s.forgetOldRows(name, r.placed.order)
-		err = s.resolveRows(ctx, name)
+		err = cmp.Or(s.resolveRows(ctx, name), s.adopt(ctx, name))
 	}
 	if err != nil {
 		return nil, err
@@ -121,6 +121,19 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 		return t, nil
 	}
 	return nil, cmp.Or(describeErr, err, errAltered)
+}
+
+// adopt stores that the sink creates a table.
+func (s *sink) adopt(ctx context.Context, name database.Table) error {
+	if !s.adopts {
+		return nil
+	}
+	h, err := s.historyOf(ctx, name)
+	if err != nil || h.Created {
+		return err
+	}
+	h.Created = true
+	return s.saveHistory(ctx, name, h)
 }
 
 func (s *sink) createStatements(ctx context.Context, name database.Table, r *record) ([]string, error) {
@@ -213,16 +226,14 @@ func (s *sink) validName(name string) bool {
 
 // addColumn adds a column for a field.
 func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i int) error {
-	definition, err := s.definition(r, i)
+	if _, err := s.definition(r, i); err != nil {
+		return err
+	}
+	declared, err := s.declaredType(ctx, name, r, i)
 	if err != nil {
 		return err
 	}
-	if strings.HasSuffix(definition, "TEXT") {
-		charset, err := s.charsetClause(ctx, name)
-		if definition += charset; err != nil {
-			return err
-		}
-	}
+	definition := s.db.Quote(s.names.Folded(r.names[i])) + " " + declared
 	if schema := r.schemas[i]; fill.Value(schema) != nil {
 		literal, err := s.defaultLiteral(r, i)
 		if err != nil {
@@ -233,6 +244,16 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 		s.reportUnfilled(ctx, name, r, i)
 	}
 	return s.execDDL(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
+}
+
+// declaredType returns the type for a field in a table that exists.
+func (s *sink) declaredType(ctx context.Context, name database.Table, r *record, i int) (string, error) {
+	declared, err := s.typeFor(r, i)
+	if err != nil || !strings.HasSuffix(declared, "TEXT") {
+		return declared, err
+	}
+	charset, err := s.charsetClause(ctx, name)
+	return declared + charset, err
 }
 
 // charsetClause returns the clause that lets a new table or text column of MySQL hold any character. It is empty if the default of the

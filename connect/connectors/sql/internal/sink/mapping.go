@@ -19,8 +19,11 @@ import (
 type mapping struct {
 	mode        string
 	keys        keyConfig
+	byKey       bool // a record replaces the row with its key
 	deletes     bool
+	anyDeletes  bool // also for the tombstones that do not come from change capture
 	truncates   bool
+	rounds      bool
 	valueColumn string // column of values without fields
 	defaults    bool   // a null becomes the default of its field
 	fields      sinkkeys.FieldFilter
@@ -44,7 +47,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	debezium := strings.TrimSpace(c.String("connector.class")) == debeziumClass
 	m := mapping{
 		mode: sinkkeys.Enum(c, "insert.mode"), keys: keyConfig{mode: sinkkeys.Enum(c, "pk.mode"), fields: c.List("pk.fields")},
-		deletes: c.Flag("delete.enabled"), truncates: c.Flag("truncate.enabled"), valueColumn: c.String("string.output.value.column.name"),
+		rounds: c.Flag(sinkkeys.Round), valueColumn: c.String("string.output.value.column.name"),
 		defaults: c.Flag("replace.null.with.default"), fields: sinkkeys.NewFieldFilter(c), redacts: c.Flag("trim.sensitive.log"),
 		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: sinkkeys.Enum(c, sinkkeys.Missing),
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
@@ -52,6 +55,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	if m.mode == "multi" {
 		m.mode = insert
 	}
+	m.chooseDeletes(c, debezium)
 	if sinkkeys.Enum(c, "timestamp.precision.mode") == "nanoseconds" {
 		m.timestampUnit = time.Nanosecond
 	}
@@ -70,6 +74,15 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		}
 	}
 	return m, slices.Concat(problems, m.conflicts(), hibernateTLS(c))
+}
+
+// chooseDeletes lets a table that is written by key lose the rows that its source has lost, unless the configuration says otherwise.
+func (m *mapping) chooseDeletes(c plugin.Config, debezium bool) {
+	m.byKey = m.mode != insert && m.keys.mode != sinkkeys.KafkaKey
+	m.anyDeletes, m.truncates = c.Flag("delete.enabled"), c.Flag("truncate.enabled")
+	identifiesRow := m.keys.mode == sinkkeys.RecordKey || debezium && m.keys.mode == sinkkeys.RecordValue && len(m.keys.fields) > 0
+	m.deletes = m.anyDeletes || !c.Has("delete.enabled") && m.byKey && identifiesRow
+	m.truncates = m.truncates || !c.Has("truncate.enabled") && m.byKey && m.deletes && debezium
 }
 
 func compileAnchored(expression string) (*regexp.Regexp, error) {

@@ -49,7 +49,8 @@ func (f *seenFields) lackedBy(names []string, isWritten func(name string) bool) 
 
 // findLacked sets r.lacked to the fields that earlier records have had and this one lacks, and r.clears if their columns are to be cleared.
 func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
-	if r.kind != upsert && r.kind != update || s.missingFields != sinkkeys.ClearMissing && (r.captured || hasFixedFields(row.Schema)) {
+	whole := s.missingFields == sinkkeys.ClearMissing || r.captured && s.clearsDropped(t)
+	if r.kind != upsert && r.kind != update || !whole && (r.captured || hasFixedFields(row.Schema)) {
 		return nil
 	}
 	key := tableTopic{t, r.topic}
@@ -64,7 +65,7 @@ func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Re
 	lacked := seen.lackedBy(r.names, func(name string) bool { return s.fields.Passes(from.Topic, name) })
 	if s.missingFields != sinkkeys.KeepMissing {
 		r.lacked = lacked
-		r.clears = s.missingFields == sinkkeys.ClearMissing || isInferred(row.Schema) ||
+		r.clears = whole || isInferred(row.Schema) ||
 			(hasID(row) || hasID(from.Key)) && !slices.Contains(s.choices.keepMissing, r.topic)
 	}
 	return nil

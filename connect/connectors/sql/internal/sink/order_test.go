@@ -154,7 +154,7 @@ func TestPositionsAreStoredOnlyWhileRowsCanMove(t *testing.T) {
 		records = append(records, l.add("a", id%2, "c", id, "x"))
 		records[id].Time = time.Unix(int64(id+1)*3600, 0)
 	}
-	e.resume(l)
+	e.resume(l, "truncate.enabled=false")
 	if e.mustWrite(records...); count(e, "SELECT count(*) FROM weir_positions") != 0 {
 		t.Error("positions stay after all partitions have passed them")
 	}
@@ -297,7 +297,7 @@ func TestChangeOfKeyLeavesANewRowWithTheOldKey(t *testing.T) {
 	freed, left, arrived, reused := l.add("a", 1, "d", 2, ""), l.add("a", 0, "d", 1, ""), l.add("a", 1, "c", 2, "one"), l.add("a", 0, "c", 1, "new")
 	left.Headers, arrived.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: arrived.Key}}, []plugin.Header{{Name: "__debezium.oldkey", Value: left.Key}}
 	e.url += "?foreign_keys=on"
-	e.resume(l, "table.name.format=t")
+	e.resume(l, "table.name.format=t", "write.as.replica=false")
 	if e.mustWrite(left, reused, freed, arrived); !strings.Contains(e.dump(), "1 new; 2 one") {
 		t.Errorf("got %s", e.dump())
 	}

@@ -20,8 +20,7 @@ import (
 
 type effects struct {
 	database.Effects
-	fromBinlog bool // they were reported for such a change, which a tombstone does not show
-	readAt     time.Time
+	readAt time.Time
 }
 
 // The version of a table does not show all foreign keys and triggers, so they are read again: soon if a change of a key could delete children.
@@ -33,34 +32,48 @@ func (e *effects) holdFor(r *record, now time.Time) bool {
 	if !r.movedKey.IsNull() {
 		ttl = keyChangeTTL
 	}
-	return e != nil && (e.fromBinlog || !r.fromBinlog) && now.Sub(e.readAt) < ttl
+	return e != nil && now.Sub(e.readAt) < ttl
 }
 
-// checkEffects raises the conditions about a table's triggers and foreign keys before its first captured change is written.
+// checkEffects looks for a table's triggers and foreign keys before its first captured change is written. Some are meant to run, so
+// the user must say.
 func (s *sink) checkEffects(ctx context.Context, t *table, r *record, now time.Time) (err error) {
 	if !r.captured || t.effects.holdFor(r, now) {
 		return nil
 	}
-	found := &effects{fromBinlog: r.fromBinlog, readAt: now}
+	found := &effects{readAt: now}
 	if !t.hidesKeys { // the triggers of a view are how it is written
 		if found.Effects, err = s.db.Effects(ctx, t.Table, s.asReplica); err != nil {
 			return fmt.Errorf("read the triggers and foreign keys of %s: %w", t.Table, err)
 		}
 	}
-	t.effects = found
-	s.reportTriggers(t.Table, found.Triggers)
-	cascades := len(t.effects.Children) > 0
-	keys := "is the parent of foreign keys that cascade to " + strings.Join(t.effects.Children, ", ")
-	s.update(cascades && !s.asReplica, codes.TargetCascades, t.Table, keys+", so a deletion can remove rows that the source has")
-	if skipped := cascades && s.asReplica; r.fromBinlog || !skipped {
-		s.update(skipped, codes.CascadesNotApplied, t.Table, keys+". The binlog lacks those changes, so such rows stay in the copy")
+	if what := s.describeEffects(&found.Effects); what != "" && s.guards {
+		return migrationError{&plugin.TaskError{
+			Code: codes.TargetTriggers, Table: conditionTable(t.Table), Repair: plugin.Configure,
+			Cause: fmt.Errorf("table %s %s, and the captured changes have their effects already", t.Table, what),
+			Remedy: "set " + sinkkeys.Replica + "=true to write without foreign keys, and in PostgreSQL without triggers, " +
+				"or set it to false if they are meant to run",
+		}}
 	}
+	t.effects = found
+	s.reportEffects(t.Table, &found.Effects)
 	return nil
 }
 
-func (s *sink) reportTriggers(name database.Table, triggers []string) {
-	s.update(len(triggers) > 0, codes.TargetTriggers, name, "has triggers or rules that run for each change, and may make the copy differ: "+
-		strings.Join(triggers, ", "))
+func (s *sink) describeEffects(e *database.Effects) string {
+	var all []string
+	if len(e.Triggers) > 0 {
+		all = append(all, "has triggers or rules that run for each change ("+strings.Join(e.Triggers, ", ")+")")
+	}
+	if len(e.Children) > 0 && !s.asReplica {
+		all = append(all, "is the parent of foreign keys that cascade to "+strings.Join(e.Children, ", "))
+	}
+	return strings.Join(all, " and ")
+}
+
+func (s *sink) reportEffects(name database.Table, e *database.Effects) {
+	what := s.describeEffects(e)
+	s.update(what != "", codes.TargetTriggers, name, what+", which may make the copy differ")
 }
 
 // checkTriggers notices the triggers that were created or dropped since the last write, which MySQL's version of a table does not show.
@@ -77,13 +90,26 @@ func (s *sink) checkTriggers(ctx context.Context) error {
 		}
 	}
 	for name := range names {
-		triggers, err := s.db.Triggers(ctx, name, s.asReplica)
+		found, err := s.currentEffects(ctx, name)
 		if err != nil {
 			return fmt.Errorf("read the triggers of %s: %w", name, err)
 		}
-		s.reportTriggers(name, triggers)
+		if s.reportEffects(name, &found); s.guards && len(found.Triggers) > 0 {
+			delete(s.tables, name) // the next change stops the task
+		}
 	}
 	return nil
+}
+
+// currentEffects reads only the triggers again if the foreign keys are known.
+func (s *sink) currentEffects(ctx context.Context, name database.Table) (found database.Effects, err error) {
+	t := s.tables[name]
+	if t == nil || t.effects == nil {
+		return s.db.Effects(ctx, name, s.asReplica)
+	}
+	found = t.effects.Effects
+	found.Triggers, err = s.db.Triggers(ctx, name, s.asReplica)
+	return found, err
 }
 
 // addKeyChange plans to update the key of a row, if the deletion of the old key would delete its children, or values that the records lack.

@@ -35,7 +35,7 @@ func TestChangedKeyKeepsItsChildren(t *testing.T) {
 	t.Parallel()
 	for _, createFirst := range []bool{false, true} {
 		l, e := newChangeLog(), newEventSink(t, family)
-		e.resume(l)
+		e.resume(l, sinkkeys.Replica+"=false")
 		e.mustWrite(l.add("p", 0, "c", 1, "x"), l.add("c", 0, "c", 5, "1"))
 		first, second := l.add("p", 0, "d", 1, "x"), l.add("p", 1, "c", 7, "x")
 		first.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: connecttext.Infer(convert.Text(second.Key))}}
@@ -43,7 +43,7 @@ func TestChangedKeyKeepsItsChildren(t *testing.T) {
 		if createFirst {
 			first, second = second, first
 		}
-		if e.mustWrite(first, second); e.dump() != "db_c(id,v): 5 7 / db_p(id,v): 7 x" || e.codes() != codes.TargetCascades {
+		if e.mustWrite(first, second); e.dump() != "db_c(id,v): 5 7 / db_p(id,v): 7 x" || e.codes() != codes.TargetTriggers {
 			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
 		}
 	}
@@ -56,7 +56,7 @@ func TestLateKeyChangeBringsNoRowBack(t *testing.T) {
 	created, deleted := l.add("p", 1, "c", 7, "x"), l.add("p", 1, "d", 7, "x")
 	moved.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: created.Key}}
 	created.Headers = []plugin.Header{{Name: "__debezium.oldkey", Value: moved.Key}}
-	e.resume(l)
+	e.resume(l, sinkkeys.Replica+"=false")
 	e.mustWrite(created, deleted)
 	if e.mustWrite(old, moved); e.dump() != "" {
 		t.Errorf("got %s", e.dump())

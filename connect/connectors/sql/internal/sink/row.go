@@ -27,15 +27,18 @@ type record struct {
 	names         []string
 	schemas       []*plugin.Schema // nil where there is none
 	values        []any
-	key           []string    // columns of the primary key
-	mismatchedKey string      // a key column whose data differs between the record's key and value
-	captured      bool        // it comes from change capture
-	partial       bool        // unchanged long values are left out
-	omitted       []string    // those of their columns that have no condition yet
-	lacked        []string    // fields that earlier records have had
-	clears        bool        // the columns of those are cleared
-	topic         string      // as it was read
-	first         *firstTypes // nil unless the types are tracked
+	key           []string          // columns of the primary key
+	mismatchedKey string            // a key column whose data differs between the record's key and value
+	exact         map[string]string // see [plugin.Record.Exact]
+	hasFormerKey  bool              // it deletes by the key from before a migration
+	read          bool              // it comes from a snapshot
+	captured      bool              // it comes from change capture
+	partial       bool              // unchanged long values are left out
+	omitted       []string          // those of their columns that have no condition yet
+	lacked        []string          // fields that earlier records have had
+	clears        bool              // the columns of those are cleared
+	topic         string            // as it was read
+	first         *firstTypes       // nil unless the types are tracked
 
 	placed     placement
 	setsKey    bool  // the upsert may find its row under another spelling of the key
@@ -51,6 +54,10 @@ func (r *record) set(name string, s *plugin.Schema, data any) {
 		return
 	}
 	r.names, r.schemas, r.values = append(r.names, name), append(r.schemas, s), append(r.values, data)
+}
+
+func (r *record) without(i int) {
+	r.names, r.schemas, r.values = slices.Delete(r.names, i, i+1), slices.Delete(r.schemas, i, i+1), slices.Delete(r.values, i, i+1)
 }
 
 // read converts a record to a row and returns its table. The row is nil on error, and for a record that changes nothing.
@@ -69,6 +76,9 @@ func (s *sink) read(ctx context.Context, b *batch, from *plugin.Record) (t datab
 		return t, nil, err
 	}
 	if outdated, err := s.isOutdated(ctx, b, t, from, &e, r); outdated || err != nil {
+		return t, nil, err
+	}
+	if skips, err := s.follow(ctx, b, t, from, &e, r); skips || err != nil {
 		return t, nil, err
 	}
 	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
@@ -134,7 +144,7 @@ func (m *mapping) event(r *plugin.Record) (changeevent.Event, error) {
 		return m.events.Read(r)
 	case !r.Value.IsNull():
 		return changeevent.Event{Row: r.Value}, nil
-	case !m.deletes:
+	case !m.anyDeletes && (!m.deletes || !isCaptured(r, &changeevent.Event{Op: changeevent.Tombstone})):
 		return changeevent.Event{}, errors.New("the record has no value; " +
 			"with delete.enabled=true and pk.mode=record_key it deletes the row with its key")
 	}
@@ -171,7 +181,8 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	}
 	r := &s.current
 	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], topic: from.Origin.SourceTopic}
-	r.captured = isCaptured(from, e)
+	r.captured, r.read = isCaptured(from, e), e.IsRead
+	r.exact, _ = from.Exact()
 	if err := s.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func TestKeyInKeyAndValue(t *testing.T) {
 			if got := e.dump(); got != "t(id,v): "+c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
-			if warned := strings.Contains(e.log.String(), "a tombstone does not find it"); warned != c.upgraded {
+			if warned := strings.Contains(e.log.String(), "a tombstone does not find the row"); warned != c.upgraded {
 				t.Errorf("warned: %v, want %v", warned, c.upgraded)
 			}
 		})

@@ -15,20 +15,14 @@ import (
 )
 
 // When the source's primary key changes, the records no longer identify the rows of the copy: an upsert would overwrite or duplicate a
-// row, and a deletion could remove several. Nothing says which key the old rows have now, so the sink stops and the user decides.
+// row, and a deletion could remove several. So the sink stops, unless the table has followed (migrate.go).
 
 // checkKey returns an error if the key of a row does not identify one row of a table.
 func (s *sink) checkKey(t *table, r *record) error {
-	if r.kind == insert || r.kind == truncate || t.hidesKeys {
+	if r.kind == insert || r.kind == truncate || r.hasFormerKey || t.hidesKeys {
 		return nil
 	}
-	var columns []string
-	for _, name := range r.key {
-		if c := s.column(t, name); c != nil {
-			name = c.Name
-		}
-		columns = append(columns, name)
-	}
+	columns := s.keyColumns(t, r.key)
 	if t.isUnique(columns) || r.kind != upsert && t.ownsKey(columns) {
 		s.resolve(codes.KeyNotUnique, t.Table, "")
 		return nil
@@ -39,9 +33,23 @@ func (s *sink) checkKey(t *table, r *record) error {
 			"so a record updates or deletes every row that matches")
 		return nil
 	}
-	return migrationError{fmt.Errorf("table %s has %s, but the records have %s; drop the table or change its key "+
-		"(a unique index is enough), restart the task, and take a snapshot of the source table",
-		t.Table, describeKey(t.primaryKey()), describeKey(r.key))}
+	return needsRebuild(t.Table, fmt.Errorf("table %s has %s, but the records have %s and need a unique index on it",
+		t.Table, describeKey(t.primaryKey()), describeKey(r.key)))
+}
+
+// keyColumns returns the names that the fields of a key have in a table.
+func (s *sink) keyColumns(t *table, fields []string) (columns []string) {
+	for _, name := range fields {
+		if c := s.column(t, name); c != nil {
+			name = c.Name
+		}
+		columns = append(columns, name)
+	}
+	return columns
+}
+
+func sameColumns(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // ownsKey reports whether the table has no primary key, or one that it fills by itself. Such a key does not come from a source, and
@@ -74,9 +82,12 @@ func (s *sink) explainRowError(ctx context.Context, from *plugin.Record, e *chan
 	if t == nil || len(t.primaryKey()) == 0 {
 		return recordError{cause}
 	}
-	err = fmt.Errorf("table %s has %s, but %w. If the source's key has changed, give the records a key again (message.key.columns, "+
-		"pk.fields) or use pk.mode=none; then drop the table, restart the task, and take a snapshot of the source table",
-		name, describeKey(t.primaryKey()), cause)
+	err = &plugin.TaskError{
+		Code: codes.KeyMissing, Table: conditionTable(name), Repair: plugin.Configure,
+		Cause: fmt.Errorf("table %s has %s, but %w", name, describeKey(t.primaryKey()), cause),
+		Remedy: "if the source's key has changed, give the records a key again (message.key.columns, pk.fields), " +
+			"or use pk.mode=none and drop the table",
+	}
 	if e.IsCaptured() {
 		return migrationError{err}
 	}
@@ -101,9 +112,7 @@ func (t *table) primaryKey() (names []string) {
 
 // isUnique reports whether some columns are exactly those of a unique key.
 func (t *table) isUnique(columns []string) bool {
-	same := func(key []string) bool {
-		return slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(columns)))
-	}
+	same := func(key []string) bool { return sameColumns(key, columns) }
 	return same(t.primaryKey()) || slices.ContainsFunc(t.uniqueKeys, same)
 }
 

@@ -64,6 +64,9 @@ func (s *sink) continueRun(in *run, from *plugin.Record) bool {
 	if in.first == nil || !isStruct || !isAlike(in.first, from) {
 		return false
 	}
+	if exact, _ := from.Exact(); exact != nil {
+		return false
+	}
 	r := &s.current
 	for i, f := range in.fields {
 		v := values[f.at]

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/internal/conditions"
@@ -45,6 +44,8 @@ type sink struct {
 	retryTopic  string // of replayed dead letters
 	create      bool
 	evolve      bool
+	adopts      bool // the tables that it has created evolve, although auto.evolve is not set
+	guards      bool // write.as.replica is not set, so triggers and cascades stop the task
 	exactlyOnce bool // offsets are stored in the same database as the rows
 	asReplica   bool
 	tolerates   bool // the worker skips records that fail
@@ -58,6 +59,7 @@ type sink struct {
 	firstValues slab.Buffer[any] // the parameters of the first change of a batch
 	tables      map[database.Table]*table
 	claims      sinkstate.Claims // of tables, by the names that they were derived from
+	histories   map[database.Table]*tableHistory
 	firsts      map[tableTopic]*firstTypes
 	keyTypes    map[tableTopic]*roworder.KeyTypes
 
@@ -96,6 +98,8 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		waiting: map[database.Table]waitingRows{},
 		claims:  sinkstate.Claims{Subscribed: sinkstate.Subscription(c.List("topics"), c.String("topics.regex"))},
 	}
+	s.histories, s.guards = map[database.Table]*tableHistory{}, !c.Has(sinkkeys.Replica)
+	s.adopts = s.create && !c.Has("auto.evolve") && !c.Has("schema.evolution")
 	var opened plugin.Sink = s
 	if s.exactlyOnce {
 		opened, err = newOffsetSink(ctx, s)
@@ -109,11 +113,9 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	var ignored []plugin.TaskCondition
 	for _, p := range m.names.Unsupported {
-		ignored = append(ignored, plugin.TaskCondition{Column: p.Key, Text: p.Key + " has no effect: " + p.Text + "."})
+		s.log.Warn("a setting has no effect", slog.String("key", p.Key), slog.String("reason", p.Text))
 	}
-	s.conditions.Replace(codes.SettingIgnored, ignored...)
 	return opened, nil
 }
 
@@ -126,6 +128,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 	if err := s.convertNotes(ctx); err != nil {
 		return err
 	}
+	s.renameConditions()
 	defer s.reportForgotten(ctx)
 	return s.resolveEmptyTables(ctx)
 }

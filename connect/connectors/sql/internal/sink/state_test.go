@@ -15,7 +15,7 @@ func TestTextInAColumnOfNumbers(t *testing.T) {
 	for first, stops := range map[*plugin.Value]bool{&number: true, {Schema: &plugin.Schema{Kind: plugin.String}, Data: "7"}: false} {
 		e, state := newEventSink(t, "CREATE TABLE t (id TEXT PRIMARY KEY, v INTEGER)"), &memoryState{values: map[string]string{}}
 		write := func(v any) error {
-			useState(t, e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false").Sink, state)
+			useState(t, e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false", "round.values=true").Sink, state)
 			return e.Write(t.Context(), []*plugin.Record{{Topic: eventTopic, Key: structOf("", "id", "1"), Value: structOf("", "v", v)}})
 		}
 		if err := write(*first); err != nil || e.note != "" {

@@ -23,6 +23,8 @@ type table struct {
 	units          map[string]string         // by field, the time schemas that have been checked
 	isBase64       map[string]bool           // by field, whether text without a schema has proved not to be hexadecimal
 	uniqueKeys     [][]string                // the columns of each unique index
+	owned          bool                      // the sink has created it, and [sink.adopts] it
+	gotSnapshot    bool                      // since it was described
 	hidesKeys      bool                      // it is a view, or the user may not see its indexes
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
 	inherited      bool                      // other tables in PostgreSQL inherit from it
@@ -76,6 +78,13 @@ func (s *sink) describe(ctx context.Context, name database.Table) (*table, error
 	}
 	if stored != name {
 		s.warnOnce(t, stored.Name, "the table name is too long and is truncated to 63 bytes")
+	}
+	if s.adopts {
+		h, err := s.historyOf(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		t.owned = h.Created
 	}
 	s.resolveByDefinition(t)
 	s.tables[name] = t

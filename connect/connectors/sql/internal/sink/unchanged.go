@@ -28,10 +28,8 @@ func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
 	for _, i := range slices.Backward(unchanged) {
 		c := s.column(t, r.names[i])
 		switch {
-		case r.kind == insert:
+		case r.kind == insert, r.kind == upsert && c.HasDefault: // a default cannot be told from the value
 			s.raise(codes.LongValueMissing, t.Table, c.Name, lacksLongValues)
-		case r.kind == upsert && c.HasDefault: // a default cannot be told from the value
-			s.raise(codes.LongValueUncertain, t.Table, c.Name, lacksLongValues)
 		case !s.warned[warningKey{t.Table, c.Name, codes.LongValueMissing}]:
 			r.omitted = append(r.omitted, c.Name)
 		}
@@ -47,7 +45,7 @@ func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
 			}
 			r.kind = update
 		}
-		r.names, r.schemas, r.values = slices.Delete(r.names, i, i+1), slices.Delete(r.schemas, i, i+1), slices.Delete(r.values, i, i+1)
+		r.without(i)
 	}
 	return next
 }
@@ -118,7 +116,7 @@ func (s *sink) checkOmissions(ctx context.Context, b *batch) {
 				" IS NULL AND ("+strings.Join(conditions, " OR ")+") LIMIT 1", values...)
 			if err != nil { // the rows are committed, so the write must not fail
 				s.log.Debug("cannot check for missing long values", slog.String("table", at.table.String())) // the error may quote keys
-				s.raise(codes.LongValueUncertain, at.table.Table, at.column, lacksLongValues)
+				s.raise(codes.LongValueMissing, at.table.Table, at.column, lacksLongValues)
 				break
 			}
 			if found != "" {

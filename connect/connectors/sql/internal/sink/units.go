@@ -45,8 +45,7 @@ func (s *sink) storeUnit(ctx context.Context, t *table, column, unit string, pen
 			return s.db.Explain(err, "SELECT", t.Table)
 		}
 		if pending || found != "" {
-			return migrationError{fmt.Errorf("table %s: column %s holds numbers of %s, but the records now have %s; drop the table, "+
-				"restart the task, and take a snapshot of the source table", t.Table, column, stored, unit)}
+			return needsRebuild(t.Table, fmt.Errorf("table %s: column %s holds numbers of %s, but the records now have %s", t.Table, column, stored, unit))
 		}
 	}
 	return s.state.Set(ctx, key, unit)

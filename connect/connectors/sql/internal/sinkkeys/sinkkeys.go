@@ -10,8 +10,9 @@ import (
 	"github.com/weirstream/weir/internal/schema/toast"
 )
 
-// The names of two keys.
+// The names of some keys.
 const (
+	Round   = "round.values"
 	Replica = "write.as.replica"
 	Missing = "missing.fields"
 )
@@ -94,14 +95,22 @@ func writeKeys() []plugin.Key {
 			Doc: "insert (or multi) adds rows, upsert also replaces the row with the same key, and update only changes rows.",
 		}, Insert, "multi", Upsert, Update),
 		{
-			Name: "delete.enabled", Type: plugin.Flag, Default: "false",
-			Doc: "Whether a record without a value, or Debezium's delete event, deletes the row with its key.",
+			Name: "delete.enabled", Type: plugin.Flag, Former: "false",
+			Doc: "Whether a record without a value, or Debezium's delete event, deletes the row with its key. " +
+				"The default is true for captured changes that are upserted or updated by their key.",
 		},
-		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes the rows of its table."},
 		{
-			Name: Replica, Type: plugin.Flag, Default: "false",
+			Name: "truncate.enabled", Type: plugin.Flag, Former: "false",
+			Doc: "Whether Debezium's truncate event deletes the rows of its table. The default is true if delete events are applied by key.",
+		},
+		{
+			Name: Replica, Type: plugin.Flag, Former: "false",
 			Doc: "Whether the sink writes without checking foreign keys or running their cascades, and in PostgreSQL without running triggers. " +
-				"Use it for a copy that has the schema of its source.",
+				"If it is not set, the task stops before it writes captured changes to a table with triggers or cascades.",
+		},
+		{
+			Name: Round, Type: plugin.Flag, Default: "false", Former: "true", Importance: plugin.Low,
+			Doc: "Whether a column may round a float or a time, or store 007 as 7. Otherwise the record fails.",
 		},
 		{
 			Name: "exactly.once", Type: plugin.Flag, Default: "true",
@@ -133,7 +142,7 @@ func dataKeys() []plugin.Key {
 		enumKey(plugin.Key{
 			Name: Missing, Default: AutoMissing, Importance: plugin.Low,
 			Doc: "What an upsert or an update does with the column of a field that its record lacks: clear sets it to its default or null, " +
-				"keep leaves it, and auto clears it for MongoDB's documents.",
+				"keep leaves it, and auto clears it for MongoDB's documents and in a copy that evolves.",
 		}, AutoMissing, ClearMissing, KeepMissing),
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
@@ -173,8 +182,9 @@ func tableKeys() []plugin.Key {
 		},
 		{Name: "auto.create", Type: plugin.Flag, Default: "false", Doc: "Whether a missing table is created from the schema of the records."},
 		{
-			Name: "auto.evolve", Type: plugin.Flag, Default: "false",
-			Doc: "Whether missing columns are added, and columns follow fields that are widened or dropped.",
+			Name: "auto.evolve", Type: plugin.Flag, Former: "false",
+			Doc: "Whether missing columns are added, and the table follows the migrations of its source. " +
+				"By default, a table that the sink has created is widened, and follows captured changes.",
 		},
 		enumKey(plugin.Key{
 			Name: "schema.evolution", Default: "none",

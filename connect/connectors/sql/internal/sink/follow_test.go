@@ -1,0 +1,171 @@
+package sink
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// script returns the events of one partition. Each line is an op, and fields as name=value: those of the key begin with *, a number is
+// an int32, and one that ends with L an int64. A line "from NAME" changes the source table.
+func script(lines ...string) (records []*plugin.Record) {
+	table := "t"
+	for _, line := range lines {
+		op, rest, _ := strings.Cut(line, " ")
+		if op == "from" {
+			table = rest
+			continue
+		}
+		var key, row []any
+		for f := range strings.FieldsSeq(rest) {
+			name, text, _ := strings.Cut(f, "=")
+			v := plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: text}
+			if digit := int64(text[0] - '0'); digit <= 9 && len(text) <= 2 {
+				v.Schema.Kind, v.Data = map[bool]plugin.Kind{true: plugin.Int64, false: plugin.Int32}[len(text) == 2], digit
+			}
+			name, isKey := strings.CutPrefix(name, "*")
+			if row = append(row, name, v); isKey {
+				key = append(key, name, v)
+			}
+		}
+		part := map[bool]string{true: "before", false: "after"}[op == "d"]
+		r := &plugin.Record{Topic: "db.t", Offset: int64(len(records)), Key: structOf("x.Key", key...)}
+		if r.Origin.SourceTopic = r.Topic; op != "tombstone" {
+			r.Value = structOf("x.Envelope", "op", op, part, structOf("x.Value", row...), "source", structOf("", "table", table))
+		}
+		records = append(records, r)
+	}
+	return records
+}
+
+func TestCopyFollowsItsSource(t *testing.T) {
+	t.Parallel()
+	const created = "schema.evolution= auto.create=true"
+	for name, c := range map[string]struct {
+		settings    string
+		lines       []string // they follow the rows (*id=1, v=a) and (*id=2, v=b)
+		want, codes string
+	}{
+		"deletes by default":    {"delete.enabled=", []string{"d *id=1 v=a"}, "db_t(id,v): 2 b", ""},
+		"truncates by default":  {"delete.enabled=", []string{"t", "c *id=3 v=c"}, "db_t(id,v): 3 c", ""},
+		"archive":               {"delete.enabled=false", []string{"d *id=1 v=a", "t"}, "db_t(id,v): 1 a; 2 b", codes.RowsNotDeleted},
+		"log":                   {"delete.enabled= insert.mode=insert", []string{"d *id=1 v=a"}, "db_t(id,v): 1 a; 2 b", codes.RowsNotDeleted},
+		"dropped":               {"", []string{"u *id=1"}, "db_t(id,v): 1 -; 2 -", ""},
+		"dropped, own table":    {created, []string{"u *id=1"}, "db_t(id,v): 1 -; 2 -", ""},
+		"renamed":               {"", []string{"c *id=3 w=c", "r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b; 3 - c", ""},
+		"renamed, own table":    {created, []string{"r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b", ""},
+		"renamed and back":      {"", []string{"c *id=3 w=c", "r *id=3 v=c"}, "db_t(id,v,w): 1 a -; 2 b -; 3 c -", ""},
+		"renamed, no snapshot":  {"", []string{"c *id=3 w=c"}, "db_t(id,v,w): 1 a -; 2 b -; 3 - c", codes.RowsAwaited},
+		"retyped twice":         {"", []string{"r *id=1 v=1", "r *id=2 v=2", "r *id=1 v=007", "r *id=2 v=008"}, "db_t(id,v): 1 007; 2 008", ""},
+		"wider key":             {"", []string{"c *id=1 *v=c", "d *id=1", "tombstone *id=1", "d *id=2", "r *id=1 *v=a", "r *id=1 *v=c"}, "db_t(id,v): 1 a; 1 c", ""},
+		"new key in a deletion": {"", []string{"d id=1 *v=a", "u id=3 *v=b"}, "db_t(id,v): 3 b", ""},
+		"renamed key":           {"", []string{"c *n=3 v=c", "d *id=1", "r *n=1 v=a"}, "db_t(id,v,n): - a 1; - c 3", ""},
+		"old keys go first":     {"", []string{"d *id=1", "d *id=2", "r *n=2 v=b"}, "db_t(id,v,n): - b 2", ""},
+		"larger key":            {"", []string{"u *id=1L v=c", "d *id=1", "tombstone *id=1", "d *id=2L v=b", "r *id=1L v=c"}, "db_t(id,v): 1 c", ""},
+		"another source table":  {"", []string{"c *id=3 v=c w=d", "from u", "c *id=4 v=e"}, "db_t(id,v,w): 1 a -; 2 b -; 3 c d; 4 e -", "*"},
+	} {
+		for _, size := range []int{1, 100} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				e, settings := newEventSink(t), strings.Fields(c.settings)
+				e.url += "?synchronous=off"
+				for batch := range slices.Chunk(script(append([]string{"r *id=1 v=a", "r *id=2 v=b"}, c.lines...)...), size) {
+					e.resume(newChangeLog(), settings...)
+					e.bisect(batch)
+				}
+				if got := e.dump(); got != c.want || e.codes() != c.codes && c.codes != "*" {
+					t.Errorf("in batches of %d: got %s with the conditions %q, want %s", size, got, e.codes(), c.want)
+				}
+			})
+		}
+	}
+}
+
+func TestRecordsFromBeforeAMigrationAreNoMigration(t *testing.T) {
+	t.Parallel()
+	records := script("r *id=1 v=a", "u *id=1 v=a w=b", "c *id=2 v=c w=d", "u *id=2 w=e")
+	e := newEventSink(t)
+	e.resume(newChangeLog())
+	e.bisect(records[:3])
+	if e.bisect(records[:2]); e.dump() != "db_t(id,v,w): 1 a b; 2 c d" {
+		t.Errorf("after a redelivery: %s", e.dump())
+	}
+	e.bisect(records[3:])
+	if e.bisect(records[1:2]); e.dump() != "db_t(id,v,w): 1 - b; 2 - e" {
+		t.Errorf("after a late record with a dropped column: %s", e.dump())
+	}
+}
+
+func TestTableThatCannotFollowStopsTheTask(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ column, setting string }{
+		{"v TEXT", "schema.evolution=none"}, {"v TEXT", "delete.enabled=false"}, {"v TEXT CHECK (v <> '')", ""},
+	} {
+		e, records := newEventSink(t, "CREATE TABLE db_t (id INT PRIMARY KEY, "+c.column+")"), script("r *id=1 v=a", "c id=2 *v=b")
+		e.resume(newChangeLog(), c.setting)
+		e.mustWrite(records[0])
+		failure, ok := errors.AsType[*plugin.TaskError](e.Write(t.Context(), records[1:]))
+		if !ok || failure.Repair != plugin.Rebuild || failure.Table != "db_t" || failure.Topic != "db.t" || e.dump() != "db_t(id,v): 1 a" {
+			t.Errorf("%+v: got %+v and the rows %s", c, failure, e.dump())
+		}
+	}
+}
+
+func TestTriggersAndCascadesNeedADecision(t *testing.T) {
+	t.Parallel()
+	const table = "CREATE TABLE db_t (id INT PRIMARY KEY, v TEXT);"
+	for _, ddl := range []string{
+		"CREATE TRIGGER stamp AFTER UPDATE ON db_t BEGIN SELECT 1; END", "CREATE TABLE c (id REFERENCES db_t ON DELETE CASCADE)",
+	} {
+		for _, setting := range []string{"", "true", "false"} {
+			e := newEventSink(t, table+ddl).start("write.as.replica=" + setting)
+			failure, stops := errors.AsType[*plugin.TaskError](e.Write(t.Context(), script("c *id=1 v=a")))
+			if stops != (setting == "") || stops != (e.dump() == "") || stops && failure.Code != codes.TargetTriggers {
+				t.Errorf("%s, %q: got %v and the rows %s", ddl, setting, failure, e.dump())
+			}
+		}
+	}
+}
+
+func TestLossOfAValueFailsItsRecord(t *testing.T) {
+	t.Parallel()
+	for value, rounded := range map[string]string{`"n":"007"`: "1 7 -", `"f":"0.12345678901234567890123"`: "1 - 0.123456789012346"} {
+		e := newEventSink(t, "CREATE TABLE t (id PRIMARY KEY, n INTEGER, f REAL)")
+		records := []*plugin.Record{schemaless(t, `{"id":1}`, "{"+value+"}")}
+		err := e.start("table.name.format=t").Write(t.Context(), records)
+		if plugin.BadRecords(err)[0] == nil || !strings.Contains(err.Error(), "round.values=true") {
+			t.Errorf("%s: got %v", value, err)
+		}
+		if e.start("table.name.format=t", "round.values=true").mustWrite(records...); !strings.HasPrefix(e.dump(), "t(id,n,f): "+rounded[:len(rounded)-1]) || e.note == "" {
+			t.Errorf("%s: got %s and the note %q", value, e.dump(), e.note)
+		}
+	}
+}
+
+func TestExactValuesArePreferred(t *testing.T) {
+	t.Parallel()
+	typed := func(kind plugin.Kind, name string, data any) plugin.Value {
+		return plugin.Value{Schema: &plugin.Schema{Kind: kind, Name: name, Optional: true}, Data: data}
+	}
+	for _, c := range []struct {
+		field       plugin.Value
+		exact, want string
+		noted       bool
+	}{
+		{typed(plugin.Int32, "io.debezium.time.Date", nil), "0000-00-00", "0000-00-00", false},
+		{typed(plugin.Int64, "io.debezium.time.Timestamp", int64(1)), "1970-01-01T00:00:00.001234Z", "1970-01-01 00:00:00.001234", false},
+		{typed(plugin.Bool, "", true), "5", "5", false},
+		{typed(plugin.Int64, "io.debezium.time.MicroDuration", int64(9)), "P1M", "9", true},
+	} {
+		e := newEventSink(t).start("table.name.format=t", "db.timezone=Europe/Vienna")
+		r := &plugin.Record{Topic: eventTopic, Key: structOf("", "id", "1"), Value: structOf("x.Value", "v", c.field)}
+		r.SetExact(map[string]string{"v": c.exact}, nil)
+		if e.mustWrite(r); e.dump() != "t(id,v): 1 "+c.want || (e.note != "") != c.noted {
+			t.Errorf("%s: got %s and the note %q", c.exact, e.dump(), e.note)
+		}
+	}
+}

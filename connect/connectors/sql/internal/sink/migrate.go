@@ -1,0 +1,191 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/reshape"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// migration changes a copy as its source has changed. It discards only values and rows that the source cannot have any more.
+type migration struct {
+	sink   *sink
+	table  *table
+	row    *record // the first with the new definition
+	change reshape.Table
+}
+
+// migrate applies a migration to a table that mirrors one source table. Others stay as they are, and stop the task if a record does not fit.
+func (s *sink) migrate(ctx context.Context, b *batch, h *tableHistory, seen *sighting, steps *history.Migration) error {
+	if steps.IsEmpty() || len(h.Sources) > 1 {
+		return nil
+	}
+	if b.index > 0 {
+		return errMigrates
+	}
+	t, err := s.describe(ctx, seen.table)
+	if t == nil || t.hidesKeys || !s.mirrors(t) {
+		return err
+	}
+	if err := s.checkEffects(ctx, t, seen.record, b.began); err != nil {
+		return err
+	}
+	m := &migration{s, t, seen.record, reshape.Table{DB: s.db.DB, Name: t.Table, AsReplica: s.asReplica, Log: s.log}}
+	err = m.apply(ctx, steps)
+	if delete(s.tables, t.Table); dberror.IsRefusal(err) || dberror.IsRecordError(err) || errors.Is(err, reshape.ErrConstraints) {
+		return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
+	}
+	return err
+}
+
+func (m *migration) apply(ctx context.Context, steps *history.Migration) error {
+	if err := m.each(ctx, steps.Retyped, m.retype); err != nil {
+		return err
+	}
+	if err := m.each(ctx, steps.Revived, m.refill); err != nil {
+		return err
+	}
+	if steps.Rekeyed {
+		if err := m.rekey(ctx); err != nil {
+			return err
+		}
+	}
+	return m.each(ctx, steps.Dropped, func(ctx context.Context, c *database.Column, _ int) error { return m.drop(ctx, c, steps.Clears) })
+}
+
+// each takes a step for the columns of some fields. It passes the field's index in the row, or -1.
+func (m *migration) each(ctx context.Context, fields []string, step func(context.Context, *database.Column, int) error) error {
+	for _, name := range fields {
+		if c := m.sink.column(m.table, name); c != nil && !c.Generated {
+			if err := step(ctx, c, slices.Index(m.row.names, name)); err != nil {
+				return err
+			}
+			if err := m.reload(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *migration) reload(ctx context.Context) (err error) {
+	if m.table, err = m.sink.describe(ctx, m.table.Table); m.table == nil && err == nil {
+		return errAltered
+	}
+	return err
+}
+
+func (m *migration) retype(ctx context.Context, c *database.Column, i int) error {
+	fresh, err := m.sink.newColumn(m.row, i)
+	if err != nil || fresh.Family() == m.table.types[c.Name].Family() {
+		return err
+	}
+	m.sink.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
+	return m.setType(ctx, c, i)
+}
+
+func (m *migration) setType(ctx context.Context, c *database.Column, i int) error {
+	declared, err := m.sink.declaredType(ctx, m.table.Table, m.row, i)
+	if err != nil {
+		return err
+	}
+	return m.change.Retype(ctx, c, declared)
+}
+
+// refill gives a column that was emptied the value that the source's rows got when it was added again.
+func (m *migration) refill(ctx context.Context, c *database.Column, i int) error {
+	if fill.Value(m.row.schemas[i]) == nil {
+		return nil
+	}
+	literal, err := m.sink.defaultLiteral(m.row, i)
+	if err != nil {
+		return err
+	}
+	return m.update(ctx, c, literal, "IS NULL")
+}
+
+func (m *migration) update(ctx context.Context, c *database.Column, literal, test string) error {
+	name := m.sink.db.Quote(c.Name)
+	return m.change.Run(ctx, "UPDATE "+m.sink.ownRows(m.table)+" SET "+name+" = "+literal+" WHERE "+name+" "+test)
+}
+
+func (m *migration) drop(ctx context.Context, c *database.Column, clears bool) error {
+	if m.sink.missingFields == sinkkeys.KeepMissing || c.Key > 0 || c.Identity || c.AutoIncrement {
+		return nil
+	}
+	if !c.Nullable || c.HasDefault {
+		if err := m.change.Relax(ctx, c); err != nil {
+			return err
+		}
+	}
+	if !clears {
+		return nil
+	}
+	return m.update(ctx, c, "NULL", "IS NOT NULL")
+}
+
+// rekey gives the table the key of the row, unless it has that already, or a key of its own.
+func (m *migration) rekey(ctx context.Context) error {
+	s, r := m.sink, m.row
+	if m.table.isUnique(s.keyColumns(m.table, r.key)) || !m.hasSourceKey() {
+		return nil
+	}
+	for _, name := range r.key {
+		var err error
+		switch c, i := s.column(m.table, name), slices.Index(r.names, name); {
+		case c == nil:
+			err = s.addColumn(ctx, m.table.Table, r, i)
+		case s.db.Kind.IsMySQL() && (strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob")): // it cannot be indexed
+			err = m.setType(ctx, c, i)
+		}
+		if err == nil {
+			err = m.reload(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	old, key := m.table.primaryKey(), s.keyColumns(m.table, r.key)
+	deleted, err := m.change.SetKey(ctx, key)
+	if err == nil && !deleted && old[0] != key[0] { // a deletion with the old key may follow for each row
+		err = m.change.AddIndex(ctx, old)
+	}
+	if err != nil {
+		return err
+	}
+	if deleted && !r.read {
+		s.raise(codes.RowsAwaited, m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
+	}
+	return m.reload(ctx)
+}
+
+// hasSourceKey reports whether the table's primary key is one that its source has had.
+func (m *migration) hasSourceKey() bool {
+	for _, source := range m.sink.histories[m.table.Table].Sources {
+		if slices.ContainsFunc(append([]history.Key{source.Key}, source.FormerKeys...), func(k history.Key) bool {
+			return sameColumns(m.sink.keyColumns(m.table, k.Names), m.table.primaryKey())
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+const rebuildAdvice = "if the source has changed, alter the table to fit, or drop the table and have all its rows sent again; then restart the task"
+
+// needsRebuild returns the error of a record that its table cannot take as it is.
+func needsRebuild(t database.Table, cause error) error { return migrationError{rebuildError(t, cause)} }
+
+func rebuildError(t database.Table, cause error) error {
+	return &plugin.TaskError{Code: codes.TableDiffers, Table: conditionTable(t), Cause: cause, Remedy: rebuildAdvice, Repair: plugin.Rebuild}
+}
