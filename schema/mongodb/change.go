@@ -94,14 +94,19 @@ func (op Op) removesAll() bool {
 	return op == "drop" || op == "rename" || op == "dropDatabase" || op == "invalidate"
 }
 
+// losesDocuments reports whether documents are gone for which no deletes follow.
+func (c Change[T]) losesDocuments() bool {
+	return c.Op.removesAll() && (c.event == nil || !c.event.repaired)
+}
+
 // Apply returns the document after the change, or nil for a delete. It returns old for an event that changes no document, and an
-// error for a drop or a rename.
+// error for a drop or a rename whose deletes do not follow.
 //
 // An update without After is an error too, because its paths refer to the whole document, of which a T may hold a part.
 // streams.TableFromChanges keeps the documents, and applies such updates.
 func (c Change[T]) Apply(old *T) (*T, error) {
 	switch {
-	case c.Op.removesAll():
+	case c.losesDocuments():
 		return nil, fmt.Errorf("the %s event of %q does not name the documents that are gone. To rebuild the table, delete the topic, "+
 			"empty the application's outputs and their copies, reset the application and the connector's offsets, and from now on use "+
 			"deleteMany. To keep the rows, skip the event with OnError", c.Op, c.namespace())
@@ -136,7 +141,7 @@ func (c Change[T]) ApplyEncoded(old []byte) ([]byte, error) {
 		return c.update(old)
 	case c.Op == Update:
 		return c.event.after, nil
-	case c.Keyless() && !c.Op.removesAll():
+	case c.Keyless() && !c.losesDocuments():
 		return old, nil
 	}
 	if after, err := c.Apply(nil); after == nil {
@@ -174,8 +179,8 @@ func (Change[T]) RowSerde() any { return Codec[T]{coder: newCoder(forStores)} }
 func (*Change[T]) changeType() reflect.Type { return reflect.TypeFor[Change[T]]() }
 
 // read sets the change from a record in BSON.
-func (c *Change[T]) read(coder *coder, record, lookup []byte) (err error) {
-	e, err := readEvent(record, lookup)
+func (c *Change[T]) read(coder *coder, record []byte, h hints) (err error) {
+	e, err := readEvent(record, h)
 	if err != nil {
 		return err
 	}

@@ -18,14 +18,21 @@ type event struct {
 	time                       bsoncore.Value
 	key, before, after, update []byte
 	lookupFailed               bool // the document of an update was deleted before it was looked up
+	repaired                   bool // the source sends the deletes of a drop or a rename
 	plain                      bool // the record is a document
 }
 
 var errDefaultSchema = errors.New("the connector wrote a document with the schema of change events, which drops its fields; " +
 	"with publish.full.document.only, set output.schema.value, output.schema.infer.value or output.format.value=json")
 
-// readEvent splits a record. A plain document is a replace, and nil is a delete. lookup is the value of schemaformat.LookupHeader.
-func readEvent(record, lookup []byte) (*event, error) {
+// hints are what the headers of a record say.
+type hints struct {
+	lookup   string // the value of schemaformat.LookupHeader
+	repaired bool   // it has bsondelta.RepairHeader
+}
+
+// readEvent splits a record. A plain document is a replace, and nil is a delete.
+func readEvent(record []byte, h hints) (*event, error) {
 	if record == nil {
 		return &event{op: Delete}, nil
 	}
@@ -36,7 +43,7 @@ func readEvent(record, lookup []byte) (*event, error) {
 	if !isEvent(record, op) {
 		return &event{op: Replace, after: record, plain: true}, nil
 	}
-	e := &event{op: Op(bsonjson.Text(op))}
+	e := &event{op: Op(bsonjson.Text(op)), repaired: h.repaired}
 	for name, v := range bsonjson.Elements(record) {
 		if err := e.set(name, v); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -46,7 +53,7 @@ func readEvent(record, lookup []byte) (*event, error) {
 		return nil, errors.New("the event has no operationType; keep that field in the connector's pipeline and schema")
 	}
 	if e.op = cmp.Or(e.op, Replace); e.op == Update && e.after == nil {
-		e.lookupFailed = bsondelta.LookupFailed(string(lookup), bsonjson.Field(record, "fullDocument").Type, bsonjson.Field(record, "documentKey").Type)
+		e.lookupFailed = bsondelta.LookupFailed(h.lookup, bsonjson.Field(record, "fullDocument").Type, bsonjson.Field(record, "documentKey").Type)
 	}
 	return e, nil
 }

@@ -22,6 +22,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
@@ -35,7 +36,7 @@ type Codec[T any] struct {
 // changePointer is implemented by *Change[T].
 type changePointer interface {
 	changeType() reflect.Type
-	read(c *coder, record, lookup []byte) error
+	read(c *coder, record []byte, h hints) error
 	document() any
 }
 
@@ -80,15 +81,15 @@ func (c Codec[T]) Decode(topic string, b []byte) (T, error) {
 	return c.DecodeWithHeaders(topic, b, nil)
 }
 
-// DecodeWithHeaders is like Decode, and also reads the header in which the source says why an update has no document. header returns
-// the last value of a key, or nil.
+// DecodeWithHeaders is like Decode, and also reads the headers in which the source says why an update has no document, and that it
+// repairs a drop. header returns the last value of a key, or nil.
 func (c Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string) []byte) (T, error) {
-	var lookup []byte
+	var h hints
 	if c.event && header != nil {
-		lookup = header(schemaformat.LookupHeader)
+		h = hints{lookup: string(header(schemaformat.LookupHeader)), repaired: header(bsondelta.RepairHeader) != nil}
 	}
 	var v T
-	err := c.decode(b, lookup, &v)
+	err := c.decode(b, h, &v)
 	if err == nil {
 		return v, nil
 	}
@@ -98,7 +99,7 @@ func (c Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string) 
 	return v, fmt.Errorf("decode %v: %w", reflect.TypeFor[T](), err)
 }
 
-func (c Codec[T]) decode(b, lookup []byte, v *T) error {
+func (c Codec[T]) decode(b []byte, h hints, v *T) error {
 	if c.coder.use == forStores && !c.event && bsonjson.IsFramed(b) { // a row, even if it looks like an event
 		return c.coder.decodeDocument(bytes.Clone(b), v)
 	}
@@ -110,9 +111,9 @@ func (c Codec[T]) decode(b, lookup []byte, v *T) error {
 		return readKey(c.coder, record, v)
 	}
 	if change, ok := any(v).(changePointer); ok && c.event {
-		return change.read(c.coder, record, lookup)
+		return change.read(c.coder, record, h)
 	}
-	e, err := readEvent(record, nil)
+	e, err := readEvent(record, hints{})
 	switch {
 	case err != nil:
 		return err

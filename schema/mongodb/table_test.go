@@ -308,6 +308,15 @@ func TestEventsOfATable(t *testing.T) {
 	}
 }
 
+func TestDropIsSkippedOnlyIfItsDeletesFollow(t *testing.T) {
+	t.Parallel()
+	const key = `{"_id": {"_data": "82"}}`
+	table := newTable[bson.M](t)
+	wantError(t, table.pipe(key, event("drop", ""), streams.Header{Key: "weir.mongodb.repair", Value: []byte("true")}), "")
+	wantError(t, table.pipe(`{"_id": {"_id": null, "copyingData": true}}`,
+		`{"_id": {"_id": null, "copyingData": true}, "operationType": "invalidate", "ns": {"db": "shop", "coll": "orders"}}`), "documents that are gone")
+}
+
 // Only an update whose document was deleted may be skipped, or count as no row in a global table.
 func TestNullDocumentOfAnUnknownRow(t *testing.T) {
 	t.Parallel()

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -65,7 +64,7 @@ func TestRestoredServer(t *testing.T) {
 	restore()
 	f.insert("c", `{_id: 3}`)
 	for _, task := range []*cdc.Task{running, withoutEvents} {
-		cdc.WantError(t, task.Failure(), "restored from a backup", "--reset", "mongo.errors.tolerance=all")
+		cdc.WantError(t, task.Failure(), "restored from a backup", "repair.mode=when_needed", "mongo.errors.tolerance=all")
 	}
 	running.Values["errors.tolerance"] = "all"
 	cdc.WantError(t, running.Failure(), "restored from a backup")
@@ -122,8 +121,6 @@ func TestAnotherReplicaSet(t *testing.T) {
 	withoutEvents, task := f.streaming(1, nil), f.streaming(1, nil)
 	f.insert("c", `{_id: 2}`)
 	want(t, task, "c insert {_id: 2}")
-	read := time.Now().Unix() // a cluster time is a second and a counter, so a set that starts in the same second can have an equal one
-	rig.Wait(t, "the next second", func() bool { return time.Now().Unix() > read })
 	other := rig.StartMongoDB(t, 1)
 	for _, task := range []*cdc.Task{task, withoutEvents} {
 		task.Stop()
@@ -148,7 +145,7 @@ func TestOplogRollsOver(t *testing.T) {
 	f.insert("c", `{_id: 3}`)
 	want(t, idle.MustStart(), "c insert {_id: 3}")
 
-	cdc.WantError(t, stopped.Failure(), "has left the oplog", "weir connect offsets shop --reset", "replSetResizeOplog")
+	cdc.WantError(t, stopped.Failure(), "has left the oplog", "repair.mode=when_needed", "replSetResizeOplog")
 	stopped.Values["mongo.errors.tolerance"], stopped.Values["startup.mode"] = "all", "latest"
 	wantNote(t, stopped.MustStart(), "has left the oplog")
 	f.insert("c", `{_id: 4}`)

@@ -66,10 +66,10 @@ func interruptedSnapshotOfShards(t *testing.T, f *fixture) {
 	f.moveUpperChunk("s1")
 	f.update("c", "1", `{$set: {n: 1}}`)
 	f.update("c", "3", `{$set: {n: 1}}`)
-	want(t, task.MustStart(), "c update {k: 60, _id: 1}", "c insert {_id: 3, k: 60, n: 1}", "c insert {_id: 4, k: 1}")
+	want(t, task.MustStart(), "c update {_id: 1, k: 60, n: 1}", "c insert {_id: 3, k: 60, n: 1}", "c insert {_id: 4, k: 1}")
 	f.moveUpperChunk("s0")
 	f.update("c", "3", `{$set: {n: 2}}`)
-	want(t, task, "c update {k: 60, _id: 3}")
+	want(t, task, "c update {_id: 3, k: 60, n: 2}")
 }
 
 func transactionAcrossShards(t *testing.T, f *fixture) {
@@ -93,6 +93,7 @@ func documentMovesToAnotherShard(t *testing.T, f *fixture) {
 	f.insert("c", `{_id: 1, k: 1, n: 0}`)
 	tasks := []*cdc.Task{
 		f.streaming(1, nil),
+		f.streaming(1, config{"change.stream.full.document": "default"}),
 		f.streaming(1, config{"pipeline": `[{$match: {$or: [{"fullDocument.n": {$gte: 0}}, {operationType: {$ne: "insert"}}]}}]`}),
 	}
 	old := bson.M{"_id": 1, "k": 1}

@@ -9,10 +9,10 @@ import (
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
-func TestDropAndRenameLeaveANote(t *testing.T) {
+func TestUnrepairedDropLeavesANote(t *testing.T) {
 	const onlyInserts = `[{$match: {operationType: "insert", "ns.coll": {$ne: "other"}}}]`
 	for name, c := range map[string]config{
-		"collection": {"collection": "c"}, "database": {},
+		"collection": {"collection": "c", "repair.mode": "never"}, "database": {"repair.mode": "never"},
 		"collection_pipeline": {"collection": "c", "pipeline": onlyInserts}, "database_pipeline": {"pipeline": onlyInserts},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -33,7 +33,7 @@ func TestDropAndRenameLeaveANote(t *testing.T) {
 			} else {
 				want(t, task, "c insert {_id: 2}", "c insert {_id: 3}")
 			}
-			wantNote(t, task, ".c was dropped", ".c was renamed to "+f.Name()+".d", "weir connect offsets NAME --reset")
+			wantNote(t, task, ".c was renamed to "+f.Name()+".d", "It is not repaired", "weir connect offsets NAME --reset")
 			if strings.Contains(task.Conditions, "other") {
 				t.Errorf("the note names a collection that the pipeline omits: %s", task.Conditions)
 			}
@@ -45,68 +45,11 @@ func TestDropMattersOnlyWithDocuments(t *testing.T) {
 	f := newFixture(t)
 	f.insert("full", `{_id: 1}`)
 	f.run(`{create: "empty"}`)
-	task := f.streaming(1, nil)
+	task := f.streaming(1, config{"repair.mode": "never"})
 	f.runIn("admin", `{renameCollection: "%s.empty", to: "%[1]s.emptyToo"}`, f.Name())
 	f.run(`{dropDatabase: 1}`)
 	task.Next(4)
 	if wantNote(t, task, ".full was dropped"); strings.Contains(task.Conditions, "empty") {
-		t.Error(task.Conditions)
-	}
-}
-
-func TestCappedCollections(t *testing.T) {
-	for name, c := range map[string]config{"plain": nil, "pipeline": {"pipeline": `[{$match: {"ns.coll": {$ne: "unwanted"}}}]`}} {
-		t.Run(name, func(t *testing.T) {
-			f := newFixture(t)
-			f.insert("kept", `{_id: 1}`)
-			f.insert("cut", fmt.Sprintf(`{_id: 1, text: %q}, {_id: 2, text: %[1]q}`, strings.Repeat("x", 3000)))
-			task := f.streaming(3, c)
-			f.run(`{create: "fresh", capped: true, size: 4096}`)
-			f.insert("fresh", `{_id: 1}`)
-			want(t, task, "fresh insert {_id: 1}")
-			if c != nil {
-				f.run(`{cloneCollectionAsCapped: "kept", toCollection: "unwanted", size: 4096}`)
-			}
-			f.run(`{convertToCapped: "kept", size: 4096}`)
-			f.run(`{convertToCapped: "cut", size: 4096}`)
-			f.run(`{cloneCollectionAsCapped: "kept", toCollection: "clone", size: 4096}`)
-			f.skipRecords(task)
-			wantNote(t, task, ".clone was created with documents", ".cut has not sent")
-			for _, equal := range []string{"kept", "fresh", "unwanted", "cut was renamed to " + f.Name() + ".cut at"} {
-				if strings.Contains(task.Conditions, equal) {
-					t.Errorf("%s\nnames %q", task.Conditions, equal)
-				}
-			}
-		})
-	}
-}
-
-func TestRenameThatIsUndone(t *testing.T) {
-	f := newFixture(t)
-	rename := func(from, to string) {
-		f.runIn("admin", `{renameCollection: "%s.%s", to: "%[1]s.%[3]s"}`, f.Name(), from, to)
-	}
-	for _, name := range []string{"slowly", "quickly", "changed", "intruder", "replaced"} {
-		f.insert(name, `{_id: 1}`)
-	}
-	task := f.streaming(5, nil)
-	rename("slowly", "slowly2")
-	f.skipRecords(task)
-	wantNote(t, task, ".slowly was renamed")
-	rename("slowly2", "slowly")
-	rename("quickly", "quickly2")
-	rename("quickly2", "quickly")
-	f.runIn("admin", `{renameCollection: "%s.intruder", to: "%[1]s.replaced", dropTarget: true}`, f.Name())
-	rename("replaced", "intruder")
-	rename("changed", "changed2")
-	f.insert("changed2", `{_id: 2}`)
-	rename("changed2", "changed")
-	f.run(`{cloneCollectionAsCapped: "changed", toCollection: "clone", size: 4096}`)
-	rename("clone", "clone2")
-	rename("clone2", "clone")
-	f.skipRecords(task)
-	wantNote(t, task, ".changed has not sent", ".replaced has not sent", ".clone ")
-	if strings.Contains(task.Conditions, "slowly") || strings.Contains(task.Conditions, "quickly") {
 		t.Error(task.Conditions)
 	}
 }

@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -70,37 +71,75 @@ func TestSkippedHistoryLeavesACondition(t *testing.T) {
 	task := &sourceTask{t: t, values: map[string]string{"startup.mode": "latest", "mongo.errors.tolerance": "all"}}
 	must(t, task.open(server.serve(t)))
 	task.readUntil(func() bool { return task.note != "" })
-	wantConditions(t, task.conditions, "changes_lost")
+	wantConditions(t, task.conditions, "copy_differs")
 }
 
 func TestChangedStartAppliesUntilARecordIsSent(t *testing.T) {
 	const startAt = "startup.mode.timestamp.start.at.operation.time"
 	uri, task := newShop().serve(t), &sourceTask{t: t}
 	task.restart(uri, map[string]string{"startup.mode": "timestamp", startAt: fmt.Sprint(time.Now().Add(2 * time.Hour).Unix())})
-	wantConditions(t, task.conditions, "start_in_future")
+	wantConditions(t, task.conditions, "setting_not_applied")
 	task.restart(uri, map[string]string{"startup.mode": "latest"})
 	wantConditions(t, task.conditions)
 
 	task.restart(uri, nil)
 	task.readUntil(func() bool { return task.offset["copy"] == nil })
 	task.restart(uri, map[string]string{"startup.mode": "timestamp", startAt: "50"})
-	wantConditions(t, task.conditions, "start_ignored")
+	wantConditions(t, task.conditions, "setting_not_applied")
 	task.restart(uri, map[string]string{"startup.mode": "latest"})
 	wantConditions(t, task.conditions)
 	task.restart(uri, map[string]string{"pipeline": `[{$set: {"fullDocument.a": 1}}]`})
-	wantConditions(t, task.conditions, "document_incomplete", "selection_changed")
+	if wantConditions(t, task.conditions, "setting_not_applied"); task.offset["repairs"] != "+shop.orders" {
+		t.Errorf("after a change of the pipeline, the offset is %v", task.offset)
+	}
+	task.restart(uri, map[string]string{"pipeline": `[{$match: {"fullDocument.a": 1}}]`})
+	wantConditions(t, task.conditions, "copy_differs")
 	if !slices.Equal(task.orders, []int{1, 2, 3}) {
 		t.Errorf("got the orders %v", task.orders)
 	}
 }
 
-func TestChangedScopeIsReportedIfItSharesCollections(t *testing.T) {
-	uri, task := newShop().serve(t), &sourceTask{t: t}
-	task.restart(uri, map[string]string{"startup.mode": "latest", "collection": "items"})
-	task.restart(uri, map[string]string{"startup.mode": "latest", "collection": "orders"})
+func TestChangedScopeContinuesIfItSharesCollections(t *testing.T) {
+	server := newShop()
+	uri, task := server.serve(t), &sourceTask{t: t}
+	positionIn := func(collection string) any {
+		server.mu.Lock()
+		server.Oplog = append(server.Oplog, bson.Timestamp{T: server.now().T + 1})
+		server.mu.Unlock()
+		task.restart(uri, map[string]string{"startup.mode": "latest", "collection": collection})
+		return task.offset["_id"]
+	}
+	items, orders := positionIn("items"), positionIn("orders")
+	if wider, narrower := positionIn(""), positionIn("items"); items == orders || wider != orders || narrower != orders {
+		t.Errorf("got the positions %v, %v, %v and %v; want the second three times", items, orders, wider, narrower)
+	}
 	wantConditions(t, task.conditions)
-	task.restart(uri, map[string]string{"startup.mode": "latest"})
-	wantConditions(t, task.conditions, "scope_changed")
+}
+
+// Two replica sets that start in the same second count through the same cluster times.
+func TestAnotherServerWithEqualTimes(t *testing.T) {
+	at := bson.Timestamp{T: 100, I: 1}
+	newServer := func(digit string, created bson.DateTime) *fakeServer {
+		s := newShop()
+		s.Oplog, s.wall = []bson.Timestamp{at}, created
+		s.Events = []bson.Raw{marshal(bson.M{
+			"_id":         bson.M{"_data": "8200000064000000012B042C0100296E5A1004" + strings.Repeat(digit, 32) + "04"},
+			"clusterTime": at, "operationType": "insert", "ns": bson.M{"db": "shop", "coll": "orders"}, "documentKey": bson.M{"_id": 3},
+		})}
+		return s
+	}
+	for name, values := range map[string]map[string]string{
+		"event": {"startup.mode": "timestamp", "startup.mode.timestamp.start.at.operation.time": "50"}, "snapshot": nil,
+	} {
+		uri, task := newServer("1", 100_001).serve(t), &sourceTask{t: t, values: values}
+		must(t, task.open(uri))
+		task.readUntil(func() bool { return slices.Contains(task.orders, 3) && task.offset["copy"] == nil })
+		must(t, task.open(uri))
+		err := task.open(newServer("2", 100_002).serve(t))
+		if failure, ok := errors.AsType[*plugin.TaskError](err); !ok || failure.Code != "changes_lost" {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
 }
 
 func TestStoredGapsBecomeConditionsOnce(t *testing.T) {
@@ -108,7 +147,7 @@ func TestStoredGapsBecomeConditionsOnce(t *testing.T) {
 	task.restart(uri, map[string]string{"startup.mode": "latest"})
 	task.offset["gaps"] = "shop.a b was dropped at T\nshop.c was renamed to shop.d at T\nthe snapshot has outlasted it\nthe task's log has more"
 	task.restart(uri, task.values)
-	wantConditions(t, task.conditions, "changes_lost", "changes_repeated", "collection_dropped shop.a b", "collection_renamed shop.c")
+	wantConditions(t, task.conditions, "changes_repeated", "copy_differs", "copy_differs shop.a b", "copy_differs shop.c")
 	task.conditions = nil // as if they were dismissed
 	task.restart(uri, task.values)
 	wantConditions(t, task.conditions)

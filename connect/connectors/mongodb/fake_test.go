@@ -22,6 +22,7 @@ type fakeServer struct {
 	contents
 	fails func(command bson.Raw) bool // with ChangeStreamHistoryLost; may be nil
 	hello bson.M
+	wall  bson.DateTime // of the oplog's entries
 }
 
 // contents is what a real server had at the end of a recording.
@@ -177,7 +178,7 @@ func (s *fakeServer) find(collection string, filter bson.Raw) (found []bson.Raw)
 	all := s.Collections[collection]
 	if collection == "oplog.rs" {
 		for _, ts := range s.Oplog {
-			all = append(all, marshal(bson.M{"ts": ts}))
+			all = append(all, marshal(bson.M{"ts": ts, "wall": s.wall}))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(d bson.Raw) bool { return !matches(d, filter) })

@@ -32,6 +32,7 @@ type Builder struct {
 	writesJSON                            bool // values are JSON that is meant to be read back with all types
 	json                                  bsonjson.Format
 	text, bytes                           *plugin.Schema
+	keySchema                             *plugin.Schema
 	valueSchema                           *plugin.Schema // nil unless all values have it
 	scratch, keyScratch, arena            []byte
 	records                               []plugin.Record // allocated together
@@ -57,6 +58,9 @@ func NewBuilder(c plugin.Config) (b *Builder, err error) {
 	b.writesJSON = c.String("output.format.value") == "json" && b.json != bsonjson.Simplified
 	if b.topics, err = newTopicNames(c); err != nil {
 		return nil, fmt.Errorf("topic.namespace.map: %w", err)
+	}
+	if b.keySchema = b.text; c.String("output.format.key") == "bson" {
+		b.keySchema = b.bytes
 	}
 	if b.key, err = b.newEncoder(c, "key", defaultKeySchema); err != nil {
 		return nil, err
@@ -86,6 +90,8 @@ func (b *Builder) newEncoder(c plugin.Config, part, defaultSchema string) (encod
 	}
 	if part == "value" {
 		b.valueSchema = schema
+	} else {
+		b.keySchema = schema
 	}
 	return func(document []byte) (plugin.Value, error) { return b.toStruct(schema, document) }, nil
 }

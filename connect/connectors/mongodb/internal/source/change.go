@@ -17,7 +17,7 @@ type change struct {
 	outline  []byte
 	uncopied bool // the snapshot is yet to read the document
 	moved    bool // the event is an insert in place of the delete from the old shard
-	hidden   bool // the event was only read for [source.gapsOf]
+	hidden   bool // the event is not sent
 }
 
 func (c *change) is(operation string) bool {
@@ -54,7 +54,7 @@ func appendElement(dst, name []byte, v bsoncore.Value) []byte {
 	return append(append(append(append(dst, byte(v.Type)), name...), 0), v.Data...)
 }
 
-// withFullDocument returns a copy of an event that has another value in its field fullDocument.
+// withFullDocument returns a copy of an event with a value in its field fullDocument, which it may lack.
 func withFullDocument(event []byte, document bsoncore.Value) []byte {
 	out := make([]byte, 4, len(event))
 	for name, v := range bsonjson.Elements(event) {
@@ -62,6 +62,9 @@ func withFullDocument(event []byte, document bsoncore.Value) []byte {
 			v = document
 		}
 		out = appendElement(out, name, v)
+	}
+	if bsonjson.Field(event, "fullDocument").Type == 0 {
+		out = appendElement(out, []byte("fullDocument"), document)
 	}
 	return bsonjson.EndDocument(out, 0)
 }

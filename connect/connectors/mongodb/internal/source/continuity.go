@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,44 +59,55 @@ func readClock(ctx context.Context, cl *client.Client) (clock, error) {
 var errRestored = errors.New("the server was restored from a backup, or is another one")
 
 // checkContinuity verifies that the server's history includes what was sent. MongoDB itself resumes from any time in its oplog, and
-// a new replica set even from times before it.
-func (s *source) checkContinuity(ctx context.Context) error {
+// a new replica set even from times before it. scope is that of the last event.
+func (s *source) checkContinuity(ctx context.Context, scope *settings) error {
 	if s.lastEvent != 0 {
-		if err := s.findLastEvent(ctx); err != nil && client.Code(err) != historyLost { // the position may be much later
+		switch err := s.findLastEvent(ctx, scope); {
+		case client.Code(err) == historyLost: // the position may be much later
+		case client.Code(err) == client.Unauthorized && scope != s.settings: // the user has been narrowed with the scope
+			s.unverified = true
+		case err != nil:
 			return err
 		}
 	}
 	if s.lastRead <= s.lastEvent {
 		return nil
 	}
-	if err := s.findLastRead(ctx); err == nil {
+	if err := s.findReads(ctx); err == nil {
 		s.conditions.Clear(plugin.TaskCondition{Code: restoreUnverified})
 		return nil
 	} else if !errors.Is(err, errNoOplog) {
 		return err
 	}
 	if s.lastEvent == 0 && s.hasCopied() {
-		s.verifiable = false
+		s.verifiable, s.unverified = false, true
 		s.raise(restoreUnverified, "The task cannot tell whether the server was restored from a backup since the snapshot, because it knows of no change to look for.")
 	}
 	return nil
 }
 
 // newTokenCursor returns a stream of all events of the scope, with nothing but their tokens.
-func (s *source) newTokenCursor(from clusterTime, wait time.Duration) *cursor {
-	return s.newCursor(s.client, markAt(from), wait, stage("$project", stage("_id", 1)))
+func (s *settings) newTokenCursor(cl *client.Client, from clusterTime, wait time.Duration) *cursor {
+	return s.newCursor(cl, markAt(from), wait, stage("$project", stage("_id", 1)))
 }
 
-func (s *source) findLastEvent(ctx context.Context) error {
+// findLastEvent looks for an event of the last one's time and collection, and notes the collection if that is unknown.
+func (s *source) findLastEvent(ctx context.Context, scope *settings) error {
 	const patience = 30 * time.Second // an idle server advances its time every 10 s
-	c := s.newTokenCursor(s.lastEvent, idleWait)
+	c := scope.newTokenCursor(s.client, s.lastEvent, idleWait)
 	defer c.close()
-	c.maxBatch = 1
+	c.maxBatch = firstBatch
 	for began := time.Now(); time.Since(began) < patience; {
 		first, err := c.peek(ctx)
 		switch {
-		case err != nil || first != nil && first.token.time() == s.lastEvent:
+		case err != nil:
 			return err
+		case first != nil && first.token.time() == s.lastEvent: // a transaction may have several collections
+			found := c.take().token.collection()
+			if s.lastCollection = cmp.Or(s.lastCollection, found); found == s.lastCollection {
+				return nil
+			}
+			began = time.Now()
 		case first != nil || c.scanned > s.lastEvent:
 			return fmt.Errorf("%w: its oplog lacks the last event that was read, of %s", errRestored, s.lastEvent)
 		}
@@ -107,29 +119,54 @@ func (s *source) findLastEvent(ctx context.Context) error {
 // errNoOplog means that the oplog cannot be read. That is an optional privilege, and a mongos has none.
 var errNoOplog = errors.New("the oplog cannot be read")
 
-func (s *source) findLastRead(ctx context.Context) error {
+// oplogEntry identifies an entry of the oplog.
+type oplogEntry struct {
+	time   clusterTime
+	millis int64 // by the clock of the primary that wrote it
+}
+
+// findReads verifies the times at which the snapshot was read, and notes the entry of the first.
+func (s *source) findReads(ctx context.Context) error {
+	last, err := s.findEntry(ctx, s.lastRead)
+	if err != nil {
+		return err
+	}
+	if s.firstRead.time == 0 {
+		s.firstRead = last
+		return nil
+	}
+	first, err := s.findEntry(ctx, s.firstRead.time)
+	if err == nil && first.time != 0 && first != s.firstRead {
+		return fmt.Errorf("%w: its oplog has another entry at the time of the snapshot, %s", errRestored, first.time)
+	}
+	return err
+}
+
+// findEntry returns the oplog's entry of a time. That is zero if it has aged out.
+func (s *source) findEntry(ctx context.Context, at clusterTime) (oplogEntry, error) {
 	if s.client.IsSharded() {
-		return errNoOplog
+		return oplogEntry{}, errNoOplog
 	}
 	oplog := s.client.Database("local", options.Database().SetReadPreference(readpref.Primary())).Collection("oplog.rs") // a secondary may lag
-	fields := options.FindOne().SetProjection(bson.M{"ts": 1, "o.msg": 1})
-	switch err := oplog.FindOne(ctx, stage("ts", s.lastRead.timestamp()), fields).Err(); {
+	fields := options.FindOne().SetProjection(bson.M{"ts": 1, "wall": 1, "o.msg": 1})
+	var entry struct {
+		TS   bson.Timestamp
+		Wall bson.DateTime
+		O    struct{ Msg any }
+	}
+	switch err := oplog.FindOne(ctx, stage("ts", at.timestamp()), fields).Decode(&entry); {
 	case client.Code(err) == client.Unauthorized || client.Code(err) == atlasError:
-		return errNoOplog
+		return oplogEntry{}, errNoOplog
 	case !errors.Is(err, mongo.ErrNoDocuments):
-		return err
+		return oplogEntry{at, int64(entry.Wall)}, err
 	}
-	var first struct {
-		TS bson.Timestamp
-		O  struct{ Msg any }
+	if err := oplog.FindOne(ctx, bson.D{}, fields).Decode(&entry); err != nil {
+		return oplogEntry{}, err
 	}
-	if err := oplog.FindOne(ctx, bson.D{}, fields).Decode(&first); err != nil {
-		return err
+	if timeOf(entry.TS) < at || entry.O.Msg == "initiating set" {
+		return oplogEntry{}, fmt.Errorf("%w: its oplog lacks the time at which the snapshot was read, %s", errRestored, at)
 	}
-	if timeOf(first.TS) < s.lastRead || first.O.Msg == "initiating set" {
-		return fmt.Errorf("%w: its oplog lacks the time at which the snapshot was read, %s", errRestored, s.lastRead)
-	}
-	return nil
+	return oplogEntry{}, nil
 }
 
 // lossIn describes the loss of changes that an error stands for, or returns "".
@@ -148,8 +185,14 @@ func (s *source) explain(err error) error {
 	advice := ""
 	switch loss := s.lossIn(err); {
 	case loss != "":
-		return fmt.Errorf("%s. To rebuild the copies, %s. To go on with copies that differ, set mongo.errors.tolerance=all. "+
-			"The oplog must outlast the longest stop; see replSetResizeOplog", loss, howToCopyAgain(s.task.Connector))
+		remedy := "to make the topics equal to this server, deletes included, set " + repairKey + "=when_needed"
+		if s.stateRefusal() != "" {
+			remedy = "to rebuild the copies, " + howToCopyAgain(s.task.Connector)
+		}
+		return &plugin.TaskError{
+			Code: "changes_lost", Position: s.position.time().format(), Cause: errors.New(loss), Repair: plugin.Configure,
+			Remedy: remedy + ". To go on with copies that differ, set mongo.errors.tolerance=all. The oplog must outlast the longest stop; see replSetResizeOplog",
+		}
 	case client.Code(err) == noMatchingDocument:
 		advice = "the event has no pre- or post-image; enable changeStreamPreAndPostImages with collMod, and use whenAvailable " +
 			"instead of required until the connector has passed the changes before that"

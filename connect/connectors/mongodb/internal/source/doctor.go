@@ -40,6 +40,7 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return []plugin.Problem{{Key: client.URIKey, Text: err.Error()}}
 	}
 	defer func() { _ = cl.Close() }()
+	s.adaptTo(cl.Hello)
 	if err = checkServer(cl.Hello); err == nil {
 		err = s.checkPrivileges(ctx, cl)
 	}

@@ -2,30 +2,40 @@ package source
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+// The fields of an offset that hold [gaps]. They have lines, since Kafka Connect allows no lists in an offset.
 const (
-	// maxSent limits the namespaces in an offset. Beyond it, all count as sent.
-	maxSent      = 100
-	anyNamespace = "*"
+	sentField    = "namespaces"
+	pendingField = "repairs"
 )
 
-// gaps is the state for the changes that have no records, so that copies of the collections differ from them.
+// anyNamespace is among the sent ones if the offset is from a task that did not list them.
+const anyNamespace = "*"
+
+// gaps is the state for the changes that have no events.
 type gaps struct {
 	storedGaps []string // from an offset of release a50876c4; they become conditions, and are not stored again
-	// sent has the namespaces that records were sent for. It is kept only with a pipeline, which may exclude a collection so
-	// that its drop does not matter. Otherwise it has anyNamespace.
-	sent []string
+	sent       []string // the namespaces of which copies may have documents, sorted
+	pending    []gap    // in the order of their repairs
+}
+
+// gap is a collection whose topic may differ from it.
+type gap struct {
+	name    string
+	cause   string // a sentence without its period; it is not stored
+	removal bool   // the event of a drop or a rename has told readers that a repair follows
 }
 
 func parseGaps(offset map[string]any) gaps {
@@ -33,207 +43,150 @@ func parseGaps(offset map[string]any) gaps {
 		text, _ := offset[name].(string)
 		return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 	}
-	if offset["namespaces"] == nil {
-		return gaps{storedGaps: lines("gaps"), sent: []string{anyNamespace}}
+	g := gaps{storedGaps: lines("gaps"), sent: lines(sentField)}
+	if slices.Sort(g.sent); offset[sentField] == nil {
+		g.markSent(anyNamespace)
 	}
-	return gaps{storedGaps: lines("gaps"), sent: lines("namespaces")}
+	for _, line := range lines(pendingField) {
+		g.pending = append(g.pending, gap{name: line[1:], removal: line[0] == '-'})
+	}
+	return g
 }
 
-func (g *gaps) allSent() bool { return len(g.sent) == 1 && g.sent[0] == anyNamespace }
+func (g *gaps) store(offset map[string]any) {
+	offset[sentField] = strings.Join(g.sent, "\n")
+	var lines []string
+	for _, p := range g.pending {
+		if p.removal {
+			lines = append(lines, "-"+p.name)
+		} else {
+			lines = append(lines, "+"+p.name)
+		}
+	}
+	if lines != nil {
+		offset[pendingField] = strings.Join(lines, "\n")
+	}
+}
 
 func (g *gaps) wasSent(namespace string) bool {
-	return g.allSent() || slices.Contains(g.sent, namespace)
+	_, found := slices.BinarySearch(g.sent, namespace)
+	_, unknown := slices.BinarySearch(g.sent, anyNamespace)
+	return found || unknown
 }
 
 func (g *gaps) markSent(namespace string) {
-	if g.wasSent(namespace) {
-		return
-	}
-	if g.sent = append(g.sent, namespace); len(g.sent) > maxSent {
-		g.sent = []string{anyNamespace}
+	if i, found := slices.BinarySearch(g.sent, namespace); !found && !temporary.MatchString(namespace) {
+		g.sent = slices.Insert(g.sent, i, namespace)
 	}
 }
 
-// gap is a condition to raise, or to clear because its cause was undone.
-type gap struct {
-	plugin.TaskCondition
-
-	undone bool
-	rename *rename // the cause, if renaming the collection back can undo it
-}
-
-// rename is the event of a renamed collection.
-type rename struct {
-	from, to string
-	token    token
+func (g *gaps) indexOf(namespace string) int {
+	return slices.IndexFunc(g.pending, func(p gap) bool { return p.name == namespace })
 }
 
 // temporary matches the collections in which $out, convertToCapped and a rename across databases collect documents.
 var temporary = regexp.MustCompile(`^[^.]+\.tmp(\.agg_out\.|\w{5}\.(convertToCapped\.|renameCollection$))`)
 
-// gapsOf describes the events about collections that concern a copy. passed has the events that the pipeline has let through.
+// addGap queues the repair of a collection, behind all others and in place of an earlier one. If it cannot be repaired, that is a condition.
+func (s *source) addGap(g gap) {
+	if why := s.refusalFor(g.name); why != "" {
+		s.conditions.Raise(plugin.TaskCondition{Code: copyDiffers, Table: g.name, Text: g.cause + ". It is not repaired, because " + why + "."})
+		return
+	}
+	if i := s.indexOf(g.name); i >= 0 {
+		if i == 0 {
+			s.mender.abandon()
+		}
+		g.removal = g.removal || s.pending[i].removal
+		s.pending = slices.Delete(s.pending, i, i+1)
+	}
+	s.pending, s.unsaved, s.mender.notBefore = append(s.pending, g), true, 0
+}
+
+// gapsOf returns the gaps that events about collections leave. passed has the events that the pipeline has let through.
 func (s *source) gapsOf(ctx context.Context, alterations, passed []change) (found []gap, err error) {
+	hasRecords := func(name string) bool {
+		return s.isCopied(name) && (s.wasSent(name) || s.indexOf(name) >= 0 ||
+			slices.ContainsFunc(found, func(g gap) bool { return g.name == name }) ||
+			slices.ContainsFunc(passed, func(p change) bool { return !p.altersCollection() && namespaceIn(p.event, "ns") == name }))
+	}
 	for _, c := range alterations {
-		var more []gap
-		switch from := c.namespace("ns"); {
+		from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
+		cause, gains := fmt.Sprint(from, " was dropped at ", at), false
+		switch {
 		case c.is("create"):
-			more, err = s.gapsOfCreation(ctx, c)
+			to, cause = from, fmt.Sprint(from, " was created with documents at ", at)
+			gains, err = s.isClone(ctx, c)
 		case c.is("rename"):
-			more, err = s.gapsOfRename(ctx, c, passed, s.causesAfter(found))
-		case s.losesRecords(ctx, c, passed):
-			text := fmt.Sprint(from, wasDropped, c.token.time(), ", which sends no deletes.")
-			more = []gap{{TaskCondition: plugin.TaskCondition{Code: collectionDropped, Table: from, Text: text}}}
+			cause, gains = fmt.Sprint(from, " was renamed to ", to, " at ", at), s.isCopied(to)
 		}
-		if found = append(found, more...); err != nil {
-			return nil, fmt.Errorf("examine %s: %w", c.namespace("ns"), err)
+		if !c.is("create") && hasRecords(from) {
+			found = append(found, gap{name: from, cause: cause, removal: true})
+		}
+		if gains && !hasRecords(to) && s.refusalFor(to) != "" { // a needless repair sends nothing, but a needless condition misleads
+			gains, err = s.wouldSend(ctx, to)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("examine %s: %w", to, err)
+		}
+		if gains {
+			found = append(found, gap{name: to, cause: cause, removal: hasRecords(to) && !c.is("create")})
 		}
 	}
 	return found, nil
 }
 
-// causesAfter returns [source.renames] as it will be once some gaps are reported.
-func (s *source) causesAfter(found []gap) map[string]*rename {
-	causes := map[string]*rename{}
-	for _, c := range s.conditions.All() {
-		if c.Code == collectionRenamed {
-			causes[c.Table] = s.renames[c.Table]
-		}
-	}
-	for _, g := range found {
-		switch _, had := causes[g.Table]; {
-		case g.Code != collectionRenamed:
-		case g.undone:
-			delete(causes, g.Table)
-		case had:
-			causes[g.Table] = nil
-		default:
-			causes[g.Table] = g.rename
-		}
-	}
-	return causes
-}
-
-func (s *source) reportGaps(found []gap) {
-	if len(found) > 0 {
-		s.renames = s.causesAfter(found)
-	}
-	for _, g := range found {
-		s.conditions.Update(!g.undone, g.TaskCondition)
-	}
-}
-
-// losesRecords reports whether copies keep documents of a collection that is dropped or renamed.
-func (s *source) losesRecords(ctx context.Context, c change, passed []change) bool {
+// isClone reports whether cloneCollectionAsCapped has filled a new collection: its oldest document has no event. A mongos lacks that command.
+func (s *source) isClone(ctx context.Context, c change) (bool, error) {
 	name := c.namespace("ns")
-	return s.hasRecords(name, c, passed) && !temporary.MatchString(name) && !s.wasEmpty(ctx, name, c.token.time())
-}
-
-func (s *source) gapsOfRename(ctx context.Context, c change, passed []change, causes map[string]*rename) (found []gap, err error) {
-	from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
-	if undone, err := s.undoes(ctx, c, causes[to]); err != nil || undone {
-		for _, name := range []string{from, to} {
-			if causes[name] == causes[to] {
-				found = append(found, gap{TaskCondition: plugin.TaskCondition{Code: collectionRenamed, Table: name}, undone: true})
-			}
-		}
-		return found, err
-	}
-	cause := s.undoable(c)
-	add := func(table, text string) {
-		found = append(found, gap{TaskCondition: plugin.TaskCondition{Code: collectionRenamed, Table: table, Text: text}, rename: cause})
-	}
-	if s.losesRecords(ctx, c, passed) {
-		add(from, fmt.Sprint(from, wasRenamed, to, " at ", at, ", which sends no deletes or inserts."))
-	}
-	matters := s.hasRecords(to, c, passed)
-	if !matters && s.isCopied(to) {
-		if matters, err = s.wouldSend(ctx, to); err != nil {
-			return nil, err
-		}
-	}
-	if !matters || s.wasOnlyCapped(ctx, from, to, at) {
-		return found, nil
-	}
-	replaced := !s.wasEmpty(ctx, to, at)
-	if replaced { // those documents do not come back
-		cause = nil
-	}
-	if replaced || !s.wasEmpty(ctx, from, at) {
-		add(to, fmt.Sprintf("%s has not sent the documents that it has had since %s, when %s%s%[1]s.", to, at, from, wasRenamed))
-	}
-	return found, nil
-}
-
-// undoable returns a rename, or nil if renaming back cannot undo it: a snapshot, or the search for a clone's documents, may have missed
-// the collection while it had the other name.
-func (s *source) undoable(c change) *rename {
-	if s.copied != nil || s.createdCapped[c.namespace("ns")] {
-		return nil
-	}
-	return &rename{c.namespace("ns"), c.namespace("to"), c.token}
-}
-
-// undoes reports whether a rename reverses an earlier one, which may be nil, and neither name has had an event in between.
-func (s *source) undoes(ctx context.Context, c change, earlier *rename) (bool, error) {
-	if earlier == nil || earlier.from != c.namespace("to") || earlier.to != c.namespace("ns") || !s.watches(earlier.to) || s.copied != nil {
+	if !c.isCapped() || s.client.IsSharded() || !s.isCopied(name) {
 		return false, nil
 	}
-	filter := stage("$or", bson.A{isIn("ns", earlier.from), isIn("ns", earlier.to), isIn("to", earlier.from), isIn("to", earlier.to)})
-	next, err := s.nextEvent(ctx, earlier.token, c.token.time(), filter)
-	if client.Code(err) == historyLost {
+	oldest, err := s.collectionOf(name).FindOne(ctx, bson.D{}, options.FindOne().SetProjection(stage("_id", 1)).SetHint(stage("$natural", 1))).Raw()
+	if errors.Is(err, mongo.ErrNoDocuments) {
 		return false, nil
-	}
-	return next != "" && next.time() == c.token.time(), err
-}
-
-// wasOnlyCapped reports whether a rename is the last step of a convertToCapped that is known to have kept all documents.
-func (s *source) wasOnlyCapped(ctx context.Context, from, to string, at clusterTime) bool {
-	if !temporary.MatchString(from) || !strings.Contains(from, ".convertToCapped.") {
-		return false
-	}
-	before := s.countBefore(ctx, to, at, math.MaxInt64)
-	return before >= 0 && before == s.countBefore(ctx, from, at, math.MaxInt64)
-}
-
-// gapsOfCreation finds a collection that cloneCollectionAsCapped has filled: its oldest document has no event. A mongos lacks that command.
-func (s *source) gapsOfCreation(ctx context.Context, c change) ([]gap, error) {
-	name := c.namespace("ns")
-	if !c.isCapped() || s.client.IsSharded() || temporary.MatchString(name) || !s.isCopied(name) {
-		return nil, nil
-	}
-	s.createdCapped[name] = true
-	oldest, err := s.oldestID(ctx, name)
-	if err != nil || oldest.Type == 0 {
-		return nil, err
+	} else if err != nil {
+		return false, err
 	}
 	now, err := readClock(ctx, s.client)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	inserted := bson.M{"operationType": "insert", "documentKey._id": stage("$eq", oldest)}
-	replaced := bson.M{"operationType": stage("$in", bson.A{"drop", "rename"})} // that has its own condition
-	filter := stage("$or", bson.A{stage("$and", bson.A{isIn("ns", name), stage("$or", bson.A{inserted, replaced})}), isIn("to", name)})
-	if next, err := s.nextEvent(ctx, c.token, now.latest, filter); err != nil || next != "" {
-		return nil, err
+	database, collection, _ := strings.Cut(name, ".")
+	filter := bson.M{"ns.db": database, "ns.coll": collection, "operationType": "insert", "documentKey._id": stage("$eq", oldest.Lookup("_id"))}
+	inserts := s.newCursor(s.client, c.token, idleWait, stage("$match", filter), stage("$project", stage("_id", 1)))
+	defer inserts.close()
+	for !s.hasScanned(inserts, now.latest) {
+		if next, err := inserts.peek(ctx); err != nil || next != nil {
+			return false, err
+		}
 	}
-	if wanted, err := s.wouldSend(ctx, name); err != nil || !wanted {
-		return nil, err
-	}
-	text := fmt.Sprintf("%s was created with documents at %s, which sends no inserts.", name, c.token.time())
-	return []gap{{TaskCondition: plugin.TaskCondition{Code: collectionCloned, Table: name, Text: text}}}, nil
+	return true, nil
+}
+
+// wouldSend reports whether the pipeline lets through the insert of one of the first documents of a namespace.
+func (s *source) wouldSend(ctx context.Context, namespace string) (bool, error) {
+	const sample = 1000
+	insert, err := s.first(ctx, namespace, latest, slices.Insert(s.asInsert(namespace), 0, any(stage("$limit", sample)))...)
+	return insert != nil, err
 }
 
 // isCopied reports whether a namespace is in the scope, and may have records. A snapshot that omits no events may send them ahead.
 func (s *source) isCopied(namespace string) bool {
-	return namespace != "" && s.watches(namespace) && (!s.isUncopied(namespace) || s.copier.repeats[namespace])
+	return namespace != "" && s.watches(namespace) && !temporary.MatchString(namespace) &&
+		(!s.isUncopied(namespace) || s.copier.repeats[namespace] || s.wasListed(namespace))
 }
 
-func (s *source) hasRecords(namespace string, removal change, passed []change) bool {
-	return s.isCopied(namespace) && (s.wasSent(namespace) ||
-		slices.ContainsFunc(passed, func(p change) bool { return p.token == removal.token || namespaceIn(p.event, "ns") == namespace }))
+// wasListed is like wasSent, but does not take an unknown namespace for sent.
+func (g *gaps) wasListed(namespace string) bool {
+	_, found := slices.BinarySearch(g.sent, namespace)
+	return found
 }
 
 // watches reports whether a namespace is in the scope. A rename may cross its border.
-func (s *settings) watches(namespace string) bool {
-	return s.database == "" || namespace == s.scope() || s.collection == "" && strings.HasPrefix(namespace, s.database+".")
+func (s *settings) watches(namespace string) bool { return isWithin(namespace, s.scope()) }
+
+// isWithin reports whether a scope is a part of another, or equal to it.
+func isWithin(inner, outer string) bool {
+	return outer == "" || inner == outer || !strings.Contains(outer, ".") && strings.HasPrefix(inner, outer+".")
 }

@@ -12,6 +12,7 @@ const (
 	copyKey       = "startup.mode.copy.existing"
 	startAtKey    = "startup.mode.timestamp.start.at.operation.time"
 	postImagesKey = "change.stream.full.document"
+	repairKey     = "repair.mode"
 	preImagesKey  = "change.stream.full.document.before.change"
 )
 
@@ -26,8 +27,8 @@ func streamKeys() []plugin.Key {
 		{Name: "collection", Importance: plugin.High, Group: group, Doc: "Collection to watch. Without it, the whole database is watched."},
 		{Name: "pipeline", Default: "[]", Group: group, Doc: "JSON array of aggregation stages that filter or change the events."},
 		{
-			Name: postImagesKey, OneOf: []string{"default", "updateLookup", "whenAvailable", "required"}, Group: group,
-			Doc: "Whether an update has the whole document: the current one (updateLookup), or its post-image.",
+			Name: postImagesKey, OneOf: []string{"default", "updateLookup", "whenAvailable", "required"}, Former: "default", Group: group,
+			Doc: "Whether an update has the whole document: the current one (updateLookup), or its post-image. In a sharded cluster, it is updateLookup unless it is set.",
 		},
 		{
 			Name: preImagesKey, OneOf: []string{"default", "off", "whenAvailable", "required"}, Group: group,
@@ -49,6 +50,10 @@ func startupKeys() []plugin.Key {
 	former := func(key string) []string { return []string{"copy.existing." + key} }
 	return []plugin.Key{
 		{Name: "startup.mode", OneOf: []string{"latest", "timestamp", "copy_existing"}, Importance: plugin.High, Group: group, Doc: "Where a connector without an offset starts; latest by default."},
+		{
+			Name: repairKey, Default: "auto", OneOf: []string{"auto", "when_needed", "never"}, Group: group,
+			Doc: "When topics are made equal to their collections: after drops, renames and changed settings (auto), also after lost history or a restore (when_needed), or never.",
+		},
 		{Name: "copy.existing", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Group: group, Doc: "Former name of startup.mode=copy_existing."},
 		{Name: startAtKey, Group: group, Doc: "Time of the first event: seconds since 1970, an ISO 8601 time, or a BSON timestamp in JSON."},
 		{Name: copyKey + ".namespace.regex", Aliases: former("namespace.regex"), Group: group, Doc: "Regular expression of the namespaces to copy."},

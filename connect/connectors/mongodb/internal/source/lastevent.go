@@ -19,10 +19,14 @@ func (s *source) ensureLastEvent(ctx context.Context) error {
 	if s.lastEvent != 0 || s.copier.searched {
 		return nil
 	}
-	err := s.findLastRead(ctx)
+	err := s.findReads(ctx)
 	if errors.Is(err, errNoOplog) {
 		s.lastEvent, err = searchBriefly(ctx, s.copier.at, s.scanEvents)
-		if err == nil && s.lastEvent == 0 && len(s.copied.filled) == 0 {
+		if err == nil && s.lastEvent != 0 {
+			if err = s.findLastEvent(ctx, s.settings); client.Code(err) == historyLost {
+				err = nil
+			}
+		} else if err == nil && len(s.copied.filled) == 0 {
 			s.lastRead = 0 // the snapshot sends nothing, so there is nothing to verify
 		}
 	}
@@ -82,7 +86,7 @@ func searchLastEvent(ctx context.Context, at clusterTime, scan scanner) (cluster
 
 // scanEvents returns the time of the first event in [from, to], or with all that of the last one. It returns 0 if there is none.
 func (s *source) scanEvents(ctx context.Context, from, to clusterTime, all bool) (found clusterTime, _ error) {
-	c := s.newTokenCursor(from, briefWait)
+	c := s.newTokenCursor(s.client, from, briefWait)
 	defer c.close()
 	for all || found == 0 {
 		next, err := c.peek(ctx)

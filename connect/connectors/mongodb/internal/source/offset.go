@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,11 @@ type state struct {
 	// The times of the last event, which may precede the snapshot, and of the last snapshot read.
 	// A server that lacks them is not the one that the records came from.
 	lastEvent, lastRead clusterTime
-	copied              *progress // nil unless a snapshot is unfinished
+	// Another server can have equal times. It does not have the same UUID for the last event's collection, nor an oplog entry of the same
+	// time and millisecond as the snapshot's first. Either may be unknown.
+	lastCollection string
+	firstRead      oplogEntry
+	copied         *progress // nil unless a snapshot is unfinished
 	origin
 	gaps
 }
@@ -50,10 +55,16 @@ func (p *progress) includes(namespace string) bool {
 
 func (s *state) offset() map[string]any {
 	offset := map[string]any{"_id": s.position.json()}
-	for name, t := range map[string]clusterTime{"last_event": s.lastEvent, "last_read": s.lastRead} {
+	for name, t := range map[string]clusterTime{"last_event": s.lastEvent, "last_read": s.lastRead, "first_read": s.firstRead.time} {
 		if t != 0 {
 			offset[name] = t.format()
 		}
+	}
+	if s.lastCollection != "" {
+		offset["last_collection"] = s.lastCollection
+	}
+	if s.firstRead.time != 0 {
+		offset["first_read_ms"] = s.firstRead.millis
 	}
 	if p := s.copied; p != nil {
 		offset["copy"], offset["copy_namespace"] = "true", p.namespace
@@ -68,9 +79,7 @@ func (s *state) offset() map[string]any {
 	if s.unsent {
 		offset["unsent"] = "true"
 	}
-	if !s.allSent() {
-		offset["namespaces"] = strings.Join(s.sent, "\n") // Kafka Connect allows no lists in an offset
-	}
+	s.store(offset)
 	return offset
 }
 
@@ -85,15 +94,16 @@ func parseOffset(offset map[string]any) (s *state, err error) {
 	if s.position, err = parseToken(text("_id")); err != nil {
 		return nil, fmt.Errorf("_id must be a string: %w", err)
 	}
-	for name, t := range map[string]*clusterTime{"last_event": &s.lastEvent, "last_read": &s.lastRead} {
+	for name, t := range map[string]*clusterTime{"last_event": &s.lastEvent, "last_read": &s.lastRead, "first_read": &s.firstRead.time} {
 		var seconds, counter uint32
 		if _, err := fmt.Sscanf(text(name), "%d:%d", &seconds, &counter); err != nil && offset[name] != nil {
 			return nil, fmt.Errorf("%s must be a cluster time, such as \"1900000000:1\"", name)
 		}
 		*t = clusterTime(seconds)<<32 | clusterTime(counter)
 	}
-	if s.lastEvent == 0 && s.position.isEvent() {
-		s.lastEvent = s.position.time()
+	s.lastCollection, s.firstRead.millis = text("last_collection"), debezium.DecodeInt(offset["first_read_ms"])
+	if s.position.isEvent() {
+		s.noteEvent(s.position)
 	}
 	if offset["copy"] != nil {
 		s.copied = &progress{namespace: text("copy_namespace"), filled: strings.Fields(text(filledField))}
@@ -107,6 +117,27 @@ func parseOffset(offset map[string]any) (s *state, err error) {
 	return s, nil
 }
 
+func (s *state) noteEvent(t token) { s.lastEvent, s.lastCollection = t.time(), t.collection() }
+
+// largeFields are the fields of an offset that grow with the number of collections.
+type largeFields [3]debezium.LargeField
+
+func newLargeFields() *largeFields {
+	return &largeFields{{Name: filledField}, {Name: sentField}, {Name: pendingField}}
+}
+
+// readOffset returns the stored offset of a partition, with its large fields.
+func readOffset(t plugin.Task, name string) map[string]any {
+	partition := map[string]any{"ns": name}
+	offset := maps.Clone(t.Position(partition))
+	for _, f := range newLargeFields() {
+		if text, found := f.Offset(t, partition)[f.Name]; found {
+			offset[f.Name] = text
+		}
+	}
+	return offset
+}
+
 // scopePosition records the partition that has the offset of the scope. The default name of that partition contains the hosts, and
 // without this record, a connector would skip changes after a host is added to connection.uri.
 func (s *settings) scopePosition() plugin.Position {
@@ -118,14 +149,14 @@ func (s *settings) lastScopePosition() plugin.Position {
 	return plugin.Position{Partition: map[string]any{"scope": "/"}, Offset: map[string]any{"last": s.scope()}}
 }
 
-// loadState returns the stored state, or nil.
+// loadState returns the stored state of the scope, or nil.
 func (s *settings) loadState(t plugin.Task) (latest *state, err error) {
 	names := []string{s.partitionName()}
 	if before, _ := t.Position(s.scopePosition().Partition)["ns"].(string); strings.HasPrefix(before, "mongodb") && !s.Has("offset.partition.name") {
 		names = append(names, before)
 	}
 	for _, name := range names {
-		offset := (&debezium.LargeField{Name: filledField}).Offset(t, map[string]any{"ns": name})
+		offset := readOffset(t, name)
 		found, err := parseOffset(offset)
 		if found != nil && found.copied != nil && offset[filledField] == nil {
 			err = errors.New("it is from a snapshot, but lacks " + filledField)

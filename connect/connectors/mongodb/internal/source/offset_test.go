@@ -43,7 +43,8 @@ func TestOffsetRoundTrip(t *testing.T) {
 	id.Data[len(id.Data)-3] = 0xff // MongoDB stores invalid UTF-8
 	before := &state{
 		position: markAt(9), lastEvent: 1<<32 + 7, lastRead: 8, copied: &progress{"a.b", id, []string{"x", "y"}},
-		origin: origin{"latest", "x", true}, gaps: gaps{storedGaps: []string{}, sent: []string{"a.b"}},
+		origin: origin{"latest", "x", true}, lastCollection: "AB", firstRead: oplogEntry{1<<32 | 1, 1234},
+		gaps: gaps{storedGaps: []string{}, sent: []string{"a.b"}, pending: []gap{{name: "a.b", removal: true}, {name: "-a.c"}}},
 	}
 	if after, err := parseOffset(before.offset()); err != nil || !reflect.DeepEqual(after, before) {
 		t.Errorf("got %+v, %v; want %+v", after, err, before)
@@ -93,19 +94,6 @@ func TestInvalidOffsets(t *testing.T) {
 		if err := checkOffset(plugin.Config{}, p); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %q", p, err, want)
 		}
-	}
-}
-
-func TestManyNamespacesAllCountAsSent(t *testing.T) {
-	var g gaps
-	for i := range maxSent + 1 {
-		if g.wasSent("other") {
-			t.Fatalf("after %d namespaces, another counts as sent", i)
-		}
-		g.markSent(fmt.Sprint(i))
-	}
-	if !g.wasSent("other") || len(g.sent) != 1 {
-		t.Error(g.sent)
 	}
 }
 

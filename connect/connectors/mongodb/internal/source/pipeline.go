@@ -65,6 +65,27 @@ func (p pipeline) keepsDocumentKey() bool {
 	})
 }
 
+// keepsIdentity reports whether the stages leave the fields ns and documentKey as they are.
+func (p pipeline) keepsIdentity() bool {
+	return p.all(func(name string, argument bsoncore.Value) bool {
+		if name == "$unset" {
+			return !bytes.Contains(argument.Data, []byte("documentKey"))
+		}
+		if !reshapes(name) || strings.HasPrefix(name, "$replace") {
+			return !reshapes(name)
+		}
+		for path, v := range bsonjson.Elements(argument.Data) {
+			root, _, _ := strings.Cut(string(path), ".")
+			n, _ := v.AsInt64OK()
+			flag, _ := v.BooleanOK()
+			if (root == "ns" || root == "documentKey") && (name != "$project" || n == 0 && !flag) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
 // setsDocumentField reports whether a stage adds a field to fullDocument, which creates that in an event without one.
 func (p pipeline) setsDocumentField() bool {
 	return !p.all(func(name string, argument bsoncore.Value) bool {

@@ -33,6 +33,7 @@ type settings struct {
 	startAt                clusterTime // 0 for now
 	postImages, preImages  string
 	expanded               bool
+	sharded                bool
 	maxBatch               int
 	records                *event.Builder
 }
@@ -72,6 +73,22 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 	s.records.LooksUp = s.postImages == "updateLookup"
 	s.readPipelines()
 	return s, nil
+}
+
+// adaptTo chooses what depends on the server. A sharded cluster may send a change again that a snapshot has included, and only a whole
+// document fits then.
+func (s *settings) adaptTo(server client.Hello) {
+	if s.sharded = server.IsSharded(); s.sharded && s.postImages == "" {
+		s.postImages, s.records.LooksUp = "updateLookup", true
+	}
+	s.records.OmitShardKey = s.sharded && s.pipeline.keepsDocumentKey()
+}
+
+// withScope returns the settings for another scope.
+func (s *settings) withScope(scope string) *settings {
+	other := *s
+	other.database, other.collection, _ = strings.Cut(scope, ".")
+	return &other
 }
 
 func (s *settings) readPipelines() {

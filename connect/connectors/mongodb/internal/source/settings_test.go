@@ -1,6 +1,7 @@
 package source
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,5 +45,56 @@ func TestInvalidConfigurations(t *testing.T) {
 func TestOldServerIsRefused(t *testing.T) {
 	if err := checkServer(client.Hello{SetName: "rs0", MaxWireVersion: 13}); err == nil || !strings.Contains(err.Error(), "7.0") {
 		t.Error(err)
+	}
+}
+
+func TestShardedClusterLooksUpDocumentsUnlessTheKeyIsSet(t *testing.T) {
+	for _, c := range []struct {
+		server, setting string
+		deltas          bool
+	}{{"isdbgrid", "", false}, {"isdbgrid", "default", true}, {"", "", true}} {
+		s := mustSettings(t, map[string]string{postImagesKey: c.setting})
+		if s.adaptTo(client.Hello{Message: c.server}); s.sendsDeltas() != c.deltas || s.records.LooksUp == c.deltas {
+			t.Errorf("%+v: the stream has the option %q", c, s.postImages)
+		}
+	}
+}
+
+func TestOnlyAStateIsRepairedAndCompacted(t *testing.T) {
+	const documentKey = `{"type": "record", "name": "k", "fields": [{"name": "documentKey", "type": "string"}]}`
+	for _, c := range []struct {
+		settings         []string
+		repairs, compact bool
+	}{
+		{nil, true, true},
+		{[]string{postImagesKey, "default"}, true, false},
+		{[]string{postImagesKey, "whenAvailable"}, true, false},
+		{[]string{repairKey, "never"}, false, true},
+		{[]string{"startup.mode", "latest"}, false, false},
+		{[]string{"pipeline", `[{$match: {operationType: "insert"}}]`}, false, false},
+		{[]string{"pipeline", `[{$match: {"ns.coll": "c"}}, {$project: {ns: 1, documentKey: true, "fullDocument.a": 1}}]`}, true, true},
+		{[]string{"pipeline", `[{$set: {"ns.coll": "all"}}]`}, false, false},
+		{[]string{"pipeline", `[{$unset: "documentKey"}]`}, false, false},
+		{[]string{"pipeline", `[{$replaceWith: "$$ROOT"}]`}, false, false},
+		{[]string{copyKey + ".pipeline", `[{$match: {old: true}}]`}, false, false},
+		{[]string{copyKey + ".namespace.regex", "other"}, false, false},
+		{[]string{"topic.namespace.map", `{"*": "d.c"}`}, false, true},
+		{[]string{"change.stream.document.key.as.key", "false"}, false, false},
+		{[]string{"publish.full.document.only", "true"}, false, false},
+		{[]string{"output.format.key", "schema", "output.schema.key", documentKey}, false, false},
+		{[]string{
+			"output.format.key", "schema", "output.schema.key", documentKey,
+			"publish.full.document.only", "true", "publish.full.document.only.tombstone.on.delete", "true",
+		}, true, true},
+	} {
+		values := map[string]string{"startup.mode": "copy_existing", postImagesKey: "updateLookup"}
+		for pair := range slices.Chunk(c.settings, 2) {
+			values[pair[0]] = pair[1]
+		}
+		s := &source{settings: mustSettings(t, values)}
+		s.sent = []string{"d", "d.c", "d.e"}
+		if why := s.refusalFor("d.c"); (why == "") != c.repairs || s.KeepsRows("d.c") != c.compact || s.KeepsRows("d") {
+			t.Errorf("%q: the refusal is %q, and the topic is compacted: %v", c.settings, why, s.KeepsRows("d.c"))
+		}
 	}
 }

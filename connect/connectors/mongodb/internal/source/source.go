@@ -9,7 +9,7 @@
 //	continuity.go  lost history and restored servers
 //	lastevent.go   the search for an event by which to recognize the server
 //	gaps.go        drops, renames and clones
-//	evidence.go    the queries that tell whether those matter
+//	repair.go      the repair of their topics, which also alternates with the stream
 //	conditions.go  what the status may say
 //	doctor.go      the checks of the server and the user
 package source
@@ -20,11 +20,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
-	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/internal/conditions"
@@ -64,15 +64,14 @@ type source struct {
 
 	events, outlines *cursor
 	copier           copier
-	repair           postImageRepair
+	mender           mender
+	hurried          bool // the streams were opened for a repair, and hardly wait
+	postImageRepair  postImageRepair
 	changes          []change // reused
 	scratch          []byte
 	marked           []byte          // the field ns of the last record
 	deltaTopics      map[string]bool // those that have received an update without its document
-	// renames has the cause of each condition collection_renamed, by namespace. It is nil if there are several, or it precedes this task.
-	renames       map[string]*rename
-	createdCapped map[string]bool // the namespaces that may be clones
-	changedValues map[string]bool // the namespaces for which this task has raised value_changed
+	changedValues    map[string]bool // the namespaces for which this task has raised value_changed
 
 	out     []*plugin.Record // the next batch
 	behind  bool
@@ -83,9 +82,10 @@ type source struct {
 	failedAt   place // of the last error that was retried
 	waits      bool  // the position may be in the future
 	verifiable bool  // the task has found a way to detect a restore
+	unverified bool  // it had none when it started
 
 	unsaved     bool // the offset is to be stored without waiting for a record
-	filled      debezium.LargeField
+	large       *largeFields
 	saved       token
 	savedAt     time.Time
 	heartbeatAt time.Time
@@ -96,20 +96,16 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := settings.loadState(t)
-	if err != nil {
-		return nil, err
-	}
 	s := &source{
-		settings: settings, task: t, lifetime: ctx, unsaved: true, filled: debezium.LargeField{Name: filledField}, deltaTopics: map[string]bool{},
-		conditions: conditions.Set{Conditions: t.Conditions}, waits: true, createdCapped: map[string]bool{}, changedValues: map[string]bool{},
+		settings: settings, task: t, lifetime: ctx, unsaved: true, large: newLargeFields(), deltaTopics: map[string]bool{},
+		conditions: conditions.Set{Conditions: t.Conditions}, waits: true, changedValues: map[string]bool{},
 	}
 	if s.client, err = client.Connect(ctx, t.Config, t.Log); err != nil {
 		return nil, err
 	}
-	s.records.OmitShardKey = s.client.IsSharded() && s.pipeline.keepsDocumentKey()
+	s.adaptTo(s.client.Hello)
 	if err = checkServer(s.client.Hello); err == nil {
-		err = s.start(ctx, stored)
+		err = s.start(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(s.explain(err), s.Close())
@@ -117,25 +113,24 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	return s, nil
 }
 
-// start continues from a stored state, which may be nil.
-func (s *source) start(ctx context.Context, stored *state) error {
+// start continues from the stored state, if there is one.
+func (s *source) start(ctx context.Context) error {
 	if cause, err := s.findMissing(ctx, s.client); err != nil {
 		return err
 	} else if s.missing = cause.Text != ""; s.missing {
 		stall.Report(ctx, cause)
 	}
 	s.reportSettings(ctx)
-	s.reportScope()
-	if stored != nil {
-		s.state = *stored
-	}
-	if len(s.pipeline) == 0 || s.collection != "" {
-		s.sent = []string{anyNamespace}
+	former := s.chooseOffset()
+	stored, err := former.loadState(s.task)
+	if err != nil {
+		return err
 	}
 	if stored == nil {
 		return s.begin(ctx, s.startAt)
 	}
-	return s.handleLoss(ctx, s.follow(ctx))
+	s.state = *stored
+	return s.handleLoss(ctx, s.follow(ctx, former))
 }
 
 // begin starts at a time, or now if that is 0, as if there were no offset.
@@ -153,31 +148,45 @@ func (s *source) begin(ctx context.Context, at clusterTime) error {
 	}
 	next.unsent = s.unsent || s.position == ""
 	s.copier.closeChunk()
+	s.mender.abandon()
 	s.state, s.copier, s.unsaved, s.failedAt = next, copier{}, true, place{}
 	s.openStreams()
 	return nil
 }
 
-// resume opens the streams at the position, after a restart or an error.
-func (s *source) resume(ctx context.Context) error {
+// resume opens the streams at the position, after a restart or an error. scope is that of the last event.
+func (s *source) resume(ctx context.Context, scope *settings) error {
 	s.copier.closeChunk()
+	s.mender.abandon()
 	s.copier.at = 0
 	s.openStreams()
-	return s.checkContinuity(ctx)
+	return s.checkContinuity(ctx, scope)
 }
 
-// handleLoss starts again if err says that changes are lost, and the configuration accepts that. Unlike MongoDB's connector, it
-// does not take errors.tolerance as consent, since users set that for single records.
+// handleLoss starts again if err says that changes are lost, and the configuration accepts that. The server may be older or empty, so
+// only repair.mode deletes what it lacks. Unlike MongoDB's connector, errors.tolerance is no consent, since users set that for single records.
 func (s *source) handleLoss(ctx context.Context, err error) error {
-	loss := s.lossIn(err)
-	if loss == "" || s.String("mongo.errors.tolerance") != "all" || s.partial {
+	loss, repairs := s.lossIn(err), s.String(repairKey) == "when_needed" && s.stateRefusal() == ""
+	if loss == "" || !repairs && s.String("mongo.errors.tolerance") != "all" || s.partial {
 		return err
 	}
 	if err := s.begin(ctx, 0); err != nil {
 		return err
 	}
-	s.raise(changesLost, sentence(loss))
-	return nil
+	if !repairs {
+		for _, g := range s.pending { // their gaps were on another history
+			s.invalidate(g)
+		}
+		s.pending = nil
+		s.raise(copyDiffers, sentence(loss))
+		return nil
+	}
+	s.task.Log.Warn("changes are lost, so all collections are repaired", slog.String("reason", loss))
+	if s.repairsAll() {
+		s.copied = nil
+		s.openStreams()
+	}
+	return s.addGaps(ctx, strings.TrimSuffix(sentence(loss), "."), func(name string) bool { return s.copied == nil || s.wasSent(name) })
 }
 
 // Read implements plugin.Source.
@@ -198,7 +207,7 @@ func (s *source) nextBatch(ctx context.Context) (plugin.Batch, error) {
 	return s.takeBatch(ctx), nil
 }
 
-// place is how far a task has come. The stream advances between the reads of a snapshot, even if those always fail.
+// place is how far a task has come. The stream advances between the reads of a snapshot or a repair, even if those always fail.
 type place struct {
 	position          token
 	namespace, lastID string
@@ -208,6 +217,9 @@ type place struct {
 func (s *source) place() place {
 	if p := s.copied; p != nil {
 		return place{namespace: p.namespace, lastID: string(p.lastID.Data), copying: true}
+	}
+	if s.isRepairing() {
+		return place{namespace: s.pending[0].name}
 	}
 	return place{position: s.position}
 }
@@ -221,7 +233,7 @@ func (s *source) read(ctx context.Context) error {
 		s.failedAt = s.place()
 		s.task.Log.Info("reading again after an error", slog.Any("error", client.Explain(err)))
 		s.copier.expired = isExpired(err)
-		if s.out, err = nil, s.resume(ctx); err == nil {
+		if s.out, err = nil, s.resume(ctx, s.settings); err == nil {
 			err = s.step(ctx)
 		}
 	}
@@ -235,6 +247,13 @@ func (s *source) step(ctx context.Context) (err error) {
 	if s.copied != nil {
 		return s.readSnapshot(ctx)
 	}
+	if s.hurried != s.isRepairing() {
+		s.openStreams()
+	}
+	if s.hurried && s.mender.due {
+		return s.mend(ctx)
+	}
+	s.mender.due = true
 	_, err = s.readChanges(ctx, latest)
 	return err
 }
@@ -252,12 +271,11 @@ func (s *source) send(event []byte) *plugin.Record {
 			s.conditions.Raise(plugin.TaskCondition{Code: lossy.ValueChanged, Table: name, Text: name + " has " + what + "."})
 		}
 	}
-	if s.allSent() {
-		return r
-	}
 	if ns := bsonjson.Field(event, "ns").Data; !bytes.Equal(ns, s.marked) {
 		s.marked = append(s.marked[:0], ns...)
-		s.markSent(namespaceIn(event, "ns"))
+		name := namespaceIn(event, "ns")
+		s.markSent(name)
+		s.mender.sent = s.mender.sent || s.mender.running != nil && name == s.pending[0].name
 	}
 	return r
 }
@@ -296,7 +314,9 @@ func (s *source) takeBatch(ctx context.Context) plugin.Batch {
 		batch.Positions = append(batch.Positions, s.scopePosition(), s.lastScopePosition())
 	}
 	batch.Positions = append(batch.Positions, plugin.Position{Partition: map[string]any{"ns": s.partitionName()}, Offset: s.offset()})
-	batch.Positions = s.filled.Split(batch.Positions)
+	for i := range s.large {
+		batch.Positions = s.large[i].Split(batch.Positions)
+	}
 	s.unsaved, s.saved, s.savedAt = false, s.position, time.Now()
 	return batch
 }

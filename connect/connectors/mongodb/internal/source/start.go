@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,42 +31,110 @@ func (s *settings) newOrigin() origin {
 	return o
 }
 
-// follow continues from a stored state, and applies or reports the settings that have changed since.
-func (s *source) follow(ctx context.Context) error {
-	for _, line := range s.storedGaps {
-		s.conditions.Raise(storedGap(line))
+// chooseOffset returns the settings whose offset the task continues. Each scope has its own. If the last task's scope shares collections
+// with this one, its offset applies, so that they miss no change, unless only a snapshot can send the collections that are added.
+func (s *source) chooseOffset() *settings {
+	last, found := s.task.Position(s.lastScopePosition().Partition)["last"].(string)
+	narrows := isWithin(s.scope(), last)
+	switch {
+	case !found || last == s.scope() || s.Has("offset.partition.name") || !narrows && !isWithin(last, s.scope()):
+		return s.settings
+	case narrows || !s.copies || s.repairsAll():
+		return s.withScope(last)
+	}
+	s.raise(copyDiffers, fmt.Sprintf("The scope has changed from %s to %s, so the connector does not continue where it was.",
+		cmp.Or(last, "all databases"), cmp.Or(s.scope(), "all databases")))
+	return s.settings
+}
+
+// follow continues from a stored state, and applies or reports the settings that have changed since. former has the state's scope.
+func (s *source) follow(ctx context.Context, former *settings) error {
+	if err := s.adoptGaps(ctx); err != nil {
+		return err
 	}
 	if s.copied != nil && !s.copies {
 		s.copied = nil
-		s.raise(snapshotAbandoned, "The snapshot was unfinished when startup.mode was changed.")
+		s.raise(copyDiffers, "The snapshot was unfinished when startup.mode was changed.")
 	}
 	now := s.newOrigin()
 	if s.startup == "" && s.copied == nil { // see [source.omitsEvents]
-		s.origin = now
+		s.origin = former.newOrigin()
 	}
 	restarted, reselected := s.startup != "" && s.startup != now.startup, s.startup != "" && s.selection != now.selection && s.copies
 	if s.unsent && (restarted || reselected) {
 		return s.beginAgain(ctx)
 	}
-	s.conditions.Update(restarted && now.startup != startsLatest, plugin.TaskCondition{
-		Code: startIgnored, Text: "startup.mode or its keys have changed, but the connector has sent records, and continues at its offset.",
-	})
-	if s.selection = now.selection; reselected {
-		s.raise(selectionChanged, "The pipeline or the scope has changed, but the existing documents are not sent again.")
+	if err := s.resume(ctx, former); err != nil {
+		return err
 	}
-	return s.resume(ctx)
+	if !isWithin(former.scope(), s.scope()) { // the last event may be out of sight from now on
+		s.lastEvent, s.lastCollection = 0, ""
+	}
+	return s.applySelection(ctx, former, restarted)
 }
 
-// reportScope raises a condition if the task does not continue the offset of the last one, although they share collections.
-func (s *source) reportScope() {
-	last, found := s.task.Position(s.lastScopePosition().Partition)["last"].(string)
-	within := func(inner, outer string) bool {
-		return outer == "" || !strings.Contains(outer, ".") && strings.HasPrefix(inner, outer+".")
+// adoptGaps completes the gaps of an offset from an earlier release, from MongoDB's connector or from a user.
+func (s *source) adoptGaps(ctx context.Context) error {
+	for _, line := range s.storedGaps {
+		s.conditions.Raise(storedGap(line))
 	}
-	if found && last != s.scope() && !s.Has("offset.partition.name") && (within(last, s.scope()) || within(s.scope(), last)) {
-		s.raise(scopeChanged, fmt.Sprintf("The scope has changed from %s to %s, so the connector does not continue where it was.",
-			cmp.Or(last, "all databases"), cmp.Or(s.scope(), "all databases")))
+	if len(s.sent) != 1 || s.sent[0] != anyNamespace {
+		return nil
 	}
+	names, err := s.listNamespaces(ctx, s.client)
+	if err != nil {
+		return fmt.Errorf("list the collections: %w", err)
+	}
+	for _, name := range names {
+		if !s.isUncopied(name) {
+			s.markSent(name)
+		}
+	}
+	return nil
+}
+
+// applySelection repairs the collections of which the settings now select other documents or fields. It needs a server that is known to
+// continue the history, since the user has not asked for deletes.
+func (s *source) applySelection(ctx context.Context, former *settings, restarted bool) error {
+	now, why := s.newOrigin(), s.refusal()
+	if why == "" && s.unverified && s.String(repairKey) != "when_needed" {
+		why = "the server may have been restored"
+	}
+	s.conditions.Update(restarted && why != "" && now.startup != startsLatest, plugin.TaskCondition{
+		Code: settingNotApplied, Column: "startup.mode",
+		Text:   "startup.mode or its keys have changed, but the connector has sent records, and continues at its offset.",
+		Remedy: "Set them back. To apply them instead, " + howToCopyAgain(s.task.Connector) + ".",
+	})
+	changed := restarted && why == "" || s.startup != "" && s.selection != former.newOrigin().selection
+	widened := !isWithin(s.scope(), former.scope())
+	switch s.selection = now.selection; {
+	case !s.copies || !changed && !widened:
+		return nil
+	case why != "":
+		s.raise(copyDiffers, "The pipeline or the scope has changed. The existing documents are not sent again, because "+why+".")
+		return nil
+	case restarted:
+		s.startup = now.startup
+	}
+	return s.addGaps(ctx, "The settings that select its documents have changed", func(name string) bool {
+		return s.copiesNamespace(name) && !s.isUncopied(name) && (changed || !former.watches(name))
+	})
+}
+
+// addGaps adds a gap for the wanted collections of the scope, also for those that have had records and are gone.
+func (s *source) addGaps(ctx context.Context, cause string, wanted func(name string) bool) error {
+	names, err := s.listNamespaces(ctx, s.client)
+	if err != nil {
+		return fmt.Errorf("list the collections: %w", err)
+	}
+	names = append(names, s.sent...)
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if strings.Contains(name, ".") && s.watches(name) && wanted(name) && (s.copiesNamespace(name) || s.wasListed(name)) {
+			s.addGap(gap{name: name, cause: name + ": " + cause})
+		}
+	}
+	return nil
 }
 
 // beginAgain applies a new start. Unless that names a time, it skips no event that the old one would have sent, as those of an outbox.
@@ -94,7 +163,9 @@ func (s *source) reportStart() {
 	if s.waits && s.position != s.saved {
 		text := futureStart(s.position.time())
 		s.waits = text != ""
-		s.conditions.Update(s.waits, plugin.TaskCondition{Code: startInFuture, Text: text})
+		s.conditions.Update(s.waits, plugin.TaskCondition{
+			Code: settingNotApplied, Column: startAtKey, Text: text, Remedy: "Correct " + startAtKey + ". If this condition stays, also reset the connector's offsets.",
+		})
 	}
 	if !s.verifiable && s.lastEvent != 0 {
 		s.verifiable = true

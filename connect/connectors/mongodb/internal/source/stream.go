@@ -12,6 +12,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsondelta"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
@@ -72,7 +74,7 @@ func (s *source) openStreams() {
 	s.closeStreams()
 	fields := bson.M{"operationType": 1, "ns": 1, "to": 1, "documentKey": 1, "lsid": 1, "operationDescription.capped": 1}
 	wait, outline := briefWait, []any{stage("$project", fields)}
-	if s.copied == nil {
+	if s.hurried = s.isRepairing(); s.copied == nil && !s.hurried {
 		wait = idleWait
 	}
 	if !s.needsAllOutlines() {
@@ -103,6 +105,9 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 	if err != nil {
 		return false, err
 	}
+	for _, g := range found {
+		s.addGap(g)
+	}
 	for i := range changes {
 		c := &changes[i]
 		// A delta is of no use ahead of its document, so it is left to the snapshot unless that may leave the document out.
@@ -117,9 +122,10 @@ func (s *source) readChanges(ctx context.Context, limit clusterTime) (reached bo
 		case s.omitsEvents():
 			s.omit(c)
 		}
-		s.lastEvent = c.token.time()
 	}
-	s.reportGaps(found)
+	if len(changes) > 0 {
+		s.noteEvent(changes[len(changes)-1].token)
+	}
 	s.position = s.events.position
 	return reached, nil
 }
@@ -141,7 +147,11 @@ func (s *source) examine(ctx context.Context, changes []change) (_ []gap, err er
 	if err != nil {
 		return nil, err
 	}
-	return s.gapsOf(ctx, alterations, changes)
+	found, err := s.gapsOf(ctx, alterations, changes)
+	if err == nil && len(s.pending)+len(found) > 0 {
+		err = s.completeDeltas(ctx, changes, found)
+	}
+	return found, err
 }
 
 // takeChanges waits for events, and returns those that the server has sent at once.
@@ -211,7 +221,7 @@ func (s *source) readOutlines(ctx context.Context, changes []change) (alteration
 
 func (s *source) sendEvent(event []byte) {
 	if usesImages(s.postImages) {
-		event = s.repair.apply(event)
+		event = s.postImageRepair.apply(event)
 	}
 	if !s.expanded {
 		s.scratch = appendUnexpanded(s.scratch[:0], event)
@@ -219,7 +229,20 @@ func (s *source) sendEvent(event []byte) {
 	} else if string(bsonjson.Text(bsonjson.Field(event, "operationType"))) == "invalidate" {
 		return // it has no namespace, and so no topic
 	}
-	if r := s.send(event); r != nil && !s.deltaTopics[r.Topic] && s.isDelta(event) {
+	r := s.send(event)
+	if r != nil && !s.deltaTopics[r.Topic] && s.isDelta(event) {
 		s.deltaTopics[r.Topic] = true
 	}
+	if r != nil && s.announcesRepair(event) {
+		r.Headers = append(r.Headers, plugin.Header{Name: bsondelta.RepairHeader, Value: plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: "true"}})
+	}
+}
+
+// announcesRepair reports whether an event is the drop or the rename of a collection whose documents get deletes, if copies have any.
+func (s *source) announcesRepair(event []byte) bool {
+	if operation := bsonjson.Text(bsonjson.Field(event, "operationType")); string(operation) != "drop" && string(operation) != "rename" {
+		return false
+	}
+	name := namespaceIn(event, "ns")
+	return !temporary.MatchString(name) && s.refusalFor(name) == ""
 }

@@ -78,13 +78,24 @@ func (t token) time() clusterTime {
 
 func (t token) isEvent() bool { return strings.HasPrefix(string(t[versionEnd:]), eventType) }
 
+// uuidType precedes the UUID of an event's collection.
+const uuidType = "5A1004"
+
+// collection returns the UUID of an event's collection, in hexadecimal digits, or "" if it has none.
+func (t token) collection() string {
+	const digits = 32
+	if _, rest, _ := strings.Cut(string(t[versionEnd:]), uuidType); len(rest) >= digits {
+		return rest[:digits]
+	}
+	return ""
+}
+
 // after reports whether t is later than o. An upgrade of the server may change the version, and with it the part after the
 // collection's UUID.
 func (t token) after(o token) bool {
 	if t[:timeEnd] != o[:timeEnd] || t[:versionEnd] == o[:versionEnd] {
 		return t > o
 	}
-	const uuidType = "5A1004"
 	ours, _, _ := strings.Cut(string(t[versionEnd:]), uuidType)
 	theirs, _, _ := strings.Cut(string(o[versionEnd:]), uuidType)
 	return ours > theirs
