@@ -290,7 +290,10 @@ func (l *writerLog) readTopic(w *cdc.Worker) rowHistories {
 				if json.Unmarshal(record.Key, &key) != nil || record.Value != nil && json.Unmarshal(record.Value, &value) != nil {
 					l.db.t.Fatalf("invalid record %s %s", record.Key, record.Value)
 				}
-				all[key.ID] = append(all[key.ID], rowStep{value.Op, value.Before.N, value.After.N})
+				// After an ALTER, a repair may send a row again, but only in its current state.
+				if steps := all[key.ID]; value.Op != "r" || l.alterEvery == 0 || steps == nil || steps[len(steps)-1].op == "tombstone" || all.current(key.ID) != value.After.N {
+					all[key.ID] = append(steps, rowStep{value.Op, value.Before.N, value.After.N})
+				}
 			}
 		}
 	}

@@ -191,6 +191,32 @@ func TestTableWithoutAKeyIsSentAgainOrStops(t *testing.T) {
 	rig.Wait(t, "the stop", func() bool { return strings.Contains(x.worker.Status("capture"), "keyless_table_changed") })
 }
 
+func TestRepairKeepsTheHistoryOfAVersionedTable(t *testing.T) {
+	t.Parallel()
+	if rig.IsMySQL() {
+		t.Skip("MySQL has no system-versioned tables")
+	}
+	d := openOn(t, startServer(t))
+	d.run("CREATE TABLE a (id int PRIMARY KEY, v int) WITH SYSTEM VERSIONING")
+	x := d.capture(nil)
+	x.want("")
+	x.step("INSERT INTO a VALUES (1, 1); UPDATE a SET v = 2", "", "ac ac au")
+	x.step("SET system_versioning_alter_history = KEEP; ALTER TABLE a MODIFY v bigint", "", "")
+}
+
+func TestDecimalsWithoutSchemasStopDebeziumsClass(t *testing.T) {
+	t.Parallel()
+	d := open(t)
+	d.run("CREATE TABLE a (id int PRIMARY KEY, v decimal(5, 2))", "INSERT INTO a VALUES (1, 19.99)")
+	w, c := cdc.StartWorker(t), d.source(config{"errors.tolerance": "all"})
+	delete(c, "decimal.format")
+	w.Create("capture", c)
+	rig.Wait(t, "the stop", func() bool { return strings.Contains(w.Status("capture"), "decimal_format_unset") })
+	c["decimal.format"] = "NUMERIC"
+	w.Create("capture", c)
+	cdc.Equal(t, cdc.FormatRecords(w.Reader(d.name+"."+d.name+".a").Next(1)), `{"id":1} r >{"id":1,"v":19.99}`)
+}
+
 // createFamily creates the parent p, which is not captured, its children a and c, a's children b, and the tree d.
 func (d *database) createFamily() {
 	const cascades = " ON DELETE CASCADE ON UPDATE CASCADE)"

@@ -237,7 +237,7 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 	case s.SnapshotMode == config.WhenNeeded || s.SnapshotMode == config.Always:
 		s.Log.Warn("changes are missing, so all tables are read again", slog.Any("reason", err))
 		var repaired []ddl.Name
-		if s.SnapshotMode == config.WhenNeeded && s.history != nil {
+		if s.SnapshotMode == config.WhenNeeded && s.progress == nil && s.history != nil {
 			for _, name := range slices.DeleteFunc(s.history.Names(), func(name string) bool { return !s.repairer.Allows(name) }) {
 				repaired = append(repaired, s.history.Split(name))
 			}

@@ -66,7 +66,9 @@ const (
 // handleFailure applies the policy to a failed record. It returns the dead letter to send, nil if there is none, or an
 // error if the task must fail.
 func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
-	if errors.Is(f.err, unavailable.Err) { // the record is not at fault, and is read again when the task restarts
+	typed, _ := errors.AsType[*plugin.TaskError](f.err)
+	unconfigured := typed != nil && typed.Repair == plugin.Configure && f.stage != stagePut
+	if errors.Is(f.err, unavailable.Err) || unconfigured { // the record is not at fault, and is read again when the task restarts
 		return nil, fmt.Errorf("%s: %w", f.class, f.err)
 	}
 	p.Counts.Failed.Add(1)
