@@ -9,11 +9,9 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -174,68 +172,6 @@ func TestRetentionOvertakesARunningSink(t *testing.T) {
 		}
 	}
 	u.waitForStatus("c", "records_expired", "to 18 of partition 0")
-}
-
-type overwriter struct{ written chan struct{} }
-
-func (overwriter) OverwritesByKey(string) (overwrites, followsAdded bool) { return true, false }
-
-func (o overwriter) Write(context.Context, []*plugin.Record) error {
-	env.Notify(o.written)
-	return nil
-}
-
-func (overwriter) Close() error { return nil }
-
-func TestAddedPartitionsAreReportedOnceForASinkThatOverwrites(t *testing.T) {
-	at, sink := startBroker(t), overwriter{make(chan struct{}, 1)}
-	connector := plugin.Connector{Class: "Overwriter", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return sink, nil }}
-	run := func() *restClient {
-		produce(t, at, "numbers", "1")
-		return startWorker(t, at, nil, connector)
-	}
-	wantNone := func(u *restClient) {
-		t.Helper()
-		if <-sink.written; strings.Contains(u.waitForStatus("c"), `"code"`) {
-			t.Errorf("got %s", u.waitForStatus("c"))
-		}
-	}
-	u := run()
-	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Overwriter", "topics": "numbers", "value.converter": "StringConverter"})
-	wantNone(u)
-	u.stop()
-	if _, err := admin(t, at).CreatePartitions(t.Context(), 2, "numbers"); err != nil {
-		t.Fatal(err)
-	}
-	u = run()
-	<-sink.written
-	u.waitForStatus("c", `"code":"partitions_added","table":"numbers"`)
-	u.want(200, "DELETE", "/connectors/c/conditions", nil)
-	u.stop()
-	wantNone(run())
-}
-
-func TestPartitionsThatWereAddedBeforeTheSinkAreReported(t *testing.T) {
-	at, sink := startBroker(t), overwriter{make(chan struct{}, 1)}
-	connector := plugin.Connector{Class: "Overwriter", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return sink, nil }}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.AllowAutoTopicCreation())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	for key := range byte(20) {
-		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "numbers", Key: []byte{'a' + key}, Value: []byte("1")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := admin(t, at).CreatePartitions(t.Context(), 2, "numbers"); err != nil {
-		t.Fatal(err)
-	}
-	u := startWorker(t, at, nil, connector)
-	u.want(201, "PUT", "/connectors/c/config", map[string]string{
-		"connector.class": "Overwriter", "topics": "numbers", "key.converter": "StringConverter", "value.converter": "StringConverter",
-	})
-	u.waitForStatus("c", `"code":"partitions_added","table":"numbers"`)
 }
 
 func TestNewConnectorReportsTheRecordsOfADeletedOne(t *testing.T) {

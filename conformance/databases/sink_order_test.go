@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/sinks"
 )
 
 // events makes the change events of a MySQL connector, in the order of its calls. Each table has a topic of its name.
@@ -38,7 +40,7 @@ func (s *sink) apply(records ...*plugin.Record) {
 	}
 }
 
-func TestTruncationSparesNewerRowsAndOtherTables(t *testing.T) {
+func TestTruncationSparesOtherTables(t *testing.T) {
 	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		var e events
 		row := func(table string, partition int32, id int) *plugin.Record {
@@ -49,28 +51,38 @@ func TestTruncationSparesNewerRowsAndOtherTables(t *testing.T) {
 		settings := debeziumSink(map[string]string{"collection.name.format": "t"})
 		older, other, late := row("a", 1, -1), row("b", 0, -2), row("a", 2, -3)
 		emptied := e.next("a", 0, "t")
-		records := []*plugin.Record{older, other}
+		var records []*plugin.Record
 		for id := range 2 * bulkRows {
 			records = append(records, row("a", 1, id))
 		}
 		s, note := db.notingSink(settings)
-		s.apply(records...)
-		s.apply(row("b", 0, -4), row("a", 1, -5), emptied, late)
+		s.apply(older, other)
+		s.apply(late, emptied)
+		s.apply(append(records, row("b", 0, -4), row("a", 1, -5))...)
 		equal(t, db.rows("SELECT v, count(*) AS n FROM t GROUP BY v ORDER BY v"), fmt.Sprint("v=a n=", 2*bulkRows+1), "v=b n=2")
 		wantNote(t, note, "")
 	})
 }
 
-func TestOlderChangeFromAnotherPartitionIsSkipped(t *testing.T) {
+func TestMovesAndSweeps(t *testing.T) {
 	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
-		var e events
-		var older, newer []*plugin.Record
-		for id := range 6 * bulkRows {
-			older, newer = append(older, e.row("t", 0, []string{"u", "d"}[id%2], id, 1)), append(newer, e.row("t", 1, "c", id, 2))
-		}
-		db.sink(debeziumSink(nil)).apply(newer...)
-		db.sink(debeziumSink(nil)).apply(append([]*plugin.Record{e.row("t", 1, "u", 0, 2)}, older...)...)
-		equal(t, db.rows("SELECT v, count(*) AS n FROM t GROUP BY v"), fmt.Sprint("v=2 n=", 6*bulkRows))
+		db.run("CREATE TABLE t (k varchar(20) PRIMARY KEY, v int, parent int)")
+		sinks.MoveAndSweep(t, sinks.Copy{
+			Config: func(string) map[string]string {
+				return map[string]string{
+					"connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector", "connection.url": db.url, "table.name.format": "t",
+					"insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "k", "delete.enabled": "true",
+				}
+			},
+			Rows: func(string) map[string]string {
+				rows := map[string]string{}
+				for _, row := range db.rows("SELECT k, v FROM t") {
+					key, v, _ := strings.Cut(strings.TrimPrefix(row, "k="), " v=")
+					rows[key] = v
+				}
+				return rows
+			},
+		})
 	})
 }
 
@@ -144,11 +156,9 @@ func TestSinkWithFewPrivileges(t *testing.T) {
 	}
 	var e events
 	s, note := db.notingSink(debeziumSink(map[string]string{"exactly.once": "false"}))
-	emptied := e.next("t", 0, "t")
-	s.apply(e.row("t", 1, "c", 1, 1))
-	wantNote(t, note, "cannot use the table weir_positions")
-	s.apply(emptied)
-	wantNote(t, note, "table t has lost rows")
+	s.apply(e.row("t", 1, "c", 1, 1), e.next("t", 0, "t"), e.row("t", 1, "c", 2, 2))
+	equal(t, db.rows("SELECT id FROM t"), "id=2")
+	wantNote(t, note, "")
 }
 
 func TestReplicaLeavesTheRowsOfTablesThatInherit(t *testing.T) {
@@ -157,8 +167,7 @@ func TestReplicaLeavesTheRowsOfTablesThatInherit(t *testing.T) {
 	var e events
 	s, _ := db.notingSink(debeziumSink(map[string]string{"write.as.replica": "true"}))
 	s.apply(e.row("c", 0, "c", 1, 1), e.row("p", 0, "c", 1, 2), e.row("p", 0, "d", 1, 2), e.row("p", 0, "c", 2, 2), e.next("p", 0, "t"))
-	emptied := e.next("p", 0, "t")
-	s.apply(e.row("p", 1, "c", 3, 3), emptied)
+	s.apply(e.next("p", 0, "t"), e.row("p", 1, "c", 3, 3))
 	equal(t, db.rows("SELECT id, v FROM p ORDER BY id"), "id=1 v=1", "id=3 v=3")
 }
 
@@ -166,12 +175,11 @@ func TestTruncationOfATableWithAPrefixKey(t *testing.T) {
 	db := open(t, "mariadb")
 	db.run("CREATE TABLE t (url text, path varchar(2000), v int, PRIMARY KEY (url(100), path(100)))")
 	var e events
-	row := func(partition int32, url string) *plugin.Record {
-		return e.next("t", partition, "c", "url", kind(plugin.String), url, "path", kind(plugin.String), "/", "v", kind(plugin.Int64), int64(1))
+	row := func(table, url string) *plugin.Record {
+		return e.next(table, 0, "c", "url", kind(plugin.String), url, "path", kind(plugin.String), "/", "v", kind(plugin.Int64), int64(1))
 	}
-	older, emptied, newer := row(1, "old"), e.next("t", 0, "t"), row(1, "new")
-	s, _ := db.notingSink(debeziumSink(nil))
-	s.apply(older, newer, emptied)
+	s, _ := db.notingSink(debeziumSink(map[string]string{"collection.name.format": "t"}))
+	s.apply(row("a", "old"), row("b", "new"), e.next("a", 0, "t"))
 	equal(t, db.rows("SELECT url FROM t"), "url=new")
 }
 
@@ -190,7 +198,7 @@ func TestKeyThatChangesOnlyItsCase(t *testing.T) {
 		e.clock-- // both halves have one time
 		created := row(1, "c", "A", 3)
 		s, _ := db.notingSink(debeziumSink(map[string]string{"truncate.enabled": "false"}))
-		for _, r := range []*plugin.Record{other, first, created, updated, deleted} {
+		for _, r := range []*plugin.Record{other, first, updated, deleted, created} {
 			s.apply(r)
 		}
 		equal(t, db.rows("SELECT concat(k, v) AS r FROM t ORDER BY v"), "r=b0", "r=A3")

@@ -16,6 +16,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
+// The worker merges partitions. These tests are about the logs that an earlier release has begun, which the sink continues.
+
 // openOn returns a task that has only one partition.
 func (d *database) openOn(partition int32) *task {
 	d.tb.Helper()
@@ -33,9 +35,16 @@ func (k *task) check() {
 	must(k.tb, err)
 }
 
-// age makes the known partitions old ones. The sink takes no partition for an added one in its first seconds.
-func (d *database) age() {
-	d.run(`{update: "weir_offsets", updates: [{q: {}, u: {$unset: {since: ""}}, multi: true}]}`)
+// addPartitions leaves the offsets as release e07592e2 did when it had found added partitions, and lets some tasks read them.
+func (d *database) addPartitions(from, to int32, tasks ...*task) {
+	for p := from; p < to; p++ {
+		d.run(fmt.Sprintf(`{update: "weir_offsets", updates: [{q: {_id: {connector: "c", topic: "t", partition: %d}}, u: {$set: {added: true}}, upsert: true}]}`, p))
+	}
+	d.run(fmt.Sprintf(`{update: "weir_offsets", updates: [{q: {"_id.connector": "c", "_id.partition": {$lt: %d}}, u: {$set: {moves_until: %d}}, multi: true}]}`,
+		from, time.Now().Add(10*time.Minute).UnixMilli()))
+	for _, k := range tasks {
+		k.check()
+	}
 }
 
 func (d *database) countLogs() int64 {
@@ -109,8 +118,8 @@ func TestAddedPartitionsEndEqual(t *testing.T) {
 		for seed := range uint64(testkit.Size(3, 30)) {
 			d, random := use(t, shared.server, changeStream), rand.New(rand.NewPCG(seed, 0))
 			partitions, want := movingEvents(random)
-			tasks := []*task{d.openOn(0), d.openOn(1)} // they learn of the others from their next write
-			d.age()
+			tasks := []*task{d.openOn(0), d.openOn(1)}
+			d.addPartitions(2, 4, tasks...)
 			tasks = append(tasks, d.openOn(2), d.openOn(3))
 			for len(slices.Concat(partitions[:]...)) > 0 {
 				p := random.IntN(len(tasks))
@@ -139,7 +148,7 @@ func TestTasksWriteAMovedDocumentAtOnce(t *testing.T) {
 		const updates = 10
 		tasks := []*task{d.open()}
 		tasks[0].write(sent(-time.Hour, insert("1")))
-		d.age()
+		d.addPartitions(1, 2, tasks...)
 		tasks = append(tasks, d.openOn(1))
 		var writers sync.WaitGroup
 		for p, k := range tasks {
@@ -180,7 +189,7 @@ func whileWriteHangs(t *testing.T, do func(*database, *task)) *database {
 	d := use(t, standalone, changeStream)
 	old := d.open()
 	old.write(sent(-time.Hour, insert("1")))
-	d.age()
+	d.addPartitions(1, 2, old)
 	added := d.openOn(1)
 	hang := func(mode string) {
 		must(t, d.Client().Database("admin").RunCommand(t.Context(), parse(t, fmt.Sprintf(
@@ -238,7 +247,7 @@ func TestFailedReleaseOfTheLockIsHarmless(t *testing.T) {
 func TestTimestampsOrderMovedDocuments(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		old := d.open()
-		d.age()
+		d.addPartitions(1, 2, old)
 		early := []*plugin.Record{sent(-time.Minute, record("a", `{n: 1}`)), sent(-time.Minute, record("b", `{n: 1}`))}
 		late := []*plugin.Record{sent(0, record("a", `{n: 2}`)), sent(0, record("b", nil))}
 		for range 2 { // the second time after a reset
@@ -257,7 +266,7 @@ func TestMovedDocumentChangesTheTypeOfItsID(t *testing.T) {
 	t.Parallel()
 	d := use(t, replicaSet, changeStream)
 	old := d.open()
-	d.age()
+	d.addPartitions(1, 3, old)
 	d.openOn(2).write(sent(0, insert("NumberLong(1)")))
 	d.openOn(1).write(sent(-2*time.Second, set("n: 1")), sent(-time.Second, event("delete", "1", "")))
 	old.write(sent(-time.Minute, insert("1")))
@@ -270,7 +279,7 @@ func TestIdlePartitionEndsTheMoves(t *testing.T) {
 	t.Parallel()
 	d := use(t, replicaSet, changeStream)
 	d.open()
-	d.age()
+	d.addPartitions(1, 2)
 	k := d.openOn(1)
 	k.write(sent(-2*time.Hour, set("n: 1")), sent(0, insert("2")))
 	d.run(fmt.Sprintf(`{update: "weir_offsets", updates: [{q: {"_id.connector": "c"}, u: {$set: {moves_until: %d}}, multi: true}]}`,
@@ -287,79 +296,12 @@ func TestIdlePartitionEndsTheMoves(t *testing.T) {
 	d.expectCodes("partitions_added", "update_misfit")
 }
 
-func TestMovesThatCannotBeOrderedLeaveACondition(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	at := func(before time.Duration) *plugin.Record {
-		r := record("a", `{}`)
-		r.Time = now.Add(-before)
-		return r
-	}
-	// Partition 1 has a record that is written before the sink knows of partition 2. The others follow in the order 2, 0.
-	for name, c := range map[string]struct {
-		setting            string
-		first, added, last time.Duration
-		want               []string
-	}{
-		"behind on all":         {"", time.Hour, 0, 2 * time.Hour, nil},
-		"caught up":             {"", 3 * time.Second, time.Second, 2 * time.Second, nil},
-		"noticed too late":      {"", time.Second, 0, time.Hour, []string{"partitions_added"}},
-		"equal timestamps":      {"", time.Hour, 0, 0, []string{"partitions_added"}},
-		"updates by the server": {models + "UpdateOneDefaultStrategy", time.Hour, 0, time.Second, []string{"partitions_added"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			d := use(t, replicaSet, ids+"FullKeyStrategy")
-			if c.setting != "" {
-				d.settings = append(d.settings, c.setting)
-			}
-			k := d.open()
-			d.openOn(1).write(at(c.first))
-			if d.countLogs() > 0 {
-				t.Error("the partition of a task that has just started was taken for an added one")
-			}
-			d.age()
-			d.openOn(2).write(at(c.added))
-			k.write(at(c.last))
-			k.check()
-			d.expectCodes(c.want...)
-		})
-	}
-}
-
-// setPartitions stores the partition count of the topic, as a worker does before it assigns a partition.
-func (d *database) setPartitions(count int) {
-	d.state["topic t"] = fmt.Sprintf(`{"log":"cluster/topic","partitions":%d,"whole":true}`, count)
-}
-
-// Partitions were added while the sink did not read, and keys have also moved between the old ones. The tasks of those resume first.
-func TestBacklogIsOrderedBeforeAnAddedPartitionIsClaimed(t *testing.T) {
-	onBoth(t, func(t *testing.T, shared *database) {
-		for _, restarts := range []bool{true, false} {
-			d := use(t, shared.server, changeStream)
-			d.open().write(sent(-time.Hour, insert("1")))
-			k := d.openOn(1)
-			d.age()
-			if d.setPartitions(3); restarts {
-				k = d.openOn(1)
-			} else { // it has rejoined the group
-				k.Keeper.(interface{ Assigned([]plugin.Place) }).Assigned([]plugin.Place{k.place()})
-				k.check()
-			}
-			k.write(sent(-time.Second, set("n: 2")))
-			d.openOn(0).write(sent(-time.Minute, set("n: 1")))
-			d.openOn(2)
-			d.expect(`{_id: 1, n: 2}`)
-			d.expectMoveCodes()
-		}
-	})
-}
-
 func TestLogOfADocumentIsBounded(t *testing.T) {
 	t.Parallel()
 	d := use(t, replicaSet, changeStream)
 	old := d.open()
 	old.write(sent(-time.Hour, insert("1")))
-	d.age()
+	d.addPartitions(1, 2, old)
 	k := d.openOn(1)
 	for i := range 6 {
 		k.write(sent(0, set(fmt.Sprintf(`text: "%0*d"`, 1_000_000, i))))

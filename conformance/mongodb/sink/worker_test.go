@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/testing/testkit"
+	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/weirstream/weir/conformance/sinks"
 )
@@ -49,4 +50,23 @@ func TestWorker(t *testing.T) {
 	produce("e=3")
 	p.AwaitCommitted("t", "t")
 	d.expect(`{_id: "b", u: "1"}`, `{_id: "c", u: "2"}`, `{_id: "d", u: "1"}`, `{_id: "e", u: "3"}`)
+}
+
+func TestMovesAndSweeps(t *testing.T) {
+	t.Parallel()
+	d := use(t, replicaSet, "collection=t", ids+"FullKeyStrategy", deletes)
+	sinks.MoveAndSweep(t, sinks.Copy{
+		Config: func(string) map[string]string { return d.config() },
+		Rows: func(string) map[string]string {
+			var documents []bson.M
+			cursor, err := d.Collection("t").Find(t.Context(), bson.M{})
+			must(t, err)
+			must(t, cursor.All(t.Context(), &documents))
+			rows := map[string]string{}
+			for _, document := range documents {
+				rows[fmt.Sprint(document["_id"])] = fmt.Sprint(document["v"])
+			}
+			return rows
+		},
+	})
 }

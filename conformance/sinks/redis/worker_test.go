@@ -144,3 +144,26 @@ func testWorker(t *testing.T, p *sinks.Pipeline) {
 	produce("t", "c", "d", "e")
 	awaitKeys("c", "d", "e")
 }
+
+func TestMovesAndSweeps(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"hash", "string"} {
+		s := startServer(t)
+		s.run("SET other 1")
+		sinks.MoveAndSweep(t, sinks.Copy{
+			Config: func(string) map[string]string { return s.config("redis.type=" + kind) },
+			Rows: func(name string) map[string]string {
+				rows := map[string]string{}
+				for _, key := range s.Keys(t.Context(), name+":*").Val() {
+					v := s.HGet(t.Context(), key, "v").Val()
+					if kind == "string" {
+						v = sinks.FieldV(s.Get(t.Context(), key).Val())
+					}
+					rows[strings.TrimPrefix(key, name+":")] = v
+				}
+				return rows
+			},
+		})
+		s.expect("GET other", "1")
+	}
+}

@@ -25,7 +25,7 @@ func TestOpenSearch(t *testing.T) {
 		"plugin-keys": func(f *fixture) { testPlugin(f, "key.ignore=false") }, "plugin-offsets": func(f *fixture) { testPlugin(f, "key.ignore=true") },
 		"rewind": testRewind, "moved-keys": testMovedKeys, "replays": testReplays, "header": testVersionHeader, "upsert": testUpsert,
 		"malformed": testMalformed, "outages": testOutages, "types": testTypes, "data-stream": testDataStream,
-		"later-fields": testLaterFields, "worker": testWorker, "kills": testKills, "restore": testRestore,
+		"sweep": testSweep, "later-fields": testLaterFields, "worker": testWorker, "kills": testKills, "restore": testRestore,
 		"scan": testScan, "upgrade": testUpgrade, "routed-upgrade": testRoutedUpgrade, "restore-modes": testRestoreModes, "failover": testFailover,
 	} {
 		t.Run(name, func(t *testing.T) { test(&fixture{server: s, t: t, name: fmt.Sprint(name, time.Now().UnixMilli())}) })

@@ -40,6 +40,19 @@ func testKills(f *fixture) {
 	f.t.Logf("%d records, %d documents", len(sent), len(want))
 }
 
+func testSweep(f *fixture) {
+	sinks.MoveAndSweep(f.t, sinks.Copy{
+		Config: func(name string) map[string]string { return f.config("topic.index.map=" + name + ":" + f.name) },
+		Rows: func(string) map[string]string {
+			rows := f.documents(f.t, f.name)
+			for key, document := range rows {
+				rows[key] = sinks.FieldV(document)
+			}
+			return rows
+		},
+	})
+}
+
 func record(key, v string) *kgo.Record {
 	return &kgo.Record{Key: []byte(key), Value: []byte(`{"v":` + v + "}")}
 }

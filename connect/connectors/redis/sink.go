@@ -43,11 +43,6 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}, nil
 }
 
-// OverwritesByKey implements sinkstate.Overwriter.
-func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
-	return s.mapping.dataType != typeStream, false
-}
-
 // Write implements plugin.Sink.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
 	return s.WriteKept(ctx, records, nil)

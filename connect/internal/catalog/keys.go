@@ -73,6 +73,11 @@ func Keys(c *plugin.Connector) []plugin.Key {
 		return append(keys,
 			plugin.Key{Name: "topics", Type: plugin.Items, Importance: plugin.High, Group: groupCommon, Label: "Topics", Doc: "Topics to read."},
 			plugin.Key{Name: "topics.regex", Importance: plugin.High, Group: groupCommon, Label: "Topics regex", Doc: "Regular expression of the topics to read.", Refuse: validateRegex},
+			plugin.Key{
+				Name: "stale.rows", OneOf: []string{"delete", "keep"}, Importance: plugin.Low, Group: groupCommon, Label: "Stale rows",
+				Doc: "What a sink that applies deletes does with the rows that were not among those of a table that the source has sent again. " +
+					"If unset, it deletes them, but stops if the target may have rows of other tables or writers.",
+			},
 		)
 	}
 	return append(keys,

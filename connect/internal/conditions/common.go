@@ -8,7 +8,6 @@ const (
 	TopicStartsLate   = "topic_starts_late"
 	TopicRecreated    = "topic_recreated"
 	OffsetsReused     = "offsets_reused"
-	PartitionsAdded   = "partitions_added"
 	TruncationDropped = "truncation_dropped"
 	CompactedDeltas   = "compacted_deltas"
 	RowsLeft          = "rows_left"
@@ -41,11 +40,6 @@ func Common() []plugin.ConditionType {
 			Doc: "A restore, a failover or an unclean election has removed records that a sink had read, and their offsets may hold other records.",
 			Remedy: "The target may have records that the topic lacks. Stop the connector, empty the target and reset the offsets. Or keep the target, " +
 				"follow the task's error, and dismiss this condition.",
-		},
-		{
-			Code: PartitionsAdded, Severity: plugin.Advice, Lasting: true,
-			Doc:    "A topic has new partitions, so a sink that overwrites by key, and cannot compare two records, may write an older one last.",
-			Remedy: "Wait five minutes for the producers to notice. If the sink was not behind until then, dismiss this condition. Otherwise let it catch up, " + rebuild,
 		},
 		{
 			Code: TruncationDropped, Severity: plugin.DataDiffers, Doc: "A transform has dropped the truncation of a table, so its copy keeps the old rows.",

@@ -212,6 +212,9 @@ func (m *Machine) Overtaken(tp plugin.Place, start int64) Gap {
 	return Gap{}
 }
 
+// Next returns the offset of the next record that the sink gets, or 0 if that is the first of the log.
+func (m *Machine) Next(tp plugin.Place) int64 { return max(m.partition(tp).expected, 0) }
+
 // Replaced states that the target no longer has the offset of a deleted topic.
 func (m *Machine) Replaced(tp plugin.Place) { m.partition(tp).outdated = None }
 

@@ -35,13 +35,6 @@ type AssignmentUser interface {
 	Assigned(partitions []plugin.Place)
 }
 
-// Overwriter is a sink that relies on the partitions for the order of a key's records. The worker raises a condition when some are added.
-type Overwriter interface {
-	// OverwritesByKey reports whether a record of a topic replaces an earlier one in the target, and whether the sink keeps their order
-	// when it is assigned a partition that was added. It may be called during a write.
-	OverwritesByKey(topic string) (overwrites, followsAdded bool)
-}
-
 // Ticker is a sink that has work left after a write.
 type Ticker interface {
 	// Tick is called between writes, about every ten seconds, also while there are no records.
@@ -58,6 +51,19 @@ type LineageUser interface {
 // before the task reads any record. The function returns a topic's retention.ms, which is negative if there is no limit.
 type RetentionUser interface {
 	UseRetention(describe func(ctx context.Context, topic string) (time.Duration, error))
+}
+
+// LogUser is a sink that reads from its topics. The worker calls UseLogs once, before the task reads any record.
+type LogUser interface {
+	UseLogs(Logs)
+}
+
+// Logs may be used during a write or a sweep.
+type Logs interface {
+	// Partitions returns how many a topic has.
+	Partitions(ctx context.Context, topic string) (int, error)
+	// Timestamp returns that of the record at an offset, or the zero time if the log no longer has it.
+	Timestamp(ctx context.Context, p plugin.Place, offset int64) (time.Time, error)
 }
 
 // Deduplicator is a sink that recognizes redelivered records by their offsets. A truncated log reuses offsets, so the worker

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -113,6 +114,19 @@ func (o *Offsets) Positions(name string) []plugin.Position {
 		all = append(all, entries[id].position)
 	}
 	return all
+}
+
+// All returns the offsets of all connectors, in any order.
+func (o *Offsets) All() iter.Seq[plugin.Position] {
+	return func(yield func(plugin.Position) bool) {
+		for _, entries := range o.connectors {
+			for _, e := range entries {
+				if !yield(e.position) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // At returns the offset in one partition, nil for none.

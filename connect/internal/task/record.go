@@ -63,13 +63,21 @@ func (p *Pipeline) raise(c plugin.TaskCondition) {
 
 // decode converts a Kafka record into a sink record. The result is stored in r, unless a transform returns a new record.
 func (p *Pipeline) decode(ctx context.Context, from *kgo.Record, r *plugin.Record) (*plugin.Record, *failure) {
+	if failed := p.convert(ctx, from, r); failed != nil {
+		return nil, failed
+	}
+	return p.transform(ctx, r)
+}
+
+// convert is decode without the transforms.
+func (p *Pipeline) convert(ctx context.Context, from *kgo.Record, r *plugin.Record) *failure {
 	*r = plugin.Record{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Time: from.Timestamp}
 	var err error
 	if r.Key, err = p.decodePart(ctx, p.Converters.Key, from, from.Key); err != nil {
-		return nil, &failure{stage: stageKey, class: "key.converter", err: err}
+		return &failure{stage: stageKey, class: "key.converter", err: err}
 	}
 	if r.Value, err = p.decodePart(ctx, p.Converters.Value, from, from.Value); err != nil {
-		return nil, &failure{stage: stageValue, class: "value.converter", err: err}
+		return &failure{stage: stageValue, class: "value.converter", err: err}
 	}
 	for _, h := range from.Headers {
 		if isSchemaHeader(p.Converters.Key, h.Key) || isSchemaHeader(p.Converters.Value, h.Key) {
@@ -83,11 +91,11 @@ func (p *Pipeline) decode(ctx context.Context, from *kgo.Record, r *plugin.Recor
 		}
 		v, err := p.decodeHeader(h)
 		if err != nil {
-			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
+			return &failure{stage: stageHeader, class: "header.converter", err: err}
 		}
 		r.Headers = append(r.Headers, plugin.Header{Name: h.Key, Value: v})
 	}
-	return p.transform(ctx, r)
+	return nil
 }
 
 // encode converts a source record into a Kafka record, which is stored in to.

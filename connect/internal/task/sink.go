@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -67,6 +66,9 @@ type Sink struct {
 	State sinkstate.Store
 	// OnlyCompacts reports whether a topic is known to be compacted without a retention. It is needed with State.
 	OnlyCompacts func(ctx context.Context, topic string) bool
+	// Number is that of the task, and Tasks the most that its connector may have.
+	Number, Tasks int
+	Sweeps
 
 	cl       *kgo.Client
 	joined   chan struct{}      // closed once cl is set; its callbacks may run earlier
@@ -80,19 +82,22 @@ type Sink struct {
 	buffer   *sinkBuffer   // nil unless the sink is a plugin.Flusher
 
 	deduplicator sinkstate.Deduplicator // nil unless the sink is one
+	overwriter   sinkstate.Overwriter   // likewise
 	rejected     streak                 // by the target
+	order        *ordering              // nil unless the sink is an overwriter
+	upkeepAt     time.Time              // see [Sink.upkeep]
 
 	stopPolling context.CancelCauseFunc // stops the poll loop
 
-	ownedMu  sync.Mutex // mu is held during requests, which a rebalance must not wait for
-	owned    map[plugin.Place]bool
-	resuming atomic.Bool // positions may still have what it knew of a new partition when it owned that before
+	ownedMu    sync.Mutex // mu is held during requests, which a rebalance must not wait for
+	owned      map[plugin.Place]bool
+	ownerships []ownership // that the poll loop has yet to apply
+	resuming   atomic.Bool // positions may still have what it knew of a new partition when it owned that before
 
 	mu            sync.Mutex // the client calls adjustOffsets while the task is polling
 	positions     *sinkposition.Machine
 	logs          map[string]kafka.LogID  // by topic
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
-	samples       map[plugin.Place]*keySample
 	anchors       anchors
 	epochs        epochs
 	unchecked     map[plugin.Place]bool // see [Sink.checkDocuments]
@@ -109,12 +114,13 @@ type Sink struct {
 // item is a fetched record and its decoded form. record is nil for a control record, and for one that was dropped or has
 // failed; such an item only advances the offset.
 type item struct {
-	from     *kgo.Record
-	record   *plugin.Record
-	endSpan  func(error) // nil unless the record has an open span
-	held     *kgo.Record // its dead letter, if that waits for the commit
-	rejected bool        // by the target
-	written  bool
+	from      *kgo.Record
+	record    *plugin.Record
+	endSpan   func(error) // nil unless the record has an open span
+	held      *kgo.Record // its dead letter, if that waits for the commit
+	rejected  bool        // by the target
+	written   bool
+	converted bool // by the merger, so that only the transforms are left
 }
 
 // fetchWait is how long a fetch waits for records.
@@ -138,6 +144,9 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 		defer s.dlq.Close()
 	}
 	for {
+		if err := s.awaitTurn(ctx, started); err != nil || ctx.Err() != nil {
+			return err
+		}
 		if err := s.consume(ctx, started); !errors.Is(err, errRejoin) {
 			return err
 		}
@@ -162,6 +171,10 @@ func (s *Sink) open(ctx context.Context) error {
 	s.sink, s.buffer = sink, nil
 	s.keeper, _ = sink.(plugin.Keeper)
 	s.deduplicator, _ = sink.(sinkstate.Deduplicator)
+	s.overwriter, _ = sink.(sinkstate.Overwriter)
+	if user, ok := sink.(sinkstate.LogUser); ok {
+		user.UseLogs(logReader{s})
+	}
 	if user, ok := sink.(sinkstate.LineageUser); ok {
 		user.UseLineage(s.describeLineage)
 	}
@@ -192,7 +205,8 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	s.mu.Lock()
 	s.stopPolling, s.guard, s.logs = stopPolling, &kafka.MemberGuard{}, map[string]kafka.LogID{}
 	s.positions, s.committedLogs = sinkposition.New(s.mode()), map[plugin.Place]string{}
-	s.samples, s.epochs, s.unchecked = map[plugin.Place]*keySample{}, newEpochs(), map[plugin.Place]bool{}
+	s.epochs, s.unchecked = newEpochs(), map[plugin.Place]bool{}
+	s.order, s.ownerships = s.newOrdering(reading), nil
 	defer s.anchors.open(ctx, s.Cluster)()
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
@@ -204,6 +218,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	defer func() {
 		stopPolling(nil)
 		s.takeAhead()
+		s.order.withdrawCause(ctx)
 		s.buffer.abandon()
 		s.leave(context.WithoutCancel(ctx))
 		watcher.Wait()
@@ -224,10 +239,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 		}
 		err := cmp.Or(context.Cause(reading), fetchError(b.fetches))
 		if err == nil {
-			err = s.verify(ctx, b.fetches)
-		}
-		if err == nil {
-			err = s.verifyAnchors(ctx, b)
+			err = s.admit(ctx, b)
 		}
 		if err != nil {
 			s.flushAtExit(ctx) // the buffer may hold the only copy of records that a deleted or truncated log has lost
@@ -243,6 +255,16 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 			s.cl.AllowRebalance()
 		}
 	}
+}
+
+// admit does what must precede the write of a batch.
+func (s *Sink) admit(ctx context.Context, b *sinkBatch) error {
+	for _, step := range []func(context.Context, *sinkBatch) error{s.applyOwnerships, s.verify, s.verifyAnchors, s.merge} {
+		if err := step(ctx, b); err != nil {
+			return err
+		}
+	}
+	return s.upkeep(ctx)
 }
 
 // fetchError returns a fetch error from which the client does not recover by itself, if there is one.
@@ -288,13 +310,16 @@ func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pac
 	if s.hasUnchecked(b.items) {
 		return errRejoin
 	}
+	s.setOrigins(b.items)
+	if err := s.dropOutdatedReplays(ctx, b.items); err != nil {
+		return err
+	}
 	if b.bytes <= maxAheadBytes && p.allowsAhead(time.Now(), len(b.items)) {
 		s.startAhead(reading)
 	}
 	if err := s.sendDeadLetters(ctx, deadLetters); err != nil {
 		return err
 	}
-	s.setOrigins(b.items)
 	if err := s.deliver(ctx, b.items); err != nil {
 		return errors.Join(err, s.commitWritten(ctx, b.items))
 	}
@@ -320,10 +345,14 @@ func (s *Sink) commitWritten(ctx context.Context, items []item) error {
 
 // original returns a record from this sink's retry topic as it was first consumed, and any other record unchanged.
 func (s *Sink) original(r *kgo.Record) *kgo.Record {
-	if s.RetryGroup == "" || r.Topic != dlqheaders.RetryTopic(s.RetryGroup) {
+	if !s.isRetryTopic(r.Topic) {
 		return r
 	}
 	return kafka.OriginalRecord(r)
+}
+
+func (s *Sink) isRetryTopic(topic string) bool {
+	return s.RetryGroup != "" && topic == dlqheaders.RetryTopic(s.RetryGroup)
 }
 
 // setOrigins tells the sink where each record was read.
@@ -475,96 +504,11 @@ func (s *Sink) advance(items []item) {
 	defer s.mu.Unlock()
 	for i := range items {
 		items[i].written = true
-		if r := items[i].from; endsPartition(items, i) {
-			s.positions.Wrote(partitionOf(r), r.Offset+1)
-			s.anchors.last[partitionOf(r)] = s.anchorAfter(r)
-		}
+	}
+	for tp, r := range lastRecords(items) {
+		s.positions.Wrote(tp, r.Offset+1)
+		s.anchors.last[tp] = s.anchorAfter(r)
 	}
 	s.sent.RecordSuccesses(countSinceRejection(items))
 	s.Counts.Written.Add(int64(countRecords(items)))
-}
-
-// sendDeadLetters produces dead letters. It must be called before the offsets move past their records.
-func (s *Sink) sendDeadLetters(ctx context.Context, deadLetters []*kgo.Record) error {
-	if len(deadLetters) == 0 {
-		return nil
-	}
-	var err error
-	if s.producer != nil {
-		err = s.sendInTransaction(ctx, deadLetters)
-	} else {
-		err = kafka.Produce(ctx, cmp.Or(s.dlq, s.cl), deadLetters...)
-	}
-	if err != nil {
-		return fmt.Errorf("dead letter to %s: %w", s.DLQTopic, err)
-	}
-	return nil
-}
-
-// sendInTransaction begins a transaction with all of its dead letters. The producer is idle while there are none, so the
-// broker may have expired its transactional id (after a week by default). The task then continues with a new producer.
-func (s *Sink) sendInTransaction(ctx context.Context, deadLetters []*kgo.Record) error {
-	err := s.producer.Send(ctx, deadLetters, false)
-	if !errors.Is(err, kerr.InvalidProducerIDMapping) {
-		return err
-	}
-	producer, err := s.openProducer(ctx)
-	if err != nil {
-		return err
-	}
-	s.producer.Close()
-	s.producer = producer
-	return s.producer.Send(ctx, deadLetters, false)
-}
-
-// commitOffsets sends the dead letters that were held, and commits offsets, in one transaction if the task has a producer.
-func (s *Sink) commitOffsets(ctx context.Context, offsets []kafka.Offset, deadLetters []*kgo.Record) (abortable bool, err error) {
-	if err := s.sendDeadLetters(ctx, deadLetters); err != nil {
-		return false, err
-	}
-	commit := func() error { return kafka.CommitOffsets(ctx, s.cl, offsets, s.guard.Check) }
-	add := func() error { return s.producer.AddOffsets(ctx, s.Group, s.cl, offsets, s.guard.Check) }
-	if s.producer == nil || !s.producer.InTransaction() { // the client does not commit a transaction without records
-		err = kafka.RetryStaleEpoch(ctx, s.cl, commit)
-	} else if err = kafka.RetryStaleEpoch(ctx, s.cl, add); err == nil {
-		return false, s.producer.Commit(ctx)
-	} else if errors.Is(err, kerr.UnknownTopicOrPartition) { // the dead letters are the only copy of a deleted topic's records
-		return false, errors.Join(err, s.producer.Commit(ctx))
-	}
-	return isAbortable(err), err
-}
-
-// commit commits the offsets of items, in the same transaction as their dead letters. The records are already written,
-// so a stopping task gets a grace period to finish the commit.
-func (s *Sink) commit(taskCtx context.Context, items []item) error {
-	ctx, cancel := WithGracePeriod(taskCtx)
-	defer cancel()
-	spans := s.spans(items)
-	offsets := make([]kafka.Offset, len(spans))
-	for i, span := range spans {
-		offsets[i] = kafka.Offset{Topic: span.Topic, Partition: span.Partition, Next: span.Next, Metadata: s.metadata(span.Place)}
-	}
-	var deadLetters []*kgo.Record
-	for i := range items {
-		if items[i].held != nil {
-			deadLetters = append(deadLetters, items[i].held)
-		}
-	}
-	abortable, err := s.commitOffsets(ctx, offsets, deadLetters)
-	if s.producer == nil || !abortable {
-		return err
-	}
-	s.Logger.Debug("a rebalance interrupted the commit; the uncommitted records are redelivered")
-	if ahead := s.takeAhead(); ahead != nil {
-		items = slices.Concat(items, ahead.items)
-	}
-	s.rewind(items)
-	if err := s.producer.Abort(ctx); err != nil {
-		return err
-	}
-	// Polls return records while the member rejoins. Without a backoff, the task would write this batch to the target
-	// in a tight loop until the rebalance ends.
-	s.cl.AllowRebalance()
-	env.Sleep(taskCtx, env.RealClock(), abortBackoff)
-	return nil
 }

@@ -263,6 +263,8 @@ func (s *Sink) verifyAnchors(ctx context.Context, b *sinkBatch) error {
 			return err
 		case lost && s.mode() == sinkposition.AtLeastOnce: // the group's offset may have gone back with the log
 			return errRejoin
+		case lost && s.lastHeld(b, tp) != nil: // the assignment finds out whether the sink has lost records too
+			return errRejoin
 		case lost:
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -315,7 +317,9 @@ func (s *Sink) dueAnchors(b *sinkBatch) map[plugin.Place]kafka.Anchor {
 			return
 		}
 		// The client may have noticed a truncation, and gone back. That is all that a sink needs if it takes records twice.
-		if a, has := s.anchors.last[tp]; has && (s.mode() != sinkposition.AtLeastOnce || p.Records[0].Offset > a.Offset) {
+		if held := s.lastHeld(b, tp); held != nil {
+			due[tp] = kafka.AnchorOf(held)
+		} else if a, has := s.anchors.last[tp]; has && (s.mode() != sinkposition.AtLeastOnce || p.Records[0].Offset > a.Offset) {
 			due[tp] = a
 		}
 	})
@@ -341,17 +345,21 @@ func (s *Sink) announceAnchors(items []item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := map[plugin.Place]string{}
-	for i := range items {
-		if r := items[i].from; endsPartition(items, i) {
-			next[partitionOf(r)] = formatAnchor(s.anchorAfter(r), s.logs[r.Topic])
-		}
+	for tp, r := range lastRecords(items) {
+		next[tp] = formatAnchor(s.anchorAfter(r), s.logs[r.Topic])
 	}
 	store.SetAnchors(next)
 }
 
-// endsPartition reports whether the next item is not from the same partition.
-func endsPartition(items []item, i int) bool {
-	return i == len(items)-1 || partitionOf(items[i+1].from) != partitionOf(items[i].from)
+// lastRecords returns the last record of each partition among items.
+func lastRecords(items []item) map[plugin.Place]*kgo.Record {
+	last := map[plugin.Place]*kgo.Record{}
+	for i, it := range items {
+		if tp := partitionOf(it.from); i == len(items)-1 || partitionOf(items[i+1].from) != tp {
+			last[tp] = it.from
+		}
+	}
+	return last
 }
 
 // offsetMetadata returns the metadata to commit with the offset of a partition. The caller holds the task's lock.

@@ -131,11 +131,19 @@ func (s *Sink) queueDeadLetter(now []*kgo.Record, it *item, deadLetter *kgo.Reco
 	return append(now, deadLetter)
 }
 
-// poll waits for records, or until a flush or a check of the target is due.
+// poll waits for records, or until other work is due. It blocks rebalances even if it returns no records.
 func (s *Sink) poll(ctx context.Context) kgo.Fetches {
-	wait := flushInterval
-	if !s.buffer.hasPending() {
-		wait = cmp.Or(s.checkInterval, targetCheckInterval)
+	wait := cmp.Or(s.checkInterval, targetCheckInterval)
+	switch {
+	case s.canTake():
+		if fetches := s.cl.PollRecords(nil, s.MaxPollRecords); len(fetches) > 0 { //nolint:staticcheck,contextcheck // it must not block
+			return fetches
+		}
+		wait = 0
+	case s.buffer.hasPending():
+		wait = flushInterval
+	case s.order != nil:
+		wait = min(wait, waitCheckInterval)
 	}
 	tick, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

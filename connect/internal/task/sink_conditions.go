@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/sinkposition"
-	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -83,7 +82,7 @@ func (s *Sink) reportEmptied(ctx context.Context) error {
 		}
 	})
 	for tp, gap := range s.overtaken {
-		if gap == before[tp] && s.ahead == nil && s.cl.BufferedFetchRecords() == 0 {
+		if gap == before[tp] && s.ahead == nil && (s.order == nil || len(s.order.Held(tp)) == 0) && s.cl.BufferedFetchRecords() == 0 {
 			lost := s.positions.Fetched(tp, sinkposition.Fetch{Start: gap.To, First: gap.To, ResetTo: sinkposition.None}).Gap
 			if err := s.reportGap(ctx, tp, lost); err != nil {
 				return err
@@ -97,7 +96,8 @@ func (s *Sink) reportEmptied(ctx context.Context) error {
 type topicState struct {
 	Log        string `json:"log"`
 	Partitions int    `json:"partitions"`
-	Whole      bool   `json:"whole"` // retention had deleted nothing when the sink first got a partition of it
+	Whole      bool   `json:"whole"`             // retention had deleted nothing when the sink first got a partition of it
+	Checked    int    `json:"checked,omitempty"` // the partitions when several tasks last looked for moved keys
 
 	former string // the log that the sink had met before, if that is another one
 }
@@ -114,25 +114,14 @@ func (s *Sink) loadTopic(ctx context.Context, topic string) (state topicState, _
 	return state, nil
 }
 
-func (s *Sink) overwrites(topic string) (overwrites, followsAdded bool) {
-	if sink, ok := s.sink.(sinkstate.Overwriter); ok {
-		return sink.OverwritesByKey(topic)
-	}
-	return false, false
-}
-
-// meetTopics stores the state of newly assigned topics. If one has more partitions than before, its keys have moved.
-func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
+// meetTopics stores the state of newly assigned topics.
+func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLog) error {
 	if s.State == nil {
 		return nil
 	}
 	topics := map[string]partitionLog{}
 	for tp, log := range logs {
 		topics[tp.Topic] = log
-		delete(s.samples, tp)
-		if overwrites, _ := s.overwrites(tp.Topic); overwrites && log.partitions > int(tp.Partition)+1 && groupOffset(committed, tp) == sinkposition.None {
-			s.samples[tp] = newKeySample(log.partitions)
-		}
 	}
 	for topic, log := range topics {
 		state, err := s.loadTopic(ctx, topic)
@@ -140,18 +129,19 @@ func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLo
 		if validity, _ := log.classifyCommitted(plugin.Place{Topic: topic}, 0, state.former); validity == sinkposition.Recreated {
 			s.raiseRecreated(topic)
 		}
-		switch overwrites, followsAdded := s.overwrites(topic); {
-		case err != nil:
-			return err
-		case log.partitions <= state.Partitions:
-			continue
-		case state.Partitions == 0:
-			state.Whole = log.whole
-		case overwrites && !followsAdded:
-			s.raise(plugin.TaskCondition{Code: conditions.PartitionsAdded, Table: topic, Text: fmt.Sprintf(
-				"Topic %s has %d partitions instead of %d, so the records of a key may be written out of order.", topic, log.partitions, state.Partitions)})
+		before := state
+		if err == nil {
+			err = s.checkMoves(ctx, topic, log.partitions, &state)
 		}
-		state.Partitions = log.partitions
+		if err != nil {
+			return err
+		}
+		if state.Partitions == 0 {
+			state.Whole = log.whole
+		}
+		if state.Partitions = max(state.Partitions, log.partitions); state == before {
+			continue
+		}
 		encoded, _ := json.Marshal(state) //nolint:errchkjson // it has only plain fields
 		if err := s.State.Set(ctx, "topic "+topic, string(encoded)); err != nil {
 			return fmt.Errorf("store the sink's state: %w", err)

@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,6 +21,7 @@ type sinkBatch struct {
 	items   []item
 	bytes   int
 	records []plugin.Record // storage for the decoded items
+	merged  bool            // its fetches go to the merger, and its items come from there
 
 	decoded int      // number of items that have been decoded or have failed
 	read    int64    // those of them that are not transaction markers
@@ -66,16 +68,22 @@ func (s *Sink) nextBatch(ctx context.Context, p *pace) *sinkBatch {
 
 func (s *Sink) newBatch(fetches kgo.Fetches, poll int64) *sinkBatch {
 	n := fetches.NumRecords()
-	b := &sinkBatch{fetches: fetches, poll: poll, items: make([]item, 0, n)}
-	for r := range fetches.RecordsAll() {
-		b.items = append(b.items, item{from: r})
-		b.bytes += kafka.Size(r)
+	b := &sinkBatch{fetches: fetches, poll: poll, items: make([]item, 0, n), merged: s.merges()}
+	b.records, s.spare = slices.Grow(s.spare[:0], n), nil
+	if !b.merged {
+		for r := range fetches.RecordsAll() {
+			b.add(r, nil)
+		}
 	}
-	if cap(s.spare) < n {
-		s.spare = make([]plugin.Record, n)
-	}
-	b.records, s.spare = s.spare[:n], nil
 	return b
+}
+
+// add appends a record. converted is nil unless it has passed the converters.
+func (b *sinkBatch) add(from *kgo.Record, converted *plugin.Record) {
+	b.items, b.bytes = append(b.items, item{from: from, converted: converted != nil}), b.bytes+kafka.Size(from)
+	if b.records = append(b.records, plugin.Record{}); converted != nil {
+		b.records[len(b.records)-1] = *converted
+	}
 }
 
 func (s *Sink) release(b *sinkBatch) {
@@ -89,7 +97,7 @@ func (s *Sink) release(b *sinkBatch) {
 func (s *Sink) startAhead(ctx context.Context) {
 	poll := s.anchors.beginPoll()
 	fetches := s.cl.PollRecords(nil, s.MaxPollRecords) //nolint:staticcheck,contextcheck // a nil context makes the call non-blocking
-	if len(fetches) == 0 {
+	if len(fetches) == 0 && !s.canTake() {
 		return
 	}
 	b := s.newBatch(fetches, poll)
@@ -97,6 +105,9 @@ func (s *Sink) startAhead(ctx context.Context) {
 	go func() {
 		defer close(b.done)
 		defer recoverAs(&b.panicked)
+		if b.merged { // only records of earlier polls, which have been verified
+			s.take(b)
+		}
 		s.decodeUntilFailure(ctx, b)
 	}()
 }
@@ -118,7 +129,12 @@ func (s *Sink) decodeUntilFailure(ctx context.Context, b *sinkBatch) {
 			continue
 		}
 		b.read++
-		if it.record, b.failed = s.decode(ctx, s.original(it.from), &b.records[b.decoded]); b.failed != nil {
+		if it.converted {
+			it.record, b.failed = s.transform(ctx, &b.records[b.decoded])
+		} else {
+			it.record, b.failed = s.decode(ctx, s.original(it.from), &b.records[b.decoded])
+		}
+		if b.failed != nil {
 			b.failed.origin, b.failed.record = origin(it.from), it.from
 		} else if it.record != nil {
 			s.notePassed(ctx, it.record)

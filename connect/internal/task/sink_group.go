@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -122,6 +123,9 @@ func (s *Sink) setOwned(partitions map[string][]int32, owned bool) (before bool)
 		for _, i := range indexes {
 			tp := plugin.Place{Topic: topic, Partition: i}
 			before, s.owned[tp] = before || s.owned[tp], owned
+			if !owned && s.overwriter != nil {
+				s.ownerships = append(s.ownerships, ownership{Place: tp})
+			}
 		}
 	}
 	return before
@@ -137,16 +141,32 @@ func isAbortable(err error) bool {
 	}, func(code error) bool { return errors.Is(err, code) })
 }
 
-// rewind makes the client fetch items again. Otherwise the next commit would skip their aborted dead letters.
-func (s *Sink) rewind(items []item) {
+// rewind makes the client fetch items again, and all that it has fetched after them. Otherwise the next commit would skip their aborted
+// dead letters. ahead may be nil.
+func (s *Sink) rewind(items []item, ahead *sinkBatch) {
 	first := map[string]map[int32]kgo.EpochOffset{}
-	s.mu.Lock()
-	for _, it := range slices.Backward(items) {
-		s.positions.Rewound(partitionOf(it.from), it.from.Offset)
-		if first[it.from.Topic] == nil {
-			first[it.from.Topic] = map[int32]kgo.EpochOffset{}
+	note := func(r *kgo.Record) {
+		if _, has := first[r.Topic][r.Partition]; has {
+			return
 		}
-		first[it.from.Topic][it.from.Partition] = kgo.EpochOffset{Epoch: -1, Offset: it.from.Offset}
+		if first[r.Topic] == nil {
+			first[r.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		first[r.Topic][r.Partition] = kgo.EpochOffset{Epoch: -1, Offset: r.Offset}
+		if s.positions.Rewound(partitionOf(r), r.Offset); s.order != nil {
+			s.order.Rewind(partitionOf(r), r.Offset)
+		}
+	}
+	ahead = cmp.Or(ahead, &sinkBatch{})
+	s.mu.Lock()
+	for _, it := range slices.Concat(items, ahead.items) {
+		note(it.from)
+	}
+	for r := range ahead.fetches.RecordsAll() {
+		if ahead.merged && len(s.order.Held(partitionOf(r))) > 0 {
+			r = s.order.Held(partitionOf(r))[0]
+		}
+		note(r)
 	}
 	s.mu.Unlock()
 	s.cl.SetOffsets(first)

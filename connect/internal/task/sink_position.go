@@ -110,7 +110,7 @@ func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, e
 		err = s.checkDocuments(ctx, logs, committed)
 	}
 	if err == nil {
-		err = s.meetTopics(ctx, logs, committed)
+		err = s.meetTopics(ctx, logs)
 	}
 	if err == nil {
 		err = s.loadPlainEpochs(ctx, logs, committed)
@@ -123,6 +123,9 @@ func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, e
 			s.stopPolling(err)
 		}
 		return nil, err
+	}
+	for tp, log := range logs {
+		s.noteOwnership(ownership{tp, true, max(groupOffset(committed, tp), log.start), log.partitions})
 	}
 	s.resuming.Store(false)
 	s.settle()

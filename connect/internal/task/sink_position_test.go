@@ -112,11 +112,11 @@ func TestLogTruncationFailsSinkWithOffsetsInTarget(t *testing.T) {
 		b, fetches := &fakeKeeper{}, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "in", Partitions: []kgo.FetchPartition{fetched}}}}}
 		s := &Sink{cl: cl, keeper: b, store: b, positions: sinkposition.New(sinkposition.Keeping), logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
 		s.positions.Wrote(tp, 5)
-		if err := s.verify(t.Context(), fetches); !errors.Is(err, errRejoin) || b.logs != nil {
+		if err := s.verify(t.Context(), &sinkBatch{fetches: fetches}); !errors.Is(err, errRejoin) || b.logs != nil {
 			t.Errorf("a topic that was re-created: %v, stored %v", err, b.logs)
 		}
 		s.logs = current
-		if err := s.verify(t.Context(), fetches); err == nil || !strings.Contains(err.Error(), "offset 5") || b.logs[tp] != truncatedLog {
+		if err := s.verify(t.Context(), &sinkBatch{fetches: fetches}); err == nil || !strings.Contains(err.Error(), "offset 5") || b.logs[tp] != truncatedLog {
 			t.Errorf("a topic that was truncated: %v, stored %v", err, b.logs)
 		}
 	}

@@ -178,9 +178,9 @@ func TestEveryTruncatedPartitionIsMarked(t *testing.T) {
 	s.positions.Wrote(first, 5)
 	s.positions.Wrote(second, 5)
 	lost := &kgo.ErrDataLoss{ConsumedTo: 5, ResetTo: 3}
-	err = s.verify(t.Context(), kgo.Fetches{{Topics: []kgo.FetchTopic{
+	err = s.verify(t.Context(), &sinkBatch{fetches: kgo.Fetches{{Topics: []kgo.FetchTopic{
 		{Topic: first.Topic, Partitions: []kgo.FetchPartition{{Err: lost}, {Partition: 1, Err: lost}}},
-	}}})
+	}}}})
 	if err == nil || store.logs[first] != truncationMark(id) || store.logs[second] != truncationMark(id) {
 		t.Errorf("got %v, stored %v", err, store.logs)
 	}

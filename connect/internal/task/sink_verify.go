@@ -21,24 +21,24 @@ import (
 
 // verify checks that fetched records come from the logs that adjustOffsets saw, and do not precede the target's offsets.
 // It goes on after an error, because a truncated log that has grown again must be marked now or never.
-func (s *Sink) verify(ctx context.Context, fetches kgo.Fetches) (err error) {
+func (s *Sink) verify(ctx context.Context, b *sinkBatch) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range fetches {
+	for _, f := range b.fetches {
 		for _, t := range f.Topics {
 			if id := kafka.TopicID(t.TopicID); id != "" && id != s.logs[t.Topic].Topic {
 				err = cmp.Or(err, errRejoin)
 				continue
 			}
 			for _, p := range t.Partitions {
-				err = cmp.Or(err, s.verifyPartition(ctx, t.Topic, &p))
+				err = cmp.Or(err, s.verifyPartition(ctx, b, t.Topic, &p))
 			}
 		}
 	}
 	return err
 }
 
-func (s *Sink) verifyPartition(ctx context.Context, topic string, p *kgo.FetchPartition) error {
+func (s *Sink) verifyPartition(ctx context.Context, b *sinkBatch, topic string, p *kgo.FetchPartition) error {
 	tp, f := plugin.Place{Topic: topic, Partition: p.Partition}, sinkposition.Fetch{Start: p.LogStartOffset, First: sinkposition.None, ResetTo: sinkposition.None}
 	if lost, ok := errors.AsType[*kgo.ErrDataLoss](p.Err); ok {
 		f.ResetTo = lost.ResetTo
@@ -46,7 +46,13 @@ func (s *Sink) verifyPartition(ctx context.Context, topic string, p *kgo.FetchPa
 	if len(p.Records) > 0 {
 		f.First = p.Records[0].Offset
 	}
-	s.checkKeys(tp, p.Records)
+	if held := s.lastHeld(b, tp); held != nil {
+		// The machine knows only what was written. It decides anew after an assignment.
+		if f.ResetTo != sinkposition.None || f.First != sinkposition.None && (f.First <= held.Offset || f.Start > held.Offset+1) {
+			return errRejoin
+		}
+		return nil
+	}
 	c := s.positions.Fetched(tp, f)
 	if c.Truncated != sinkposition.None {
 		return s.markTruncated(ctx, tp, c.Truncated)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,6 +55,10 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 		return fmt.Errorf("describe the worker's cluster: %w", err)
 	}
 	s.StateCluster = own.Cluster
+	s.Number, s.Tasks, s.Sweeps = info.Number, 1, w.sweeps(values)
+	if connector.Tasks != nil {
+		s.Tasks, _ = strconv.Atoi(strings.TrimSpace(values["tasks.max"])) // it has been validated, or is not set
+	}
 	s.OnlyCompacts = func(ctx context.Context, topic string) bool {
 		policies, _ := w.cleanupPolicies(ctx, values, []string{topic}) // if it is unknown, records may be missing
 		return policies[topic] == "compact"

@@ -6,12 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
@@ -104,4 +109,47 @@ func (w *Worker) markUserOffsets(ctx context.Context, name string, config map[st
 		return err
 	}
 	return s.Set(ctx, sinkstate.UserOffsets, "true")
+}
+
+// sweeps returns what a sink task needs for its sweeps.
+func (w *Worker) sweeps(values map[string]string) task.Sweeps {
+	return task.Sweeps{
+		StaleRows: strings.ToLower(strings.TrimSpace(values[sinkstate.StaleRowsKey])), WorkerClient: w.cl, StateKeys: w.sinkStateKeys,
+		DeleteRetention: func(ctx context.Context, topic string) (time.Duration, error) {
+			cl, done, err := w.admin(ctx, values)
+			if err != nil {
+				return 0, err
+			}
+			defer done()
+			return deleteRetention(ctx, cl, topic)
+		},
+	}
+}
+
+func deleteRetention(ctx context.Context, cl *kgo.Client, topic string) (time.Duration, error) {
+	const year = 365 * 24 * time.Hour
+	described, err := kadm.NewClient(cl).DescribeTopicConfigs(ctx, topic)
+	for _, d := range described {
+		for _, c := range d.Configs {
+			if millis, err := strconv.ParseInt(c.MaybeValue(), 10, 64); c.Key == "delete.retention.ms" && err == nil {
+				return time.Duration(min(millis, 10*year.Milliseconds())) * time.Millisecond, nil
+			}
+		}
+	}
+	return 0, errors.Join(fmt.Errorf("the delete.retention.ms of topic %s is unknown", topic), err)
+}
+
+// sinkStateKeys returns the keys with a prefix in the state of all sinks.
+func (w *Worker) sinkStateKeys(ctx context.Context, prefix string) (keys []string, _ error) {
+	if err := w.state.offsetTable.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	w.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+		for p := range o.All() {
+			if key, _ := p.Partition["sink_state"].(string); strings.HasPrefix(key, prefix) {
+				keys = append(keys, key)
+			}
+		}
+	})
+	return keys, nil
 }

@@ -22,7 +22,7 @@ func TestTrimOfCopyKeepsWhatIsRecentOrNotWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	c, tables := &dbcopy.Copy{Name: "shop", Host: &dbcopy.Host{Client: client}, Clock: env.RealClock()}, []string{"behind", "current", "empty", "unread"}
+	c, tables := &dbcopy.Copy{Name: "shop", Host: &dbcopy.Host{Client: client}, Clock: env.RealClock()}, []string{"behind", "current", "empty", "unread", "open", "marked"}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -30,7 +30,7 @@ func TestTrimOfCopyKeepsWhatIsRecentOrNotWritten(t *testing.T) {
 		}
 	}
 	must(c.CreateTopics(t.Context(), tables))
-	for _, table := range []string{"behind", "current", "unread"} {
+	for _, table := range []string{"behind", "current", "unread", "open", "marked"} {
 		for _, days := range []int{300, 30, 2, 0} {
 			must(kafka.Produce(t.Context(), client, &kgo.Record{Topic: c.Name.Topic(table), Timestamp: time.Now().AddDate(0, 0, -days)}))
 		}
@@ -39,10 +39,18 @@ func TestTrimOfCopyKeepsWhatIsRecentOrNotWritten(t *testing.T) {
 	written.AddOffset(c.Name.Topic("behind"), 0, 1, -1)
 	written.AddOffset(c.Name.Topic("current"), 0, 4, -1)
 	admin := kadm.NewClient(client)
+	must(c.Trim(t.Context(), tables)) // without a topic of marks
+	_, err = admin.CreateTopic(t.Context(), 1, 1, nil, "_weir-marks")
+	must(err)
+	for key, mark := range map[string]string{"open": `"start": [1]`, "marked": `"start": [2], "end": [4]`, "current": `"start": [0], "end": [2]`} {
+		written.AddOffset(c.Name.Topic(key), 0, 4, -1)
+		value := `{"mark": {"topic": "` + c.Name.Topic(key) + `", ` + mark + `}}`
+		must(kafka.Produce(t.Context(), client, &kgo.Record{Topic: "_weir-marks", Key: []byte(key), Value: []byte(value)}))
+	}
 	must(admin.CommitAllOffsets(t.Context(), c.Name.Group(), written))
 
 	must(c.Trim(t.Context(), tables))
-	for table, want := range map[string]int64{"behind": 1, "current": 3, "empty": 0, "unread": 0} {
+	for table, want := range map[string]int64{"behind": 1, "current": 3, "empty": 0, "unread": 0, "open": 1, "marked": 2} {
 		topic := c.Name.Topic(table)
 		starts, err := admin.ListStartOffsets(t.Context(), topic)
 		must(err)

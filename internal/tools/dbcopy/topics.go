@@ -120,9 +120,19 @@ func (c *Copy) Trim(ctx context.Context, tables []string) error {
 	if err != nil {
 		return fmt.Errorf("find old records: %w", err)
 	}
+	marks, err := c.readMarks(ctx)
+	if err != nil {
+		return err
+	}
 	cuts := kadm.Offsets{}
 	for topic, offset := range firstPartitions(recent) {
-		if cut := min(offset, written[topic]); cut > 0 {
+		cut := min(offset, written[topic])
+		for _, m := range marks {
+			if m.Topic == topic {
+				cut = m.limit(cut)
+			}
+		}
+		if cut > 0 {
 			cuts.AddOffset(topic, 0, cut, -1)
 		}
 	}

@@ -63,8 +63,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	return s, nil
 }
 
-// OverwritesByKey implements sinkstate.Overwriter.
-func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) { return s.urlOfRecord, false }
+// TargetOf implements sinkstate.Overwriter.
+func (s *sink) TargetOf(topic string) (target string, overwrites bool) { return topic, s.urlOfRecord }
 
 // Write implements [plugin.Sink]. It stops at the first failed record, because the error policy may end the task there.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) (err error) {

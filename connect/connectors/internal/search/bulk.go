@@ -32,12 +32,14 @@ func (s *sink) send(ctx context.Context, actions []action) error {
 		if err != nil {
 			return s.bisect(ctx, actions, err)
 		}
-		again, err := s.settle(actions, results)
+		again, err := s.settle(ctx, actions, results)
 		if len(again) < len(actions) { // the server makes progress
 			failures = 0
 		}
-		if failures++; len(again) == 0 || failures > s.maxRetries || !s.backoff.Wait(ctx, env.RealClock(), failures) {
-			return err
+		if err != nil { // otherwise actions have got new versions
+			if failures++; len(again) == 0 || failures > s.maxRetries || !s.backoff.Wait(ctx, env.RealClock(), failures) {
+				return err
+			}
 		}
 		actions = again
 	}
@@ -66,7 +68,7 @@ func (s *sink) bisect(ctx context.Context, actions []action, err error) error {
 // settle handles the results of a request. It returns the actions to retry with the reason, or only an error that is
 // not transient. The later actions for a retried document are repeated too, since without versions only their order
 // decides.
-func (s *sink) settle(actions []action, results []result) (again []action, reason error) {
+func (s *sink) settle(ctx context.Context, actions []action, results []result) (again []action, reason error) {
 	retried := map[[2]string]bool{}
 	for i, r := range results {
 		a := &actions[i]
@@ -79,8 +81,10 @@ func (s *sink) settle(actions []action, results []result) (again []action, reaso
 				"dimensions and @timestamp.")
 		case r.Error == nil, conflict && s.dataStream: // in a data stream, this very record is already there
 		case conflict && a.version != noVersion:
-			if err := s.resolveConflict(a, r.Error); err != nil {
+			if resend, err := s.resolveConflict(ctx, a, r.Error); err != nil {
 				return nil, err
+			} else if resend { // the later actions for the document have had the same conflict, or outrank this one
+				again = append(again, *a)
 			}
 		case r.Error.Fault(r.Status) == httpclient.RecordFault:
 			s.reject(a, r.Error, s.skipMalformed)

@@ -4,21 +4,16 @@ import "github.com/weirstream/weir/connect/plugin"
 
 // The codes of the sink's conditions.
 const (
-	sameDimensions  = "same_dimensions"
-	narrowMapping   = "mapping_too_narrow"
-	mixedUnits      = "time_units_mixed"
-	ambiguousDates  = "dates_ambiguous"
-	refusedMapping  = "mapping_refused"
-	replacedByOlder = "replaced_by_older"
-	sharedIndex     = "index_shared"
+	sameDimensions = "same_dimensions"
+	narrowMapping  = "mapping_too_narrow"
+	mixedUnits     = "time_units_mixed"
+	ambiguousDates = "dates_ambiguous"
+	refusedMapping = "mapping_refused"
+	sharedIndex    = "index_shared"
 )
 
 func conditionTypes() []plugin.ConditionType {
 	return []plugin.ConditionType{
-		{
-			Code: replacedByOlder, Severity: plugin.DataDiffers, Doc: "A document was replaced by an older record from another partition or topic.",
-			Remedy: "Set external.version.source=timestamp, and reset the connector's offsets.",
-		},
 		{
 			Code: mixedUnits, Severity: plugin.DataDiffers, Doc: "The precision of a time column has changed, so a field has numbers of two units.",
 			Remedy: "Write to a new index, take a snapshot of the source table, and dismiss this condition.",

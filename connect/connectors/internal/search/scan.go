@@ -2,6 +2,7 @@ package search
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math"
@@ -20,13 +21,15 @@ const (
 	scanPage         = 5000
 	progressInterval = 10 * time.Second
 	scanPath         = "/_search?ignore_unavailable=true&allow_partial_search_results=false" +
-		"&filter_path=hits.hits._id,hits.hits._version,hits.hits._seq_no"
+		"&filter_path=hits.hits._id,hits.hits._version,hits.hits._seq_no,hits.hits._index,hits.hits._source"
 )
 
 type hit struct {
-	ID      string `json:"_id"`
-	Version int64  `json:"_version"`
-	SeqNo   int64  `json:"_seq_no"`
+	ID      string          `json:"_id"`
+	Version int64           `json:"_version"`
+	SeqNo   int64           `json:"_seq_no"`
+	Index   string          `json:"_index"`
+	Source  json.RawMessage `json:"_source"` // only if it was asked for
 }
 
 // LogNumber implements [sinkstate.DocumentLister].
@@ -75,7 +78,7 @@ func (s *sink) Indexes(ctx context.Context) (indexes [][]string, _ error) {
 		if strings.HasPrefix(index.Name, ".") { // of the server, or of a data stream
 			continue
 		}
-		hits, err := s.search(ctx, index.Name, "desc", scanPage, 0, math.MaxInt64)
+		hits, err := s.search(ctx, index.Name, "desc", scanPage, 0, math.MaxInt64, false)
 		if err != nil && !isRefusal(err) {
 			return nil, fmt.Errorf("%w; the sink looks into each index once to rule out a restore of Kafka, "+
 				"so close that one or deny the sink to read it if it is another client's", err)
@@ -91,40 +94,50 @@ func (s *sink) Indexes(ctx context.Context) (indexes [][]string, _ error) {
 }
 
 // Documents implements [sinkstate.DocumentLister]. The server can neither search nor sort by version, so it reads all of them.
+func (s *sink) Documents(ctx context.Context, index string, visit func(sinkstate.Document)) error {
+	return s.scan(ctx, index, false, func(hits []hit) error {
+		for _, h := range hits {
+			visit(sinkstate.Document{Index: index, ID: h.ID, LogNumber: h.Version >> offsetBits, Offset: h.Version & (1<<offsetBits - 1)})
+		}
+		return nil
+	})
+}
+
+// scan passes on the documents of an index in pages, with their values if withSource is set.
 //
 // It pages by the sequence numbers of the shards, up to the highest at its start. A scroll would need a privilege on the cluster, and
 // a sort by id is disabled on some servers.
-func (s *sink) Documents(ctx context.Context, index string, visit func(sinkstate.Document)) error {
+func (s *sink) scan(ctx context.Context, index string, withSource bool, visit func([]hit) error) error {
 	// This needs a privilege of its own. Without it, the scan lacks the writes of the last refresh interval.
 	if err := s.cluster.call(ctx, http.MethodPost, segment(index)+"/_refresh", nil, nil); err != nil && !isRefusal(err) {
 		return fmt.Errorf("refresh index %s: %w", index, err)
 	}
-	last, err := s.search(ctx, index, "desc", 1, 0, math.MaxInt64)
+	last, err := s.search(ctx, index, "desc", 1, 0, math.MaxInt64, false)
 	if len(last) == 0 {
 		return err
 	}
 	isDue := env.Rarely(env.RealClock(), progressInterval)
 	for from, to, read := int64(0), last[0].SeqNo, 0; ; {
-		hits, err := s.search(ctx, index, "asc", scanPage, from, to)
-		for _, h := range hits {
-			visit(sinkstate.Document{Index: index, ID: h.ID, LogNumber: h.Version >> offsetBits, Offset: h.Version & (1<<offsetBits - 1)})
+		hits, err := s.search(ctx, index, "asc", scanPage, from, to, withSource)
+		if err == nil {
+			err = visit(hits)
 		}
-		if len(hits) < scanPage {
+		if err != nil || len(hits) < scanPage {
 			return err
 		}
 		from = max(from+1, hits[len(hits)-1].SeqNo) // other shards may have that number too
 		if read += len(hits); isDue() {
-			s.log.Info("reading the versions of an index once, to rule out a restore of Kafka",
+			s.log.Info("reading all versions of an index",
 				slog.String("index", index), slog.Int("documents", read), slog.Int64("percent", 100*from/(to+1)))
 		}
 	}
 }
 
 // search returns the first documents in a range of sequence numbers.
-func (s *sink) search(ctx context.Context, index, order string, size int, from, to int64) ([]hit, error) {
+func (s *sink) search(ctx context.Context, index, order string, size int, from, to int64, withSource bool) ([]hit, error) {
 	query := object{
 		"query": object{"range": object{"_seq_no": object{"gte": from, "lte": to}}}, "sort": object{"_seq_no": order}, "size": size,
-		"_source": false, "version": true, "seq_no_primary_term": true, "track_total_hits": false,
+		"_source": withSource, "version": true, "seq_no_primary_term": true, "track_total_hits": false,
 	}
 	var found struct{ Hits struct{ Hits []hit } }
 	if err := s.cluster.call(ctx, http.MethodPost, segment(index)+scanPath, query, &found); err != nil {

@@ -37,9 +37,10 @@ type sink struct {
 	cluster         cluster
 	log             *slog.Logger
 	numbers         numbering
-	recent          recentWrites
-	targets         map[string]*target // by topic
-	idLog, idSuffix string             // cache of originID
+	logs            sinkstate.Logs       // nil outside of a worker
+	siblings        map[string]*siblings // by log
+	targets         map[string]*target   // by topic
+	idLog, idSuffix string               // cache of originID
 	conditions      conditions.Set
 	claims          sinkstate.Claims  // of indexes, by their topics
 	state           sinkstate.Store   // nil outside of a worker
@@ -52,8 +53,8 @@ type sink struct {
 	buffer  []byte   // their documents
 
 	// The outcome of the current Write.
-	failed              []error
-	obsolete, reordered tally
+	failed   []error
+	obsolete tally
 }
 
 // tally counts records for one log message.
@@ -80,7 +81,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		return nil, err
 	}
 	return &sink{
-		settings: settings, connector: t.Connector, cluster: cl, log: t.Log, targets: map[string]*target{}, recent: newRecentWrites(), units: map[string]string{},
+		settings: settings, connector: t.Connector, cluster: cl, log: t.Log, targets: map[string]*target{}, siblings: map[string]*siblings{}, units: map[string]string{},
 		storedAnchors: map[plugin.Place]string{}, conditions: conditions.Set{Conditions: t.Conditions},
 		claims: sinkstate.Claims{Subscribed: sinkstate.Subscription(t.Config.List("topics"), t.Config.String("topics.regex"))},
 		numbers: numbering{
@@ -103,7 +104,7 @@ func (s *sink) UseLineage(describe func(context.Context, string) (kafka.Lineage,
 
 // Write implements [plugin.Sink].
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
-	s.failed, s.obsolete, s.reordered = nil, tally{}, tally{}
+	s.failed, s.obsolete = nil, tally{}
 	clear(s.numbers.replays)
 	for next := 0; next < len(records); {
 		s.actions, s.buffer = s.actions[:0], s.buffer[:0]
@@ -138,9 +139,6 @@ func (s *sink) add(ctx context.Context, a action) error {
 	if err = s.addNumber(ctx, &a); errors.Is(err, errReplayOfUnknownLog) {
 		s.reject(&a, err, false)
 		return nil
-	}
-	if s.upsert && a.target.keyed && a.record.Origin.Replay {
-		s.log.Warn("a replayed dead letter may overwrite newer fields, because write.method=upsert has no versions", a.attr())
 	}
 	s.actions = append(s.actions, a)
 	return err

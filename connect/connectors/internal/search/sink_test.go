@@ -304,9 +304,8 @@ func TestSupersededRecordsAreLogged(t *testing.T) {
 		response string
 		want     string
 	}{
-		"a newer record in another partition":  {3000, written, ""},
-		"an older record in another partition": {1000, written, "(?s)data_differs.*In index t.*external.version.source=timestamp.* count=1 .*partition=1 .*offset=1"},
-		"a later version":                      {3000, items("200", "409 conflict current version [1152922604118474761]"), "WARN.*later versions"},
+		"a newer record in another partition": {3000, written, ""},
+		"a later version":                     {3000, items("200", "409 conflict current version [1152922604118474761]"), "WARN.*later versions"},
 	} {
 		var log strings.Builder
 		logger := slog.New(slog.NewTextHandler(&log, nil))

@@ -20,10 +20,9 @@ import (
 //
 // For example, a key was written at offset 900, and after the topic is re-created it arrives at offset 3. The new log
 // has a higher number, so the record wins. If instead the key moves to a partition with a lower number, the offsets say
-// nothing about the order, and the record fails.
+// nothing about the order, and the timestamps of the two records decide; see moves.go.
 //
-// Two alternatives were rejected. Bare offsets drop both of these records as duplicates. Overwriting after a conflict
-// between partitions lets a rewind restore a key's older record.
+// The rejected alternative is bare offsets, which drop both of these records as duplicates.
 const (
 	offsetBits = 40
 	minNumber  = 1 << 20
@@ -34,7 +33,7 @@ const (
 )
 
 var (
-	errUnordered = errors.New("the document was written from another partition or topic, or with another kind of version, so the " +
+	errUnordered = errors.New("the document was written from another topic, or with another kind of version, so the " +
 		"versions cannot tell which record is newer; set external.version.source=timestamp (without external.version.header) " +
 		"and reset the connector's offsets, or write to a new index")
 	errReplayOfUnknownLog = errors.New("by its timestamp, this dead letter may be from an earlier topic of this name, so its offset is not a " +
@@ -87,10 +86,7 @@ func (s *sink) addNumber(ctx context.Context, a *action) (err error) {
 	} else {
 		number, err = s.numbers.of(ctx, r)
 	}
-	if a.version |= number << offsetBits; err == nil && s.recent.replacesNewer(a) {
-		s.reordered.add(a)
-		s.raise(a.target, replacedByOlder, "", "In index "+a.target.name+", records have replaced newer ones of the same key from another partition or topic.")
-	}
+	a.version |= number << offsetBits
 	return err
 }
 
@@ -98,32 +94,34 @@ func (s *sink) addNumber(ctx context.Context, a *action) (err error) {
 // would not work for a deleted one.
 var currentVersion = regexp.MustCompile(`(?s).*current version \[(\d+)\]`)
 
-// resolveConflict skips a record that is older than its document, and fails one whose age cannot be compared.
-func (s *sink) resolveConflict(a *action, conflict *httpclient.CauseError) error {
+// resolveConflict skips a record that is older than its document, and fails one whose age cannot be compared. It reports whether the
+// action must be sent again, with the version that it has given it.
+func (s *sink) resolveConflict(ctx context.Context, a *action, conflict *httpclient.CauseError) (again bool, _ error) {
 	match := currentVersion.FindStringSubmatch(conflict.Reason)
 	if match == nil {
-		return fmt.Errorf("the server reports a conflict without the current version: %w; set write.method=upsert for this server", conflict)
+		return false, fmt.Errorf("the server reports a conflict without the current version: %w; set write.method=upsert for this server", conflict)
 	}
 	current, _ := strconv.ParseInt(match[1], 10, 64)
 	ours, theirs := a.version>>offsetBits, current>>offsetBits
+	known, newer, err := s.compareAcross(ctx, a, current)
 	switch {
-	case s.versions == fromOffset && ours != theirs, ours < minNumber && theirs >= minNumber:
+	case err != nil:
+		return false, err
+	case newer:
+		a.version = current
+	case s.versions == fromOffset && ours != theirs && !known, ours < minNumber && theirs >= minNumber:
 		s.reject(a, errUnordered, false)
 	case a.record.Origin.Replay:
 		s.log.Warn("skipped a replayed dead letter because its document has a later version", a.attr())
 	default:
 		s.obsolete.add(a)
 	}
-	return nil
+	return newer, nil
 }
 
 func (s *sink) logSuperseded() {
 	if s.obsolete.count > 0 {
 		s.log.Warn("skipped records because their documents have later versions; unless they were redelivered, check whether "+
 			"Kafka was restored or another client writes to the index", s.obsolete.attr())
-	}
-	if s.reordered.count > 0 {
-		s.log.Warn("records have replaced newer ones of the same key from another partition or topic; "+
-			"set external.version.source=timestamp and reset the connector's offsets", s.reordered.attr())
 	}
 }

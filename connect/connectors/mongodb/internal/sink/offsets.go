@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -36,16 +35,14 @@ type position struct {
 	// Attempted is above every offset that may have been written. It outlasts a reset.
 	Attempted int64 `bson:"attempted"`
 	// Completed is above every offset that was written or failed for certain. It outlasts a reset too.
-	Completed int64     `bson:"completed"`
-	Log       string    `bson:"log"`
-	Anchor    string    `bson:"anchor"`
-	Session   bson.Raw  `bson:"session"` // of the task that has claimed the partition last
-	Writer    bson.Raw  `bson:"writer"`  // the session of a batch that has begun and is not complete
-	Since     time.Time `bson:"since"`   // the first claim; zero if release a50876c4 has made that
-	Progress  progress  `bson:",inline"`
+	Completed int64    `bson:"completed"`
+	Log       string   `bson:"log"`
+	Anchor    string   `bson:"anchor"`
+	Session   bson.Raw `bson:"session"` // of the task that has claimed the partition last
+	Writer    bson.Raw `bson:"writer"`  // the session of a batch that has begun and is not complete
+	Progress  progress `bson:",inline"`
 
 	marked bool // the connector's state says that the partition has had an offset
-	gained bool // it was assigned since the last call of Kept; the task may have owned it before
 	checks int  // the calls of Kept that have found the same Progress.Sent
 }
 
@@ -110,37 +107,14 @@ func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plug
 	if err != nil {
 		return nil, err
 	}
-	added, err := o.findAdded(ctx, partitions, stored)
-	if err != nil {
-		return nil, err
-	}
-	// The old partitions come first, because their claims abort the transactions for which markAdded would wait.
 	next := map[plugin.Place]int64{}
-	old := slices.DeleteFunc(slices.Clone(partitions), func(p plugin.Place) bool { return slices.Contains(added, p) })
-	if err := o.claimAll(ctx, old, stored, next); err != nil {
+	if err := o.claimAll(ctx, partitions, stored, next); err != nil {
 		return nil, err
-	}
-	if len(added) > 0 {
-		if err := o.markAdded(ctx, added); err != nil {
-			return nil, err
-		}
-		own := slices.DeleteFunc(added, func(p plugin.Place) bool { return !slices.Contains(partitions, p) })
-		if err := o.claimAll(ctx, own, stored, next); err != nil {
-			return nil, err
-		}
-		return next, o.readMoves(ctx)
 	}
 	if err := o.followMoves(ctx, stored); err != nil {
 		return nil, err
 	}
 	return next, o.passIdle(ctx, stored)
-}
-
-// Assigned implements sinkstate.AssignmentUser.
-func (o *offsets) Assigned(partitions []plugin.Place) {
-	for _, p := range partitions {
-		o.update(p, func(known *position) { known.gained = true })
-	}
 }
 
 // claimAll claims the partitions that do not have the task's session yet, and adds the offsets of all to next.
@@ -153,7 +127,7 @@ func (o *offsets) claimAll(ctx context.Context, partitions []plugin.Place, store
 			}
 		}
 		o.update(p, func(known *position) {
-			known.Next, known.Attempted, known.Completed, known.Session, known.gained = at.Next, at.Attempted, at.Completed, at.Session, false
+			known.Next, known.Attempted, known.Completed, known.Session = at.Next, at.Attempted, at.Completed, at.Session
 		})
 		if at.Next != nil {
 			next[p] = *at.Next
@@ -176,9 +150,7 @@ func (o *offsets) claim(ctx context.Context, p plugin.Place, previous position) 
 	if previous.Writer != nil {
 		interrupt(previous.Writer)
 	}
-	if previous.Session == nil {
-		set["since"] = time.Now()
-	} else {
+	if previous.Session != nil {
 		defer time.AfterFunc(claimTimeout, func() { interrupt(previous.Session) }).Stop()
 	}
 	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": set, "$unset": bson.M{"writer": ""}},
@@ -213,9 +185,8 @@ func (o *offsets) claimNew(ctx context.Context, spans []plugin.Span) error {
 }
 
 // advance checks that each stored offset is at the start of its span, and notes that the span may be written. With complete, it moves the
-// offset to the end. It always changes the document, so two transactions for one partition conflict. begin means that
-// nothing of the spans has been written yet.
-func (o *offsets) advance(ctx context.Context, spans []plugin.Span, stretches map[plugin.Place]*stretch, begin, complete bool) error {
+// offset to the end. It always changes the document, so two transactions for one partition conflict.
+func (o *offsets) advance(ctx context.Context, spans []plugin.Span, stretches map[plugin.Place]*stretch, complete bool) error {
 	if len(spans) == 0 {
 		return nil
 	}
@@ -238,8 +209,8 @@ func (o *offsets) advance(ctx context.Context, spans []plugin.Span, stretches ma
 		} else {
 			greatest["attempted"] = span.Next
 		}
-		if s := stretches[span.Place]; s != nil {
-			s.track(span.Partition, filter, greatest, update, begin, complete)
+		if s := stretches[span.Place]; s != nil && complete {
+			greatest["sent"] = s.last
 		}
 		update["$max"] = greatest // MongoDB 5.0 accepts an empty one
 		updates = append(updates, mongo.NewUpdateOneModel().SetFilter(filter).SetUpdate(update))

@@ -41,6 +41,7 @@ var errSplit = plugin.BadRecord(-1, errors.New("the batch must be written in par
 type sink struct {
 	*offsets
 	server        *server
+	address       string // of the server
 	session       *mongo.Session
 	mapper        *mapping.Mapper
 	targets       map[mapping.Namespace]*target
@@ -84,7 +85,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	s := &sink{
 		server: server, session: session, mapper: m, targets: map[mapping.Namespace]*target{}, applied: map[plugin.Origin]bool{},
-		raised: map[finding]bool{}, transactional: !server.IsStandalone(), allowsRepeats: t.Config.Flag(repeatsKey),
+		raised: map[finding]bool{}, transactional: !server.IsStandalone(), allowsRepeats: t.Config.Flag(repeatsKey), address: t.Config.String(client.URIKey),
 		offsets: &offsets{
 			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
 			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
@@ -134,11 +135,7 @@ func (s *sink) writeInOrder(ctx context.Context, records []*plugin.Record, spans
 			return err
 		}
 	}
-	err := s.writeBatch(ctx, records, spans)
-	if errors.Is(err, plugin.ErrMoved) && s.readMoves(ctx) == nil && slices.ContainsFunc(spans, needsLogs) {
-		return s.writeBatch(ctx, records, spans) // another task has found added partitions; if it has moved an offset, this fails too
-	}
-	return err
+	return s.writeBatch(ctx, records, spans)
 }
 
 func (s *sink) writeBatch(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
@@ -326,20 +323,20 @@ func (b *batch) chooseWrite() func(context.Context) error {
 func (b *batch) fenced(ctx context.Context, spans []plugin.Span, complete bool, write func(context.Context) error) error {
 	if b.atomic {
 		return b.transact(ctx, func(ctx context.Context) error {
-			if err := b.advance(ctx, spans, b.stretches, true, complete); err != nil {
+			if err := b.advance(ctx, spans, b.stretches, complete); err != nil {
 				return err
 			}
 			return write(ctx)
 		})
 	}
-	if err := b.advance(ctx, spans, b.stretches, true, false); err != nil {
+	if err := b.advance(ctx, spans, b.stretches, false); err != nil {
 		return err
 	}
 	// By the session, the partitions' next owner can interrupt a command.
 	if err := write(mongo.NewSessionContext(ctx, b.session)); err != nil || !complete {
 		return err
 	}
-	return b.advance(ctx, spans, b.stretches, false, true)
+	return b.advance(ctx, spans, b.stretches, true)
 }
 
 // transact runs a transaction, and retries it a few times. The driver's WithTransaction would go on for two minutes, also in a task that

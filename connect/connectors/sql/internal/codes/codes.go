@@ -13,14 +13,12 @@ const (
 	RowsNotDeleted    = "rows_not_deleted"
 	ChangesSkipped    = "changes_skipped"
 	TruncationInexact = "truncation_inexact"
-	TruncationUnsure  = "truncation_of_older_rows"
 	ValuesRounded     = "values_rounded"
 	LongValueMissing  = "long_value_missing"
 	RowsAwaited       = "column_not_filled"
 	KeyCollation      = "key_collation"
 	EncodingUnclear   = "encoding_unclear"
-	RowsOutOfOrder    = "rows_out_of_order"
-	TopicReplaced     = "topic_replaced"
+	RowsUncertain     = "rows_uncertain"
 )
 
 // The codes of conditions about a table's definition or the settings.
@@ -31,7 +29,6 @@ const (
 	IdentityNotUpdated = "identity_not_updated"
 	KeyNotUnique       = "key_not_unique"
 	TableShared        = "table_shared"
-	OrderNotStored     = "order_not_stored"
 	RowsWaiting        = "rows_waiting"
 )
 
@@ -46,6 +43,7 @@ func Successor(code string) string {
 	return map[string]string{
 		"rows_not_truncated": RowsNotDeleted, "text_stored_as_number": ValuesRounded, "long_value_uncertain": LongValueMissing,
 		"base64_stored_as_bytes": EncodingUnclear, "base64_stored_as_text": EncodingUnclear,
+		"truncation_of_older_rows": RowsUncertain, "rows_out_of_order": RowsUncertain, "topic_replaced": RowsUncertain,
 	}[code]
 }
 
@@ -59,6 +57,7 @@ const (
 func Types() []plugin.ConditionType {
 	repairs := map[string]plugin.Repair{
 		ChangesSkipped: plugin.Resend, LongValueMissing: plugin.Resend, RowsAwaited: plugin.Resend, TruncationInexact: plugin.Resend,
+		RowsUncertain: plugin.Resend, RowsWaiting: plugin.Resend,
 		ValuesRounded: plugin.Rebuild, KeyCollation: plugin.Rebuild, IdentityNotUpdated: plugin.Rebuild, KeyNotUnique: plugin.Rebuild,
 		RowsNotDeleted: plugin.Configure, EncodingUnclear: plugin.Configure, MissingFieldKept: plugin.Configure,
 		TargetTriggers: plugin.Configure, TableShared: plugin.Configure, RowSecurity: plugin.Grant,
@@ -81,7 +80,7 @@ func rowConditions() []plugin.ConditionType {
 			"Set delete.enabled=true and truncate.enabled=true. "+rebuildAdvice),
 		conditions.DataDiffers(ChangesSkipped, "The table has rejected a captured change, and errors.tolerance=all has skipped it.",
 			"Fix the cause, which the dead letter or the worker's log has. "+rebuildAdvice),
-		conditions.DataDiffers(TruncationInexact, "The sink could not tell the rows of a truncation from newer ones, or from those of another source table.",
+		conditions.DataDiffers(TruncationInexact, "The sink could not tell the rows of a truncation from those of another source table.",
 			rebuildAdvice),
 		conditions.DataDiffers(ValuesRounded, "A column has rounded a value, or has stored text such as 007 as a number.",
 			"Give the column a type that holds the values. "+rebuildAdvice),
@@ -92,12 +91,8 @@ func rowConditions() []plugin.ConditionType {
 			"If the source has such keys, give the column a binary collation without padding, and take a snapshot."),
 		conditions.LastingAdvice(EncodingUnclear, "Text without a schema may be an encoded decimal or bytes, which its column does not store as such.",
 			"If it is, set schemas.enable=true for the converters, or decimal.handling.mode=string and binary.handling.mode=bytes for the source. "+rebuildAdvice),
-		conditions.LastingAdvice(TruncationUnsure, "A truncation has removed rows whose source table the sink does not know, and the table may have several.",
-			"If other source tables are routed to it, take a snapshot of them. Then dismiss this condition."),
-		conditions.LastingAdvice(RowsOutOfOrder, "The records of a row have moved to another partition or topic, and the sink could not restore their order.",
-			rebuildAdvice),
-		conditions.LastingAdvice(TopicReplaced, "A table gets its rows under a new topic.prefix, whose snapshot sends no deletes.",
-			"If the new topic comes from another database, dismiss this condition. Otherwise the table keeps the rows that were deleted in between. "+rebuildAdvice),
+		conditions.LastingAdvice(RowsUncertain, "A table has rows from several topics or source tables, and the sink could not tell which of them a change concerns.",
+			"If the table equals its sources, dismiss this condition. "+rebuildAdvice),
 	}
 }
 
@@ -118,7 +113,5 @@ func setupConditions() []plugin.ConditionType {
 		conditions.Advice(KeyNotUnique, "The key of the records may match several rows.", "If a record stands for one row, create a unique index."),
 		conditions.Advice(TableShared, "Two topics or source tables are written into one table, and topics.to.tables.mapping does not say so.",
 			"Name a table for the topic in topics.to.tables.mapping, which may be the same one."),
-		conditions.Advice(OrderNotStored, "The sink cannot use the table weir_positions, with which it orders the records of several partitions.",
-			"Have the table created, grant the sink's user SELECT, INSERT, UPDATE and DELETE on it, and restart the task."),
 	}
 }

@@ -1,4 +1,4 @@
-// Package roworder has what the sink compares to order the changes of a table that come from several partitions.
+// Package roworder has what the sink stores of the changes of a table that has several sources.
 package roworder
 
 import (
@@ -24,14 +24,6 @@ func (p Position) Before(q Position) bool {
 		return p.Sent < q.Sent
 	}
 	return cmp.Or(cmp.Compare(p.Created, q.Created), cmp.Compare(p.Log, q.Log)) < 0
-}
-
-// Later returns the newer position.
-func Later(p, q Position) Position {
-	if p.Before(q) || p == (Position{}) {
-		return q
-	}
-	return p
 }
 
 // IsNamedAfter reports whether a topic ends with a table and its schema or database, which are the last parts of a path.

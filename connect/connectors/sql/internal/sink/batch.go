@@ -83,7 +83,6 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		if err = cmp.Or(s.saveTypes(ctx), s.saveSeen(ctx), s.saveSources(ctx, &b), err); err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
-		s.endKeys(err == nil)
 		err = s.alterFor(ctx, err)
 		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
@@ -229,10 +228,10 @@ func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, re
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
 		return err
 	}
-	if o := r.placed.order; r.placed.store && r.kind != remove && len(o.Partitions) > 1 {
+	if o := r.placed.order; r.placed.store && r.kind != remove && len(o.Partitions) > 1 && o.isBehind() {
 		r.shape = roworder.ShapeOf(r.names) // before unchanged values are left out
 	}
-	r.setsKey = r.placed.store && r.placed.order.respells
+	r.setsKey = r.placed.store && r.placed.order.isBehind()
 	missing, err := s.adapt(t, r)
 	if err == nil {
 		err = s.addKeyChange(ctx, b, t, r)

@@ -92,7 +92,7 @@ func (s *sink) resolveRows(ctx context.Context, name database.Table) error {
 	if t := s.tables[name]; t != nil {
 		t.statements = nil
 	}
-	return s.clearKeyOrder(ctx, name)
+	return nil
 }
 
 // resolveEmptyTables is resolveRows for the tables that were dropped or emptied while the task did not run.

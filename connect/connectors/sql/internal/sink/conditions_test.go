@@ -41,7 +41,7 @@ func TestReleasedNotesBecomeConditionsOnce(t *testing.T) {
 		t.Fatalf("got %+v", all)
 	}
 	e.mustWrite(l.add("a", 0, "t", 0, ""), l.add("a", 0, "c", 2, "x"))
-	if e.resume(l); e.codes() != codes.TruncationUnsure { // the topic is not named after the source table
+	if e.resume(l); e.codes() != codes.RowsUncertain { // the topic is not named after the source table
 		t.Errorf("after a truncation the conditions are %q", e.codes())
 	}
 }

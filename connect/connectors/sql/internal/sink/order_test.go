@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/testing/conditiontest"
 )
@@ -17,6 +20,7 @@ import (
 // changeLog has the partitions that a source would write. Each source table has a topic of its name.
 type changeLog struct {
 	partitions map[plugin.Place][]*plugin.Record
+	sent       []*plugin.Record // in the order that the worker restores
 	clock      int64
 	keyKind    plugin.Kind
 }
@@ -40,7 +44,7 @@ func (l *changeLog) add(table string, partition int, op string, id int, v string
 	if op != "t" {
 		r.Key = structOf("x.Key", "id", number)
 	}
-	l.partitions[place] = append(l.partitions[place], r)
+	l.partitions[place], l.sent = append(l.partitions[place], r), append(l.sent, r)
 	return r
 }
 
@@ -99,7 +103,7 @@ func randomChanges(random *rand.Rand, l *changeLog, tables []string, truncates b
 	return rows
 }
 
-func TestCopyIsEqualInAnyOrderOfPartitions(t *testing.T) {
+func TestTableWithSeveralSourcesEqualsThem(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(24) {
 		random, l := rand.New(rand.NewPCG(seed, 0)), newChangeLog()
@@ -109,20 +113,11 @@ func TestCopyIsEqualInAnyOrderOfPartitions(t *testing.T) {
 		e.url += "?synchronous=off"
 		settings := []string{"topics.to.tables.mapping=db.a:t,db.b:t", fmt.Sprint("truncate.enabled=", truncates)}
 		e.resume(l, settings...)
-		places := slices.SortedFunc(maps.Keys(l.partitions), func(a, b plugin.Place) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
-		var batch []*plugin.Record
-		for len(places) > 0 {
-			i := random.IntN(len(places))
-			unread := l.partitions[places[i]]
+		for unread := l.sent; len(unread) > 0; {
 			n := min(1+random.IntN(12), len(unread))
-			if batch, l.partitions[places[i]] = append(batch, unread[:n]...), unread[n:]; n == len(unread) {
-				places = slices.Delete(places, i, i+1)
-			}
-			if random.IntN(2) == 0 || len(places) == 0 {
-				e.mustWrite(batch...)
-				if batch = nil; random.IntN(3) == 0 {
-					e.resume(l, settings...)
-				}
+			e.mustWrite(unread[:n]...)
+			if unread = unread[n:]; random.IntN(3) == 0 {
+				e.resume(l, settings...)
 			}
 		}
 		var want []string
@@ -135,28 +130,51 @@ func TestCopyIsEqualInAnyOrderOfPartitions(t *testing.T) {
 	}
 }
 
-func TestPositionsAreStoredOnlyWhileRowsCanMove(t *testing.T) {
+func (e *eventSink) count(query string) (n int) {
+	e.t.Helper()
+	if err := e.db.QueryRow(query).Scan(&n); err != nil {
+		e.t.Fatal(err)
+	}
+	return n
+}
+
+func TestTableWithOneSourceStoresNoPositions(t *testing.T) {
 	t.Parallel()
-	count := func(e *eventSink, query string) (n int) {
-		if err := e.db.QueryRow(query).Scan(&n); err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
 	l, e := newChangeLog(), newEventSink(t)
-	first := []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "t", 0, "")}
+	records := []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 1, "t", 0, ""), l.add("a", 2, "c", 2, "y")}
 	e.resume(l, "truncate.enabled=true")
-	if e.mustWrite(first...); count(e, "SELECT count(*) FROM sqlite_master WHERE name = 'weir_positions'") != 0 {
-		t.Error("one partition needs no positions")
+	if e.mustWrite(records...); e.dump() != "db_a(id,v): 2 y" || e.count("SELECT count(*) FROM sqlite_master WHERE name = 'weir_positions'") != 0 {
+		t.Errorf("got %s, or positions", e.dump())
 	}
-	var records []*plugin.Record
-	for id := range 20 {
-		records = append(records, l.add("a", id%2, "c", id, "x"))
-		records[id].Time = time.Unix(int64(id+1)*3600, 0)
+}
+
+// The positions are as release e07592e2 has stored them, after it has read partition 1 and not partition 0.
+func TestRowsThatAreAheadOfOtherPartitionsStay(t *testing.T) {
+	t.Parallel()
+	position := func(id int, created int64, key string) string {
+		sum := sha256.Sum256(fmt.Append(nil, id, "\x00"))
+		return fmt.Sprintf(`INSERT INTO weir_positions VALUES ('c', '"db_a"', '%x', 'db.a:1', 'a', 1000, %d, 0, 0, 0, '%s')`, sum[:16], created, key)
 	}
-	e.resume(l, "truncate.enabled=false")
-	if e.mustWrite(records...); count(e, "SELECT count(*) FROM weir_positions") != 0 {
-		t.Error("positions stay after all partitions have passed them")
+	l := newChangeLog()
+	older := []*plugin.Record{
+		l.add("a", 0, "u", 1, "old"), l.add("a", 0, "c", 3, "old"), l.add("a", 0, "t", 0, ""), l.add("a", 0, "c", 2, "old"), l.add("a", 0, "c", 4, "only"),
+	}
+	l.clock = 20
+	e := newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT)", "INSERT INTO db_a VALUES (1, 'new')",
+		positionsStatement(&conn{DB: &database.DB{Kind: database.SQLite}}),
+		position(1, 10, roworder.EncodeKey(map[string]string{"id": roworder.EncodeParam(int64(1))})), position(2, 11, ""))
+	e.state, e.conditions = &memoryState{values: map[string]string{`sources of "db_a"`: `{"partitions":{"db.a":2},"tables":["a"]}`}}, &conditiontest.Set{Types: codes.Types()}
+	for _, r := range older {
+		e.resume(l, "truncate.enabled=true")
+		e.mustWrite(r)
+	}
+	if e.dump() != "db_a(id,v): 1 new; 4 only" || e.codes() != "" {
+		t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
+	}
+	later := l.add("a", 1, "u", 1, "later")
+	later.Time = later.Time.Add(time.Hour)
+	if e.mustWrite(later); e.count("SELECT count(*) FROM weir_positions WHERE row_key <> 'truncation'") != 0 {
+		t.Error("positions stay after the records have passed them")
 	}
 }
 
@@ -164,16 +182,10 @@ func TestTruncationThatCannotBeExact(t *testing.T) {
 	t.Parallel()
 	t.Run("without a key", func(t *testing.T) {
 		l, e := newChangeLog(), newEventSink(t)
-		settings := []string{"truncate.enabled=true", "insert.mode=insert", "primary.key.mode=none", "delete.enabled=false"}
-		emptied, newer, again := l.add("a", 0, "t", 0, ""), l.add("a", 1, "c", 1, "x"), l.add("a", 0, "t", 0, "")
-		for _, step := range []struct {
-			record *plugin.Record
-			want   string
-		}{{newer, ""}, {emptied, codes.TruncationInexact}, {again, ""}} {
-			e.resume(l, settings...)
-			if e.mustWrite(step.record); e.codes() != step.want {
-				t.Errorf("got the conditions %q, want %q", e.codes(), step.want)
-			}
+		records := []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("b", 0, "c", 2, "y"), l.add("a", 0, "t", 0, "")}
+		e.resume(l, "truncate.enabled=true", "insert.mode=insert", "primary.key.mode=none", "delete.enabled=false", "table.name.format=t")
+		if e.mustWrite(records...); e.dump() != "t(id,v): 1 x; 2 y" || e.codes() != codes.TruncationInexact {
+			t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
 		}
 	})
 	t.Run("merged rows of an earlier release", func(t *testing.T) {
@@ -252,10 +264,6 @@ func TestOrderKeepsWhatArrivalHasGotRight(t *testing.T) {
 				return []*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("b", 0, "c", 2, "x"), l.add("a", 0, "t", 0, ""), l.add("b", 0, "t", 0, ""), l.add("a", 0, "c", 3, "y")}
 			}, "t(id,v): 3 y",
 		},
-		"a snapshot before an older change": {[]string{merged}, func(l *changeLog) []*plugin.Record {
-			older := l.add("a", 0, "u", 1, "old")
-			return []*plugin.Record{l.add("a", 1, "r", 1, "new"), older}
-		}, "t(id,v): 1 new"},
 	} {
 		l, e := newChangeLog(), newEventSink(t)
 		records := c.records(l)
@@ -280,12 +288,9 @@ func TestClockThatGoesBackAfterATruncation(t *testing.T) {
 	l.clock = 0
 	e.resume(l, "truncate.enabled=true", "table.name.format=t")
 	e.mustWrite(before...)
-	if e.mustWrite(l.add("a", 1, "c", 2, "y")); e.codes() != codes.RowsOutOfOrder {
-		t.Errorf("got the conditions %q", e.codes())
-	}
 	e.resume(l, "truncate.enabled=true", "table.name.format=t")
-	if e.mustWrite(l.add("a", 0, "c", 3, "z")); !strings.Contains(e.dump(), "3 z") {
-		t.Errorf("a row that follows the truncation in its partition is missing: %s", e.dump())
+	if e.mustWrite(l.add("a", 1, "c", 2, "y"), l.add("a", 0, "c", 3, "z")); e.dump() != "t(id,v): 2 y; 3 z" || e.codes() != "" {
+		t.Errorf("got %s with the conditions %q", e.dump(), e.codes())
 	}
 }
 
@@ -298,7 +303,7 @@ func TestChangeOfKeyLeavesANewRowWithTheOldKey(t *testing.T) {
 	left.Headers, arrived.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: arrived.Key}}, []plugin.Header{{Name: "__debezium.oldkey", Value: left.Key}}
 	e.url += "?foreign_keys=on"
 	e.resume(l, "table.name.format=t", "write.as.replica=false")
-	if e.mustWrite(left, reused, freed, arrived); !strings.Contains(e.dump(), "1 new; 2 one") {
+	if e.mustWrite(freed, left, arrived, reused); !strings.Contains(e.dump(), "1 new; 2 one") {
 		t.Errorf("got %s", e.dump())
 	}
 }
@@ -320,11 +325,11 @@ func TestTopicsThatATransformMerges(t *testing.T) {
 		"a row has moved": {func(l *changeLog) []*plugin.Record {
 			left := l.rerouted("b", "d", 1, "")
 			return []*plugin.Record{l.rerouted("a", "c", 1, "x"), left}
-		}, codes.RowsOutOfOrder},
+		}, codes.RowsUncertain},
 		"the other is quiet": {func(l *changeLog) []*plugin.Record {
 			l.rerouted("b", "c", 9, "old")
 			return []*plugin.Record{l.rerouted("a", "t", 0, "")}
-		}, codes.TruncationUnsure},
+		}, codes.RowsUncertain},
 		"only a shorter name": {func(l *changeLog) []*plugin.Record {
 			l.rerouted("b", "c", 9, "old")
 			return []*plugin.Record{l.rerouted("t", "t", 0, "")}
@@ -336,18 +341,6 @@ func TestTopicsThatATransformMerges(t *testing.T) {
 		if e.mustWrite(records...); !strings.Contains(e.codes(), c.want) || c.want == "" && e.codes() != "" {
 			t.Errorf("%s: got the conditions %q", name, e.codes())
 		}
-	}
-}
-
-func TestMovedRowStaysNewerAfterAColumnWasAdded(t *testing.T) {
-	t.Parallel()
-	l, e := newChangeLog(), newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, w TEXT)")
-	older, newer := l.add("a", 0, "u", 1, "old"), l.add("b", 0, "u", 1, "new")
-	row := structOf("x.Value", "id", plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32}, Data: int64(1)}, "v", "new", "w", "x")
-	newer.Value.Schema.Fields[1].Schema, newer.Value.Data.(plugin.Struct)[1] = row.Schema, row.Data
-	e.resume(l, "topics.to.tables.mapping=db.a:t,db.b:t")
-	if e.mustWrite(newer, older); e.dump() != "t(id,v,w): 1 new x" {
-		t.Errorf("got %s", e.dump())
 	}
 }
 

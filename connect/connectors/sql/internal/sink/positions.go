@@ -5,19 +5,17 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
-// positionsTable has the position of the latest change of rows; see order.go. It is written in the same transaction as they are.
+// positionsTable has the source of rows (order.go), and the rows that wait (waiting.go). It is written in the same transaction as they are.
 const positionsTable = database.PositionsTable
 
 const (
@@ -25,11 +23,9 @@ const (
 
 	// The values of row_key that are not keys. See also waitingMark.
 	truncationMark = "truncation"
-	keylessMark    = "keyless" // one entry stands for all rows from an input
+	keylessMark    = "keyless" // one entry stands for all rows from a source table
 
 	pruneInterval = 50_000 // stored positions
-	// pruneMargin allows for records whose timestamps are not quite in the order of their events.
-	pruneMargin = time.Minute
 )
 
 func positionsStatement(db *conn) string {
@@ -45,39 +41,12 @@ func positionsStatement(db *conn) string {
 
 // rowPosition is a row of [positionsTable].
 type rowPosition struct {
-	id, input, source string
-	at                roworder.Position
-	partial           int64  // 1 if the change lacks a long value that an older one may have
-	shape             int64  // a hash of the names of its fields; 0 for a deletion, and unless several topics write the table
-	key               string // see [roworder.EncodeKey]; "" for a deleted row, and without truncate.enabled
-}
-
-// overtakes reports whether p makes a change of the same row obsolete. Within a partition, an older change is a redelivery, and the
-// newer one follows it again. The two halves of a change of key have one position, and are one row if only the spelling has changed.
-func (p *rowPosition) overtakes(change *placedRow) bool {
-	respelled := change.deletes && change.at.Created != 0 && !p.at.Before(change.at)
-	return p.input != change.input && (change.at.Before(p.at) || respelled) && change.key != truncationMark
-}
-
-// complements reports whether two changes are from topics that write different columns of a row, so that neither replaces the other.
-// whole is the shape of a change that has all columns, as after one was added.
-func (p *rowPosition) complements(change *rowPosition, whole int64) bool {
-	topicOf := func(input string) string { return input[:strings.LastIndexByte(input, ':')+1] }
-	return p.shape != 0 && p.shape != whole && change.shape != 0 && p.shape != change.shape && topicOf(p.input) != topicOf(change.input)
-}
-
-func (s *sink) wholeShape(name database.Table) (hash int64) {
-	if t := s.tables[name]; t != nil {
-		for i := range t.columns {
-			hash += roworder.ShapeOf([]string{t.columns[i].Name})
-		}
-	}
-	return hash
-}
-
-// repeats reports whether p is a tombstone whose delete event, which has the more exact position, was read before a restart.
-func (p *rowPosition) repeats(stored *rowPosition) bool {
-	return p.input == stored.input && p.at.Created == 0 && stored.at.Created != 0 && !stored.waits()
+	id, source string
+	input      string // see ahead.go
+	at         roworder.Position
+	partial    int64  // 1 if the change lacks a long value that an older one may have
+	shape      int64  // a hash of the names of its fields; 0 for a deletion, and unless several topics write the table
+	key        string // see [roworder.EncodeKey]; "" for a deleted row, and without truncate.enabled
 }
 
 // placedRow is a change in a batch whose position matters.
@@ -97,13 +66,12 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 		switch err := s.createPositions(ctx); {
 		case dberror.IsRefusal(err):
 			s.lacksPositions = true
-			s.conditions.Raise(plugin.TaskCondition{Code: codes.OrderNotStored, Text: fmt.Sprintf("The sink cannot use the table %s (%v), so a "+
-				"truncation or added partitions can make a copy differ. Its definition is: %s.", positionsTable, err, positionsStatement(s.db))})
+			s.log.Warn("the sink cannot use the table "+positionsTable+", so it cannot tell the rows of several source tables apart, or let rows wait",
+				slog.String("definition", positionsStatement(s.db)), slog.Any("error", err))
 			return nil
 		case err != nil:
 			return fmt.Errorf("create %s: %w", positionsTable, err)
 		}
-		s.conditions.Clear(plugin.TaskCondition{Code: codes.OrderNotStored})
 	}
 	marks, err := s.readPositions(ctx, o, "row_key = "+s.db.Placeholder(3), truncationMark)
 	if err != nil {
@@ -113,8 +81,7 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 		o.truncated[mark.source] = mark
 	}
 	o.opened = true
-	return s.db.QueryRowContext(ctx, "SELECT coalesce(max(sent), 0), coalesce(max(created), 0)"+s.fromTarget(),
-		s.connector, o.target()).Scan(&o.newest.Sent, &o.newest.Created)
+	return nil
 }
 
 // createPositions sets s.positions to the statement that stores a position.
@@ -191,7 +158,7 @@ func (s *sink) addPosition(b *batch, c *change, r *record) {
 		}
 	}
 	if row.id, row.key = roworder.RowID(s.route), roworder.EncodeKey(key); len(s.route) == 0 {
-		row.id, row.key = roworder.RowID([]byte(keylessMark+p.input)), keylessMark
+		row.id, row.key = roworder.RowID([]byte(keylessMark+p.source)), keylessMark
 	}
 	if r.partial {
 		row.partial = 1
@@ -230,20 +197,13 @@ func (s *sink) orderRows(ctx context.Context, b *batch) error {
 		}
 		changed := map[string]bool{}
 		for _, row := range o.rows {
-			newer, found := latest[row.id]
-			if found && s.mode != insert && newer.overtakes(&row) {
-				if newer.complements(&row.rowPosition, s.wholeShape(o.name)) {
-					continue
-				}
-				if b.overtaken[row.index] = true; newer.partial != 0 {
-					s.raise(codes.RowsOutOfOrder, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
-				}
-			} else if !row.repeats(&newer) {
+			if last := latest[row.id]; !s.isOvertaken(b, o, &row, &last) {
+				row.input = ""
 				latest[row.id], changed[row.id] = row.rowPosition, true
-				o.newest.Sent, o.newest.Created = max(o.newest.Sent, row.at.Sent), max(o.newest.Created, row.at.Created)
 			}
 		}
 		s.storePositions(b, o, latest, changed)
+		s.endAhead(b, o)
 		s.prune(b, o)
 	}
 	if len(b.overtaken) > known {
@@ -265,67 +225,17 @@ func (s *sink) storePositions(b *batch, o *tableOrder, latest map[string]rowPosi
 	b.positions, o.unpruned = append(b.positions, c), o.unpruned+c.rows
 }
 
-// hasPassedKey reports whether the other half of a change of key, or a later change of that key, may have been applied.
-func (s *sink) hasPassedKey(ctx context.Context, t *table, r *record, key []any) (bool, error) {
-	p := &r.placed
-	if !p.store {
-		return p.order != nil && len(p.order.inputs) > 1, nil
-	}
-	var text []byte
-	for i, value := range key {
-		text = roworder.AppendKeyPart(text, t.types[s.column(t, r.key[i]).Name], value)
-	}
-	id := roworder.RowID(text)
-	known, err := s.readPositions(ctx, p.order, "row_id = "+s.db.Placeholder(3), id)
-	for _, row := range p.order.rows {
-		known = append(known, row.rowPosition)
-	}
-	return slices.ContainsFunc(known, func(row rowPosition) bool { return row.id == id && !row.at.Before(p.at) }), err
-}
-
-// storedPositions returns by ID the stored positions that may be newer than the rows of a batch.
-func (s *sink) storedPositions(ctx context.Context, o *tableOrder) (map[string]rowPosition, error) {
-	const maxIDs = 500 // in one query
-	var ids []any
-	for _, row := range o.rows {
-		if s.mode != insert && (row.at.Sent <= o.newest.Sent || row.at.Created != 0 && row.at.Created <= o.newest.Created) {
-			ids = append(ids, row.id)
-		}
-	}
-	stored := map[string]rowPosition{}
-	for chunk := range slices.Chunk(ids, maxIDs) {
-		placeholders := make([]string, len(chunk))
-		for i := range chunk {
-			placeholders[i] = s.db.Placeholder(3 + i)
-		}
-		found, err := s.readPositions(ctx, o, "row_id IN ("+strings.Join(placeholders, ", ")+")", chunk...)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range found {
-			stored[p.id] = p
-		}
-	}
-	return stored, nil
-}
-
-// prune plans to delete the positions that all inputs have passed. In a merged table, they also say whose rows a truncation removes.
+// prune plans to delete the positions that have replaced others, and say nothing by themselves.
 func (s *sink) prune(b *batch, o *tableOrder) {
-	if o.unpruned == 0 || o.unpruned < pruneInterval && s.needsPositions(o) {
+	if o.unpruned == 0 || o.isBehind() || o.unpruned < pruneInterval && s.needsPositions(o) {
 		return
 	}
 	o.unpruned = 0
-	passed := o.inputs[0].at.Sent
-	for i := range o.inputs {
-		passed = min(passed, o.inputs[i].at.Sent)
-	}
-	text := "DELETE" + s.fromTarget() + " AND sent < " + s.db.Placeholder(3) + " AND row_key <> '" + truncationMark + "' AND NOT " + isWaiting
+	text := "DELETE" + s.fromTarget() + " AND row_key <> '" + truncationMark + "' AND NOT " + isWaiting
 	if s.truncates && o.isMerged() {
 		text += " AND row_key = ''"
 	}
-	if passed > 0 {
-		b.positions = append(b.positions, single(s.positions.table, remove, text, s.connector, o.target(), passed-pruneMargin.Milliseconds()))
-	}
+	b.positions = append(b.positions, single(s.positions.table, remove, text, s.connector, o.target()))
 }
 
 // single returns a change that runs one statement.

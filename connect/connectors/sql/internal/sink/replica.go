@@ -113,7 +113,7 @@ func (s *sink) currentEffects(ctx context.Context, name database.Table) (found d
 }
 
 // addKeyChange plans to update the key of a row, if the deletion of the old key would delete its children, or values that the records lack.
-// The delete and the create event may come in either order, so both do that unless the new key exists.
+// The delete and the create event both do that unless the new key exists, since a transform may drop one.
 func (s *sink) addKeyChange(ctx context.Context, b *batch, t *table, r *record) error {
 	if !s.movesKey(b, t, r) {
 		return nil

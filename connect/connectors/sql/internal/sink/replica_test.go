@@ -49,20 +49,6 @@ func TestChangedKeyKeepsItsChildren(t *testing.T) {
 	}
 }
 
-func TestLateKeyChangeBringsNoRowBack(t *testing.T) {
-	t.Parallel()
-	l, e := newChangeLog(), newEventSink(t, family)
-	old, moved := l.add("p", 0, "c", 1, "x"), l.add("p", 0, "d", 1, "x")
-	created, deleted := l.add("p", 1, "c", 7, "x"), l.add("p", 1, "d", 7, "x")
-	moved.Headers = []plugin.Header{{Name: "__debezium.newkey", Value: created.Key}}
-	created.Headers = []plugin.Header{{Name: "__debezium.oldkey", Value: moved.Key}}
-	e.resume(l, sinkkeys.Replica+"=false")
-	e.mustWrite(created, deleted)
-	if e.mustWrite(old, moved); e.dump() != "" {
-		t.Errorf("got %s", e.dump())
-	}
-}
-
 func TestTriggerIsReportedWhileItExists(t *testing.T) {
 	t.Parallel()
 	l, e := newChangeLog(), newEventSink(t, family)

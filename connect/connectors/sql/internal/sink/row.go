@@ -103,13 +103,8 @@ func (s *sink) isOutdated(
 		s.eachField(e.Row, func(name string, _ plugin.Value) { r.sent = append(r.sent, name) })
 		r.sent = append(slices.DeleteFunc(r.sent, func(name string) bool { return !s.fields.Passes(from.Topic, name) }), r.key...)
 	}
-	if truncated, err := s.place(ctx, b, t, from, e, r); truncated || err != nil || b.overtaken[b.index] {
-		return true, err
-	}
-	if r.placed.exact {
-		return false, nil
-	}
-	return s.isSuperseded(ctx, t, from, r)
+	truncated, err := s.place(ctx, b, t, from, e, r)
+	return truncated || b.overtaken[b.index], err
 }
 
 // tableOf returns the name of an event's table.

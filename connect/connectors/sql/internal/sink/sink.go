@@ -26,8 +26,8 @@ const (
 	update = sinkkeys.Update
 
 	remove   = "delete"
-	truncate = "truncate"                         // deletes all rows
-	stage    = "list the keys of a truncation of" // in a temporary table
+	truncate = "truncate"     // deletes all rows
+	stage    = "list keys of" // in a temporary table
 	// ensure inserts a row only if its key does not exist.
 	ensure = "insert missing row into"
 )
@@ -41,6 +41,7 @@ type sink struct {
 	db          *conn
 	log         *slog.Logger
 	connector   string
+	address     string // of the database
 	retryTopic  string // of replayed dead letters
 	create      bool
 	evolve      bool
@@ -61,12 +62,12 @@ type sink struct {
 	claims      sinkstate.Claims // of tables, by the names that they were derived from
 	histories   map[database.Table]*tableHistory
 	firsts      map[tableTopic]*firstTypes
-	keyTypes    map[tableTopic]*roworder.KeyTypes
 
 	assigned       roworder.Assignment
 	orders         map[database.Table]*tableOrder
-	positions      *statement // stores a position; nil until a table needs that
-	lacksPositions bool       // the user may not store them
+	ahead          map[database.Table]roworder.Position // see ahead.go
+	positions      *statement                           // stores a position; nil until a table needs that
+	lacksPositions bool                                 // the user may not store them
 	waiting        map[database.Table]waitingRows
 
 	seen map[tableTopic]*seenFields
@@ -94,7 +95,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		asReplica: c.Flag(sinkkeys.Replica), tolerates: sinkkeys.Enum(c, "errors.tolerance") == "all", orders: map[database.Table]*tableOrder{},
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
-		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*roworder.KeyTypes{}, seen: map[tableTopic]*seenFields{},
+		firsts: map[tableTopic]*firstTypes{}, address: c.String("connection.url"), seen: map[tableTopic]*seenFields{},
 		waiting: map[database.Table]waitingRows{},
 		claims:  sinkstate.Claims{Subscribed: sinkstate.Subscription(c.List("topics"), c.String("topics.regex"))},
 	}
@@ -141,12 +142,6 @@ func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
 // Tick implements sinkstate.Ticker.
 func (s *sink) Tick(ctx context.Context) error {
 	return errors.Join(s.retryWaiting(ctx), s.checkTriggers(ctx))
-}
-
-// OverwritesByKey implements sinkstate.Overwriter. Debezium's class orders all its records itself.
-// The other classes do that only for change capture.
-func (s *sink) OverwritesByKey(string) (overwrites, followsAdded bool) {
-	return s.events == nil && s.mode != insert && s.keys.mode != sinkkeys.KafkaKey, false
 }
 
 // Close implements plugin.Sink.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -118,24 +117,6 @@ func (s *sink) ownRows(t *table) string {
 		return "ONLY " + database.Quoted(s.db, t.Table)
 	}
 	return database.Quoted(s.db, t.Table)
-}
-
-// mayRespell reports whether a record's key may have had another spelling that the table takes for equal, and thus another partition.
-// Keys in lower case, such as most UUIDs, are assumed to have none until one changes. t may be nil.
-func (s *sink) mayRespell(t *table, r *record) bool {
-	return t != nil && slices.ContainsFunc(r.key, func(name string) bool {
-		c, i := s.column(t, name), slices.Index(r.names, name)
-		if c == nil || i < 0 || !t.types[c.Name].Folds() {
-			return false
-		}
-		text, _ := r.values[i].(string)
-		return !r.movedKey.IsNull() || t.types[c.Name].Fold(text) != text
-	})
-}
-
-// foldsKey reports whether the primary key has a column that ignores case. t may be nil.
-func (t *table) foldsKey() bool {
-	return t != nil && slices.ContainsFunc(t.primaryKey(), func(name string) bool { return t.types[name].Folds() })
 }
 
 // storedName returns a name as it is stored in the catalog.

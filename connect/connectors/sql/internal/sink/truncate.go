@@ -3,19 +3,14 @@ package sink
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 )
 
-// A truncation removes the rows that its source table had then. Other partitions may have brought newer rows already, and other source
-// tables may share the target. The stored positions say which rows those are; see order.go.
-
-// keysTable is a temporary table for the keys that a truncation spares or removes, which may be too many for a statement.
-const keysTable = "weir_truncation"
+// A truncation removes the rows that its source table had then. Other source tables may share the target. The stored positions say
+// which rows are theirs; see order.go.
 
 // addTruncation adds the truncation r to a batch.
 func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record) error {
@@ -24,9 +19,12 @@ func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record)
 	if o == nil {
 		return s.deleteAll(ctx, b, t, r)
 	}
-	mark := rowPosition{id: roworder.RowID([]byte(truncationMark + p.source)), input: p.input, source: p.source, at: p.at, key: truncationMark}
+	mark := rowPosition{id: roworder.RowID([]byte(truncationMark + p.source)), source: p.source, at: p.at, key: truncationMark}
 	if o.truncated[p.source], o.emptied[p.source] = mark, true; p.store {
 		o.rows = append(o.rows, placedRow{rowPosition: mark, index: b.index})
+		h := s.db.Placeholder
+		b.positions = append(b.positions, single(s.positions.table, remove, "DELETE"+s.fromTarget()+" AND "+isWaiting+" AND source = "+h(3)+
+			" AND (input = '' OR created <= "+h(4)+")", s.connector, o.target(), p.source, p.at.Created))
 	}
 	if t == nil { // older records must not create it
 		return nil
@@ -71,22 +69,20 @@ func (s *sink) reportOtherSources(t *table, p *placement) {
 		}
 	}
 	if shared {
-		s.raise(codes.TruncationUnsure, t.Table, "", "has lost all its older rows to the truncation of "+p.source+", also if they were from other source tables")
+		s.raise(codes.RowsUncertain, t.Table, "", "has lost all its older rows to the truncation of "+p.source+", also if they were from other source tables")
 	}
 }
 
-// isEmptied reports whether each input has ended with the truncation of its source table.
-func (o *tableOrder) isEmptied() bool { return len(o.emptied) >= max(len(o.inputs), len(o.Tables)) }
+// isEmptied reports whether the last event of each source table was a truncation.
+func (o *tableOrder) isEmptied() bool { return len(o.emptied) >= max(len(o.Partitions), len(o.Tables)) }
 
 func (s *sink) reportTruncation(t *table, p *placement, exact bool) {
-	lostNewer := slices.ContainsFunc(p.order.inputs, func(in input) bool { return in.name != p.input && p.at.Before(in.unstored) })
 	switch {
 	case !exact && p.order.isMerged():
 		s.raise(codes.TruncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
 			"source tables, and the sink cannot tell them apart")
-	case !exact || lostNewer && len(p.order.Tables) == 1:
-		s.raise(codes.TruncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, and came through another "+
-			"partition. The sink prevents that only for a table with a key, and if it can use "+positionsTable)
+	case !exact:
+		s.raise(codes.TruncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, because they have no key")
 	}
 }
 
@@ -124,8 +120,7 @@ func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (k
 	h := s.db.Placeholder
 	condition, params := "source = "+h(3), []any{p.source}
 	if spared {
-		condition = "(source <> " + h(3) + " OR created >= " + h(4) + " OR sent >= " + h(5) + ")"
-		params = append(params, p.at.Created, p.at.Sent)
+		condition = "(source <> " + h(3) + " OR input <> '')"
 	}
 	stored, err := s.readPositions(ctx, p.order, "row_key <> '' AND "+condition, params...)
 	latest := make(map[string]rowPosition, len(stored))
@@ -133,11 +128,12 @@ func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (k
 		latest[row.id] = row
 	}
 	for _, row := range p.order.rows {
+		row.input = "" // it precedes the truncation
 		latest[row.id] = row.rowPosition
 	}
 	exact = true
 	for _, row := range latest {
-		switch removed := row.source == p.source && !p.at.Before(row.at); {
+		switch removed := row.source == p.source && !row.isAheadOf(p.input, p.at); {
 		case removed == spared, row.key == "", row.key == truncationMark, row.waits():
 		case row.key == keylessMark:
 			exact = false
@@ -154,46 +150,11 @@ func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) erro
 	if err != nil {
 		return fmt.Errorf("read %s: %w", positionsTable, err)
 	}
-	name, list := database.Quoted(s.db, t.Table), database.QuotedList(s.db, columns)
-	empty := " AS SELECT " + list + " FROM " + s.ownRows(t) + " WHERE 1 = 0"
-	setup := []string{"CREATE TEMPORARY TABLE " + keysTable + empty, "CREATE INDEX " + keysTable + "_key ON " + keysTable + " (" + list + ")"}
-	drop := "DROP TABLE " + keysTable
-	if s.db.Kind.IsMySQL() { // a rollback leaves a temporary table, other statements would commit, and the server may require a key
-		drop = "DROP TEMPORARY TABLE IF EXISTS " + keysTable
-		setup = []string{drop, "CREATE TEMPORARY TABLE " + keysTable + " (weir_row BIGINT AUTO_INCREMENT PRIMARY KEY, INDEX (" + s.indexParts(t, columns) + "))" + empty}
-	}
-	placeholders, terms := make([]string, len(columns)), make([]string, len(columns))
-	for i, column := range columns {
-		placeholders[i], terms[i] = s.db.Placeholder(i+1), keysTable+"."+s.db.Quote(column)+" = "+name+"."+s.db.Quote(column)
-	}
-	fill := single(t, stage, "", values[:len(columns)]...)
-	fill.head, fill.row = "INSERT INTO "+keysTable+" ("+list+") VALUES ", "("+strings.Join(placeholders, ", ")+")"
-	fill.text, fill.rows, fill.values = fill.head+fill.row, len(values)/len(columns), values
-	test := "EXISTS"
+	listed := s.newKeyTable(t, "weir_keys", columns)
+	test := listed.hasRow()
 	if spared {
-		test = "NOT EXISTS"
+		test = "NOT " + test
 	}
-	b.changes = append(b.changes, single(t, stage, setup[0]), single(t, stage, setup[1]), fill,
-		single(t, truncate, "DELETE FROM "+s.ownRows(t)+" WHERE "+test+" (SELECT 1 FROM "+keysTable+" WHERE "+strings.Join(terms, " AND ")+")"),
-		single(t, stage, drop))
+	b.changes = append(append(b.changes, listed.create()...), listed.insert(values), single(t, truncate, "DELETE FROM "+s.ownRows(t)+" WHERE "+test), listed.drop())
 	return nil
-}
-
-// indexParts returns the columns of an index in MySQL, which takes only a prefix of long text.
-func (s *sink) indexParts(t *table, columns []string) string {
-	const prefix = 64
-	parts := make([]string, len(columns))
-	for i, name := range columns {
-		length, c := 0, s.column(t, name)
-		if parts[i] = s.db.Quote(name); c == nil {
-			continue
-		}
-		if c.Kind == "varchar" || c.Kind == "varbinary" {
-			_, _ = fmt.Sscanf(c.Declared, c.Kind+"(%d)", &length) // it always has one
-		}
-		if length > prefix || strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob") {
-			parts[i] += fmt.Sprintf("(%d)", prefix)
-		}
-	}
-	return strings.Join(parts, ", ")
 }

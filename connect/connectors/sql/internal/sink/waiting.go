@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// A value of a unique index can pass from one row to another, and the change that takes it may be read before the one that releases it,
-// from another partition. A replica then lets the row wait: it deletes the row's old version, so that two rows can swap their values, and
+// A value of a unique index can pass from one row to another, and the change that takes it may come before the one that releases it,
+// as in a snapshot or under a deferred constraint. A replica then lets the row wait: it deletes the row's old version, so that two rows can swap their values, and
 // stores the new one with the row's position (positions.go), where a later change of the row replaces it. Once all changes are read, the
 // table has only final versions, and the waiting rows fit. No other row is touched, so an index that the source lacks loses nothing.
 
@@ -149,7 +149,7 @@ func (s *sink) noteEmptied(ctx context.Context, tables []*table) {
 func (s *sink) reportForgotten(ctx context.Context) {
 	for name := range s.waiting {
 		if s.lacksRows(ctx, name) {
-			s.raise(codes.RowsOutOfOrder, name, "", "is empty while rows wait for a unique value, so it lacks those until a snapshot sends them")
+			s.raise(codes.RowsUncertain, name, "", "is empty while rows wait for a unique value, so it lacks those until a snapshot sends them")
 		}
 	}
 }
@@ -171,6 +171,9 @@ func (s *sink) findWaiting(ctx context.Context) error {
 	for _, target := range targets {
 		name := database.ParseTable(target)
 		s.waiting[name] = waitingRows{count: s.waiting[name].count + 1}
+	}
+	if err == nil {
+		err = s.findAhead(ctx)
 	}
 	if dberror.IsRefusal(err) { // then the connector has stored none
 		return nil
@@ -241,7 +244,8 @@ func (s *sink) retryRow(ctx context.Context, o *tableOrder, t *table, row rowPos
 		return fmt.Errorf("read %s: %w", positionsTable, err)
 	}
 	b := &batch{}
-	if row.key = ""; t != nil && !row.at.Before(o.truncated[row.source].at) {
+	mark := o.truncated[row.source] // a later truncation has removed the row, unless that is stored with an input
+	if row.key = ""; t != nil && (mark.input == "" || !row.at.Before(mark.at)) {
 		var all, keyFields []field
 		for i, name := range columns {
 			if f := (field{i, s.column(t, name)}); f.Column != nil {

@@ -58,7 +58,7 @@ func passValuesRound(random *rand.Rand, l *changeLog, truncates bool) (want []st
 	return want
 }
 
-func TestReplicaWithAUniqueIndexIsEqualInAnyOrderOfPartitions(t *testing.T) {
+func TestReplicaWithAUniqueIndexIsEqualInAnyOrderOfRows(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
 		random, l, e := rand.New(rand.NewPCG(seed, 1)), newChangeLog(), newEventSink(t, uniqueTable)
@@ -66,17 +66,19 @@ func TestReplicaWithAUniqueIndexIsEqualInAnyOrderOfPartitions(t *testing.T) {
 		want := passValuesRound(random, l, seed%2 == 0)
 		settings := []string{"write.as.replica=true", fmt.Sprint("truncate.enabled=", seed%2 == 0)}
 		e.resume(l, settings...)
-		for left := true; left; {
-			place := plugin.Place{Topic: "db.a", Partition: random.Int32N(3)}
-			n := min(1+random.IntN(12), len(l.partitions[place]))
-			e.bisect(l.partitions[place][:n])
-			l.partitions[place] = l.partitions[place][n:]
+		for unread := l.sent; len(unread) > 0; {
+			n := min(1+random.IntN(24), len(unread))
+			if i := slices.IndexFunc(unread[:n], func(r *plugin.Record) bool { return r.Key.IsNull() }); i >= 0 { // a truncation keeps its place
+				n = max(i, 1)
+			}
+			slices.SortStableFunc(unread[:n], func(a, b *plugin.Record) int { return int(a.Partition - b.Partition) })
+			e.bisect(unread[:n])
+			unread = unread[n:]
 			if n := random.IntN(4); n == 0 {
 				e.resume(l, settings...)
 			} else if n == 1 {
 				e.tick()
 			}
-			left = len(slices.Concat(slices.Collect(maps.Values(l.partitions))...)) > 0
 		}
 		e.tick()
 		if got := strings.TrimPrefix(e.dump(), "db_a(id,v): "); got != strings.Join(want, "; ") || e.codes() != "" {
@@ -137,7 +139,7 @@ func TestRowWithOtherColumnsDoesNotWait(t *testing.T) {
 func TestTopicWithANewPrefixIsReported(t *testing.T) {
 	t.Parallel()
 	l, e := newChangeLog(), newEventSink(t)
-	for _, step := range [][2]string{{"old.public.a", ""}, {"old.public.b", ""}, {"old.public.a", ""}, {"new.public.a", codes.TopicReplaced}} {
+	for _, step := range [][2]string{{"old.public.a", ""}, {"old.public.b", ""}, {"old.public.a", ""}, {"new.public.a", codes.RowsUncertain}} {
 		r := l.add(step[0], 0, "c", 1, "x")
 		e.resume(newChangeLog(), "topics.to.tables.mapping=db.old.public.a:t,db.old.public.b:t,db.new.public.a:t")
 		if e.mustWrite(r); e.codes() != step[1] {

@@ -19,7 +19,10 @@ func TestKeysShowThatPartitionsWereAdded(t *testing.T) {
 				}
 			}
 			k := newKeySample(4)
-			if k.add(records); (len(k.fitting) == 0) != (before < 4) {
+			for _, r := range records {
+				k.add(r)
+			}
+			if (len(k.fitting) == 0) != (before < 4) {
 				t.Errorf("%s with %d partitions: %d partitioners fit", name, before, len(k.fitting))
 			}
 		}

@@ -1,0 +1,311 @@
+package sink
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// sweepChunk is how many parameters of keys a sweep holds in memory.
+const sweepChunk = 5000
+
+func (s *sink) isKeyed() bool {
+	return s.mode != insert && s.keys.mode != sinkkeys.KafkaKey && s.keys.mode != sinkkeys.NoKey
+}
+
+// keyedRow returns the row that a record writes or deletes, or nil. It is valid until the next call.
+func (s *sink) keyedRow(from *plugin.Record) (*record, changeevent.Event) {
+	e, err := s.event(from)
+	if err != nil || e.Op == changeevent.Truncate || s.skipReason(&e) != "" || !s.isKeyed() {
+		return nil, e
+	}
+	r, _ := s.row(from, &e) // such a record fails when it is written
+	return r, e
+}
+
+// KeyOf implements [sinkstate.Copy].
+func (s *sink) KeyOf(from *plugin.Record) string {
+	r, _ := s.keyedRow(from)
+	if r == nil {
+		return ""
+	}
+	key := from.Topic
+	for _, name := range r.key {
+		key += fmt.Sprintf("\x00%v", r.values[slices.Index(r.names, name)])
+	}
+	return key
+}
+
+// Sweep implements [sinkstate.Copy]. It is one transaction.
+func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64, _ error) {
+	if !s.deletes || !s.isKeyed() || s.events == nil && !sweep.HasTombstones() {
+		return 0, nil
+	}
+	t, columns, err := s.sweptTable(ctx, sweep)
+	if t == nil || err != nil || s.lacksRows(ctx, t.Table) {
+		return 0, err
+	}
+	if err := s.checkSources(ctx, sweep, t); err != nil {
+		return 0, err
+	}
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close() }()
+	tx, err := s.db.BeginWrite(ctx, conn, s.asReplica)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = tx.Rollback() }() // no-op after a commit
+	w := sweeper{sink: s, Sweep: sweep, table: t, tx: &transaction{Tx: tx, conn: conn, prepared: map[string]*sql.Stmt{}}}
+	if deleted, err = w.deleteStale(ctx, columns); err != nil {
+		return 0, err
+	}
+	if waiting, waits := s.waiting[t.Table]; waits {
+		waiting.emptied = true // not by a user
+		s.waiting[t.Table] = waiting
+	}
+	return deleted, tx.Commit()
+}
+
+// sweptTable returns the table of a sweep, or nil if it does not exist, and the columns that identify its rows.
+func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, []string, error) {
+	for from, err := range sweep.Records {
+		if err != nil {
+			return nil, nil, err
+		}
+		r, e := s.keyedRow(from)
+		if r == nil || r.kind == remove { // that may have the key from before a migration
+			continue
+		}
+		name, err := s.tableOf(ctx, from, &e)
+		if err != nil {
+			return nil, nil, err
+		}
+		t, err := s.describe(ctx, name)
+		if t == nil || err != nil {
+			return nil, nil, err
+		}
+		columns := make([]string, len(r.key))
+		for i, field := range r.key {
+			if c := s.column(t, field); c != nil {
+				columns[i] = c.Name
+			}
+		}
+		if slices.Contains(columns, "") || !t.hidesKeys && !t.isUnique(columns) && !t.ownsKey(columns) {
+			return nil, nil, sweep.Misfit(conditionTable(name), "it has "+describeKey(t.primaryKey())+", but the records have "+describeKey(r.key))
+		}
+		return t, columns, nil
+	}
+	name, err := s.tableOfEmpty(ctx, sweep)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := s.describe(ctx, name)
+	return t, nil, err
+}
+
+// tableOfEmpty returns the table of a sweep without rows.
+func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name database.Table, err error) {
+	if len(s.names.SourceFields) == 0 {
+		return s.tableOf(ctx, sweep.Deletions[0], &changeevent.Event{Op: changeevent.Tombstone})
+	}
+	if err = s.loadState(ctx, tableKey+sweep.Topic, &name); err == nil && name.Name == "" {
+		err = sweep.Unknown("its target", "table.name.format needs a record to name the table")
+	}
+	return name, err
+}
+
+// checkSources returns an error if a table may have rows that are not those of the sweep's source table.
+func (s *sink) checkSources(ctx context.Context, sweep *sinkstate.Sweep, t *table) error {
+	var sources tableSources
+	if err := s.loadState(ctx, sourcesKey+database.QuotedName(t.Table), &sources); err != nil {
+		return err
+	}
+	for topic := range sources.Partitions {
+		if topic != sweep.Topic && !slices.Contains(sweep.Others, topic) {
+			sweep.Others = append(sweep.Others, topic)
+		}
+	}
+	switch name := conditionTable(t.Table); {
+	case len(sweep.Others) > 0 || sweep.Mixed:
+		return sweep.CheckOthers(name)
+	case len(sources.Tables) > 1:
+		return sweep.Shared(name, "it has those of several source tables")
+	case sources.Mixed:
+		return sweep.Shared(name, "it had rows before this connector wrote any")
+	}
+	return nil
+}
+
+// sweeper is the transaction of a sweep.
+type sweeper struct {
+	*sink
+	*sinkstate.Sweep
+
+	table *table
+	tx    *transaction
+}
+
+func (w *sweeper) run(ctx context.Context, changes ...*change) error {
+	if c, err := w.db.run(ctx, w.tx, changes); err != nil {
+		return w.classify(err, c)
+	}
+	return nil
+}
+
+// deleteStale takes no columns if the sweep has no rows.
+func (w *sweeper) deleteStale(ctx context.Context, columns []string) (int64, error) {
+	condition, kept := "1 = 1", w.newKeyTable(w.table, "weir_keys", columns)
+	var drops []*change
+	if columns != nil {
+		if err := w.fillKeys(ctx, kept); err != nil {
+			return 0, err
+		}
+		condition, drops = "NOT "+kept.hasRow(), append(drops, kept.drop())
+	}
+	if w.Scope != nil {
+		scope, err := w.fillScope(ctx)
+		if err != nil {
+			return 0, err
+		}
+		condition, drops = scope.hasRow()+" AND "+condition, append(drops, scope.drop())
+	} else if err := w.forgetStaleWaiting(ctx, kept); err != nil {
+		return 0, err
+	}
+	result, err := w.tx.ExecContext(ctx, "DELETE FROM "+w.ownRows(w.table)+" WHERE "+condition)
+	if err != nil {
+		return 0, w.db.Explain(fmt.Errorf("delete the stale rows of %s: %w", w.table.Table, err), "SELECT, DELETE", w.table.Table)
+	}
+	deleted, _ := result.RowsAffected() // only for the log
+	return deleted, w.run(ctx, drops...)
+}
+
+func (w *sweeper) fillKeys(ctx context.Context, kept keyTable) error {
+	if err := w.run(ctx, kept.create()...); err != nil {
+		return err
+	}
+	var values []any
+	for from, err := range w.Records {
+		if err == nil {
+			values, err = w.appendKey(values, kept.columns, from)
+		}
+		if err == nil && len(values) >= sweepChunk {
+			values, err = nil, w.run(ctx, kept.insert(values))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(values) == 0 {
+		return nil
+	}
+	return w.run(ctx, kept.insert(values))
+}
+
+// appendKey appends the parameters of a record's key, unless no row can have that.
+func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record) ([]any, error) {
+	r, _ := w.keyedRow(from)
+	if r == nil {
+		return values, nil
+	}
+	all := values
+	for _, column := range columns {
+		i := slices.IndexFunc(r.names, func(field string) bool {
+			c := w.column(w.table, field)
+			return c != nil && c.Name == column
+		})
+		if i < 0 && r.kind != remove {
+			return nil, w.Misfit(conditionTable(w.table.Table), "a record lacks the key column "+column)
+		} else if i < 0 {
+			return values, nil
+		}
+		v, err := w.param(r.names[i], r.schemas[i], r.values[i])
+		if err != nil && r.kind != remove && !w.Passed { // the column may be about to change its type
+			return nil, sinkstate.ErrTooEarly
+		} else if err != nil {
+			return values, nil //nolint:nilerr // the record has failed
+		}
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+func (w *sweeper) param(field string, schema *plugin.Schema, data any) (any, error) {
+	if data == nil {
+		return nil, errors.New("it is null")
+	}
+	data, err := w.convert(w.table, field, schema, data)
+	if err == nil {
+		data, _, err = w.table.types[w.column(w.table, field).Name].Convert(schema, data)
+	}
+	return data, err
+}
+
+func (w *sweeper) fillScope(ctx context.Context) (scope keyTable, _ error) {
+	scope = w.newKeyTable(w.table, "weir_scope", nil)
+	for _, f := range w.Scope.Fields {
+		c := w.column(w.table, f.Name)
+		if c == nil {
+			return scope, w.Misfit(conditionTable(w.table.Table), "it lacks the column "+f.Name+" of the foreign key")
+		}
+		scope.columns = append(scope.columns, c.Name)
+	}
+	changes := scope.create()
+	var values []any
+	for _, row := range w.Scope.Values {
+		all, fits := values, true
+		for i, f := range w.Scope.Fields {
+			v, err := w.param(f.Name, f.Schema, row[i])
+			all, fits = append(all, v), fits && err == nil
+		}
+		if fits { // otherwise no row has these values
+			values = all
+		}
+	}
+	if len(values) > 0 {
+		changes = append(changes, scope.insert(values))
+	}
+	return scope, w.run(ctx, changes...)
+}
+
+// forgetStaleWaiting deletes the waiting rows that the source no longer has, which would be written after the sweep.
+func (w *sweeper) forgetStaleWaiting(ctx context.Context, kept keyTable) error {
+	if w.waiting[w.table.Table].count == 0 {
+		return nil
+	}
+	target, h := database.QuotedName(w.table.Table), w.db.Placeholder
+	rows, err := w.tx.QueryContext(ctx, "SELECT row_id, row_key"+w.fromTarget()+" AND "+isWaiting, w.connector, target)
+	waiting, err := database.Collect(rows, err, func(r *sql.Rows, p *rowPosition) error { return r.Scan(&p.id, &p.key) })
+	for i := 0; i < len(waiting) && err == nil; i++ {
+		var found bool
+		if found, err = w.hasKey(ctx, kept, waiting[i].key); err == nil && !found {
+			_, err = w.tx.ExecContext(ctx, "DELETE"+w.fromTarget()+" AND row_id = "+h(3), w.connector, target, waiting[i].id)
+		}
+	}
+	return err
+}
+
+func (w *sweeper) hasKey(ctx context.Context, kept keyTable, waiting string) (bool, error) {
+	key, _, _, err := decodeWaiting(waiting)
+	columns, values, keyErr := roworder.DecodeKeys([]string{key})
+	if err = errors.Join(err, keyErr); err != nil || kept.columns == nil {
+		return false, err
+	}
+	query := "SELECT count(*) FROM " + kept.name + " WHERE 1 = 1"
+	for i, column := range columns {
+		query += " AND " + w.db.Quote(column) + " = " + w.db.Placeholder(i+1)
+	}
+	count, err := queryText(ctx, w.tx, query, values...)
+	return count != "0", err
+}

@@ -1,0 +1,97 @@
+package sink
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+func sweepOf(records ...*plugin.Record) *sinkstate.Sweep {
+	return &sinkstate.Sweep{
+		Topic: "db.a", Passed: true, Deletions: []*plugin.Record{{Topic: "db.a", Origin: plugin.Origin{SourceTopic: "db.a"}}},
+		Records: func(yield func(*plugin.Record, error) bool) {
+			for i := 0; i < len(records) && yield(records[i], nil); i++ {
+			}
+		},
+	}
+}
+
+func (e *eventSink) sweep(s *sinkstate.Sweep) error {
+	_, err := e.Sink.(sinkstate.Copy).Sweep(e.t.Context(), s)
+	return err
+}
+
+func TestSweep(t *testing.T) {
+	t.Parallel()
+	const all, unknown = "1 x; 2 x; 3 y", "cannot tell which"
+	scope := func(field string) func(*sinkstate.Sweep) {
+		return func(s *sinkstate.Sweep) {
+			s.Scope = &sourcestate.Scope{Fields: []plugin.Field{{Name: field, Schema: &plugin.Schema{Kind: plugin.String}}}, Values: []plugin.Struct{{"x"}, {nil}}}
+		}
+	}
+	for name, c := range map[string]struct {
+		setting, ddl string
+		change       func(*sinkstate.Sweep)
+		want, err    string
+	}{
+		"the whole table":        {want: "2 x"},
+		"an empty table":         {change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
+		"named by its source":    {setting: "table.name.format=${source.table}", change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
+		"a cascade":              {change: scope("v"), want: "2 x; 3 y"},
+		"a renamed foreign key":  {change: scope("w"), want: all, err: unknown},
+		"without deletes":        {setting: "delete.enabled=false", want: all},
+		"another topic":          {change: func(s *sinkstate.Sweep) { s.Others = []string{"db.b"} }, want: all, err: "also has those of db.b"},
+		"by the user's decision": {change: func(s *sinkstate.Sweep) { s.Mixed, s.Forced = true, true }, want: "2 x"},
+		"rows from before":       {ddl: "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT); INSERT INTO db_a VALUES (1, 'own')", want: all, err: "had rows before"},
+		"records that fail": {want: all, err: "lost", change: func(s *sinkstate.Sweep) {
+			first := s.Records
+			s.Records = func(yield func(*plugin.Record, error) bool) {
+				more := true
+				if first(func(r *plugin.Record, _ error) bool { more = yield(r, nil); return more }); more {
+					yield(nil, errors.New("lost"))
+				}
+			}
+		}},
+	} {
+		l, e := newChangeLog(), newEventSink(t, c.ddl)
+		e.resume(l, "truncate.enabled=true", c.setting)
+		e.mustWrite(l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x"), l.add("a", 0, "c", 3, "y"))
+		s := sweepOf(l.add("a", 0, "r", 2, "x"), l.add("a", 0, "r", 9, "not yet written"))
+		if c.change != nil {
+			c.change(s)
+		}
+		for range 2 {
+			err := e.sweep(s)
+			if _, rows, _ := strings.Cut(e.dump(), ": "); rows != c.want || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+				t.Errorf("%s: got %q and %v", name, rows, err)
+			}
+		}
+	}
+}
+
+func TestSweepWaitsForANewKey(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER, v TEXT PRIMARY KEY); INSERT INTO db_a VALUES (1, 'x')")
+	e.resume(l)
+	s := sweepOf(l.add("a", 0, "r", 2, "y"))
+	if s.Passed = false; !errors.Is(e.sweep(s), sinkstate.ErrTooEarly) || e.dump() != "db_a(id,v): 1 x" {
+		t.Errorf("got %s", e.dump())
+	}
+}
+
+func TestSweepForgetsStaleWaitingRows(t *testing.T) {
+	t.Parallel()
+	l, e := newChangeLog(), newEventSink(t, uniqueTable)
+	e.resume(l, "write.as.replica=true")
+	e.bisect([]*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x"), l.add("a", 0, "c", 3, "y"), l.add("a", 0, "c", 4, "y")})
+	if err := e.sweep(sweepOf(l.add("a", 0, "r", 4, "y"))); err != nil {
+		t.Fatal(err)
+	}
+	if e.tick(); e.dump() != "db_a(id,v): 4 y" {
+		t.Errorf("got %s", e.dump())
+	}
+}

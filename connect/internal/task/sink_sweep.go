@@ -1,0 +1,373 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/internal/marks"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
+)
+
+// A sweep deletes the rows whose deletes a sink has never got. A mark says that each row of a table has a record in a range of its topic,
+// so the rows without a record from the start of that range on are gone.
+//
+// The invariant is that a sweep is right whenever all partitions have been written up to that start: no older record can bring a row back,
+// and the keys are read from the topic, up to the end of the range or the sink's position. So it needs no state but that it has ended,
+// and a task that is killed begins it again. It is done as early as possible, since a stale row may hold the unique value of a new one.
+//
+// The rejected alternative is to note the keys while they are written. That would take a durable set in each kind of target.
+
+// Sweeps is what a task needs from its worker for the sweeps of a [sinkstate.Copy]. Without StateKeys it does none.
+type Sweeps struct {
+	StaleRows    string      // the value of [sinkstate.StaleRowsKey]
+	WorkerClient *kgo.Client // reads the marks if the sink's user may not
+	// StateKeys returns the keys with a prefix in the state of all sinks.
+	StateKeys       func(ctx context.Context, prefix string) ([]string, error)
+	DeleteRetention func(ctx context.Context, topic string) (time.Duration, error)
+
+	marks   marks.Reader
+	denials int // how many of the two clients may not read the marks
+}
+
+// upkeepInterval is how often a task looks for marks, and for the requests of other tasks.
+const upkeepInterval = 2 * time.Second
+
+// sweepState is what a connector remembers of the sweeps of a topic. Only task 0 changes it.
+type sweepState struct {
+	Log string `json:"log"`
+	// Next is the offset of the first mark that was not swept, and End the sum of the last one's end offsets. That tells a new mark if the
+	// topic of the marks was re-created.
+	Next int64 `json:"next"`
+	End  int64 `json:"end"`
+	// At has the sink's offsets at the last sweep. If it resumes before them, the stale rows may be back, and all marks count again.
+	// Those below Repeated have been swept before.
+	At       []int64 `json:"at,omitempty"`
+	Repeated int64   `json:"repeated,omitempty"`
+	Missed   bool    `json:"missed,omitempty"` // tombstones may have expired unread
+
+	tooEarly bool // the next mark must wait for its end
+}
+
+func (st *sweepState) isDone(m *marks.Entry) bool { return m.Offset < st.Next && sum(m.End) <= st.End }
+
+func sum(offsets []int64) (total int64) {
+	for _, o := range offsets {
+		total += o
+	}
+	return total
+}
+
+func (s *Sink) sweeps() bool {
+	_, isCopy := s.sink.(sinkstate.Copy)
+	return isCopy && s.State != nil && s.StateKeys != nil
+}
+
+func (s *Sink) logOf(topic string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.logs[topic].String()
+}
+
+func (s *Sink) loadSweeps(ctx context.Context, topic string) (*sweepState, error) {
+	if st := s.order.sweeps[topic]; st != nil {
+		return st, nil
+	}
+	stored, err := s.State.Get(ctx, "sweeps of "+topic)
+	if err != nil {
+		return nil, fmt.Errorf("read the sink's state: %w", err)
+	}
+	st := &sweepState{}
+	if log := s.logOf(topic); json.Unmarshal([]byte(stored), st) != nil || st.Log != log {
+		st = &sweepState{Log: log}
+	}
+	s.order.sweeps[topic] = st
+	return st, nil
+}
+
+func (s *Sink) saveSweeps(ctx context.Context, topic string, st *sweepState) error {
+	encoded, _ := json.Marshal(st) //nolint:errchkjson // it has only plain fields
+	if err := s.State.Set(ctx, "sweeps of "+topic, string(encoded)); err != nil {
+		return fmt.Errorf("store the sink's state: %w", err)
+	}
+	return nil
+}
+
+// writesKey is followed by a topic that some connector writes to a target.
+func writesKey(target string) string { return "target " + target + " has " }
+
+// storeTarget tells the sweeps of all connectors that a target has the rows of a topic.
+func (s *Sink) storeTarget(ctx context.Context, topic, target string) error {
+	if target == "" || !s.sweeps() {
+		return nil
+	}
+	if stored, err := s.State.Get(ctx, writesKey(target)+topic); stored != "" || err != nil {
+		return err
+	}
+	return s.State.Set(ctx, writesKey(target)+topic, "true")
+}
+
+// checkResumed finds out whether the offset at which a partition resumes calls for a sweep.
+func (s *Sink) checkResumed(ctx context.Context, tp plugin.Place, next int64) error {
+	if !s.sweeps() || s.StaleRows == "keep" {
+		return nil
+	}
+	st, err := s.loadSweeps(ctx, tp.Topic)
+	if err != nil {
+		return err
+	}
+	missed, err := s.mayMissTombstones(ctx, tp, next)
+	wentBack := int(tp.Partition) < len(st.At) && next < st.At[tp.Partition]
+	switch {
+	case err != nil || !wentBack && !missed:
+		return err
+	case s.Number > 0: // task 0 finds the same
+		return s.goAlone(ctx, 0)
+	case wentBack:
+		st.Repeated, st.Next, st.At = max(st.Repeated, st.Next), 0, nil
+	}
+	st.Missed = st.Missed || missed
+	return s.saveSweeps(ctx, tp.Topic, st)
+}
+
+// mayMissTombstones reports whether compaction has removed unread records so old that tombstones may be among them, from a topic that
+// holds every row.
+func (s *Sink) mayMissTombstones(ctx context.Context, tp plugin.Place, next int64) (bool, error) {
+	if next == 0 {
+		return false, nil
+	}
+	if err := s.refreshMarks(ctx); err != nil {
+		return false, err
+	}
+	if o, _ := s.marks.Origin(tp.Topic); !o.First || o.Log != s.logOf(tp.Topic) || !s.OnlyCompacts(ctx, tp.Topic) {
+		return false, nil
+	}
+	retention, err := s.DeleteRetention(ctx, tp.Topic)
+	if err != nil {
+		return false, err
+	}
+	cl, err := s.anchors.client()
+	if err != nil {
+		return false, err
+	}
+	if starts, err := kafka.Check(kadm.NewClient(cl).ListStartOffsets(ctx, tp.Topic)); err != nil || !isWhole(starts[tp.Topic]) {
+		return false, err
+	}
+	young, _ := kadm.NewClient(cl).ListOffsetsAfterMilli(ctx, time.Now().Add(-retention).UnixMilli(), tp.Topic)
+	to := listedOffset(young, tp, -1)
+	if to <= next {
+		return to < 0, ctx.Err() // a sweep too many deletes nothing
+	}
+	first, err := kafka.FirstGap(ctx, cl, tp.Topic, tp.Partition, next, to)
+	return first < to, err
+}
+
+// refreshMarks goes on without the marks if nobody may read them, since ACLs from before them must not stop a sink.
+func (s *Sink) refreshMarks(ctx context.Context) error {
+	own, err := s.anchors.client()
+	if err != nil {
+		return err
+	}
+	for _, cl := range []*kgo.Client{own, s.WorkerClient}[s.denials:] {
+		if err := s.marks.Refresh(ctx, cl); !marks.Denied(err) {
+			return err
+		} else if s.denials++; s.denials == 2 {
+			s.Logger.Warn("the sink cannot learn that a source has sent a table again, and would keep its deleted rows", slog.Any("error", err))
+		}
+	}
+	return nil
+}
+
+// upkeep does the sweeps that are due, and decides whether task 0 reads alone. It is called before each write.
+func (s *Sink) upkeep(ctx context.Context) error {
+	if s.order == nil || time.Since(s.upkeepAt) < upkeepInterval {
+		return nil
+	}
+	defer func() { s.upkeepAt = time.Now() }()
+	if err := s.refreshAlone(ctx); err != nil {
+		return err
+	}
+	if !s.sweeps() || len(s.order.targets) == 0 {
+		return s.endAlone(ctx)
+	}
+	limited, cancel := context.WithTimeout(ctx, anchorCheckTimeout)
+	defer cancel()
+	if err := s.refreshMarks(limited); err != nil {
+		if kafka.IsRetriable(err) || limited.Err() != nil {
+			return nil
+		}
+		return err
+	}
+	waits := false
+	for _, topic := range slices.Sorted(maps.Keys(s.order.targets)) {
+		due, err := s.sweepTopic(ctx, topic)
+		if waits = waits || due; err != nil {
+			return err
+		}
+	}
+	if waits {
+		return s.goAlone(ctx, 0)
+	}
+	return s.endAlone(ctx)
+}
+
+// sweepTopic does the sweeps of a topic that are due. It reports whether one needs the partitions of other tasks.
+func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ error) {
+	owned := s.ownedOf(topic)
+	if len(owned) == 0 || s.isResuming() {
+		return false, nil
+	}
+	st, err := s.loadSweeps(ctx, topic)
+	if err != nil {
+		return false, err
+	}
+	for _, m := range s.pendingMarks(topic, st) {
+		if !s.hasWritten(ctx, owned, m.Start) || st.tooEarly && !s.hasWritten(ctx, owned, m.End) {
+			return false, nil
+		}
+		if s.Number > 0 || !s.order.Alone || len(m.End) > len(owned) || len(s.listEnds(ctx, []string{topic})[topic]) != len(owned) {
+			return true, nil
+		}
+		err := s.sweep(ctx, &m, owned, m.Offset != wholeTopic && m.Offset < st.Repeated)
+		if st.tooEarly = errors.Is(err, sinkstate.ErrTooEarly); st.tooEarly {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		if st.Missed = false; m.Offset != wholeTopic {
+			st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
+		}
+		st.At = make([]int64, len(owned))
+		for i, tp := range owned {
+			st.At[i] = s.nextOffset(tp)
+		}
+		if err := s.saveSweeps(ctx, topic, st); err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// wholeTopic is the offset of the mark that stands for a topic that holds every row.
+const wholeTopic = -1
+
+func (s *Sink) pendingMarks(topic string, st *sweepState) (pending []marks.Entry) {
+	if st.Missed {
+		origin, _ := s.marks.Origin(topic)
+		pending = append(pending, marks.Entry{Mark: marks.Mark{Topic: topic, Shared: origin.Shared}, Offset: wholeTopic})
+	}
+	for _, m := range s.marks.Marks(topic) {
+		if !m.Open() && m.Log == st.Log && !st.isDone(&m) {
+			pending = append(pending, m)
+		}
+	}
+	return pending
+}
+
+// offsetOf returns the offset of a partition among those of its topic. One that was added later starts at 0.
+func offsetOf(offsets []int64, tp plugin.Place) int64 {
+	if int(tp.Partition) < len(offsets) {
+		return offsets[tp.Partition]
+	}
+	return 0
+}
+
+func (s *Sink) nextOffset(tp plugin.Place) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.positions.Next(tp)
+}
+
+// ownedOf returns the task's partitions of a topic in their order.
+func (s *Sink) ownedOf(topic string) (partitions []plugin.Place) {
+	s.ownedMu.Lock()
+	defer s.ownedMu.Unlock()
+	for tp, owned := range s.owned {
+		if owned && tp.Topic == topic {
+			partitions = append(partitions, tp)
+		}
+	}
+	slices.SortFunc(partitions, func(a, b plugin.Place) int { return int(a.Partition - b.Partition) })
+	return partitions
+}
+
+// hasWritten reports whether the sink has got the records of some partitions up to the offsets of their topic.
+func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offsets []int64) bool {
+	return !slices.ContainsFunc(partitions, func(tp plugin.Place) bool { return !s.isEmpty(ctx, tp, s.nextOffset(tp), offsetOf(offsets, tp)) })
+}
+
+// sweep has the sink delete the rows that a mark shows to be gone.
+func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, repeated bool) error {
+	_, deletions := s.tryDeletion(m.Topic)
+	if s.StaleRows == "keep" || len(deletions) == 0 {
+		return nil
+	}
+	defer stall.Watch(ctx, "the deletion of the rows that the source no longer has")()
+	sweep := &sinkstate.Sweep{Topic: m.Topic, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete"}
+	err := s.describeSweep(ctx, sweep, m, partitions)
+	var deleted int64
+	if err == nil {
+		deleted, err = s.sink.(sinkstate.Copy).Sweep(ctx, sweep)
+	}
+	unknown, isUnknown := errors.AsType[*plugin.TaskError](err)
+	switch {
+	case errors.Is(err, errExpired):
+		return s.reportUnswept(ctx, m.Topic, repeated)
+	case isUnknown && unknown.Code == sinkstate.StaleRowsUnknown && m.Offset == wholeTopic: // perhaps no row is stale
+		s.raise(plugin.TaskCondition{Code: conditions.RecordsExpired, Table: m.Topic, Text: "Tombstones of topic " + m.Topic +
+			" may have expired before the sink read them, and it cannot tell which rows of its target are from that topic."})
+		return nil
+	case err == nil && deleted > 0:
+		s.Logger.Info("deleted the rows that the source no longer has", slog.String("topic", m.Topic), slog.Int64("rows", deleted))
+	}
+	return err
+}
+
+// describeSweep gives a sweep its records, and the other topics of its target.
+func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *marks.Entry, partitions []plugin.Place) error {
+	if target := s.order.targets[m.Topic]; target != "" {
+		keys, err := s.StateKeys(ctx, writesKey(target))
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if other := strings.TrimPrefix(key, writesKey(target)); other != m.Topic && !slices.Contains(sweep.Others, other) {
+				sweep.Others = append(sweep.Others, other)
+			}
+		}
+		slices.Sort(sweep.Others)
+	}
+	sweep.Mixed, sweep.Passed = m.Shared, s.hasWritten(ctx, partitions, m.End)
+	spans := make([]plugin.Span, len(partitions))
+	for i, tp := range partitions {
+		spans[i] = plugin.Span{Place: tp, From: offsetOf(m.Start, tp), Next: max(offsetOf(m.End, tp), s.nextOffset(tp))}
+	}
+	var err error
+	sweep.Records, sweep.Count, err = s.readSpans(ctx, spans, s.OnlyCompacts(ctx, m.Topic))
+	return err
+}
+
+// reportUnswept raises a condition for a mark whose records have expired, unless the sink may have begun after them.
+func (s *Sink) reportUnswept(ctx context.Context, topic string, repeated bool) error {
+	s.mu.Lock()
+	state, err := s.loadTopic(ctx, topic)
+	s.mu.Unlock()
+	if err == nil && state.Whole && !repeated {
+		s.raise(plugin.TaskCondition{Code: conditions.RecordsExpired, Table: topic, Text: "The source has sent the table of topic " + topic +
+			" again, but those records were deleted before the sink could remove the other rows from its target."})
+	}
+	return err
+}
