@@ -5,6 +5,7 @@ package connect
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
 
 // capture is a worker that captures a table of three rows.
@@ -162,4 +165,58 @@ func TestATableThatLosesItsKeyKeepsItsTopicAndItsRecords(t *testing.T) {
 	c.db.Write(7, &repairtest.Row{})
 	c.waitUntil("the record without a key", func() bool { return len(c.keys()) == 4 })
 	c.wantSettings("cleanup.policy=delete retention.ms=-1")
+}
+
+func TestATopicKeepsEveryChangeAsLongAsTheBrokerWould(t *testing.T) {
+	t.Parallel()
+	c := startCapture(t, testcluster.StartWith(t, map[string]string{"log.retention.hours": "720"})[0], nil)
+	c.wantSettings("cleanup.policy=compact min.compaction.lag.ms=2592000000 delete.retention.ms=2592000000")
+}
+
+func TestARepairComparesAfterCompaction(t *testing.T) {
+	t.Parallel()
+	c := startCapture(t, testcluster.StartWith(t, map[string]string{"log.cleaner.backoff.ms": "20"})[0], map[string]string{
+		"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1", "topic.creation.default.segment.ms": "1",
+		"topic.creation.default.min.compaction.lag.ms": "0", "topic.creation.default.min.cleanable.dirty.ratio": "0",
+	})
+	for id := range int64(3) {
+		c.db.Write(id, &repairtest.Row{Name: "again"})
+	}
+	n := 0
+	c.waitUntil("compaction", func() bool {
+		n++
+		c.db.Write(9, &repairtest.Row{Name: fmt.Sprint(n)}) // it closes a segment
+		keys := strings.Join(c.keys(), " ")
+		return strings.HasPrefix(keys, "0 1 2 9")
+	})
+	c.db.Gap(func(rows map[int64]repairtest.Row) { delete(rows, 2) })
+	c.waitUntil("the tombstone", func() bool { return slices.Contains(c.keys(), "-2") })
+	if found := c.marks(); len(found) > 0 {
+		t.Errorf("got the marks %v", found)
+	}
+}
+
+func TestRepairsSayWhatToGrant(t *testing.T) {
+	t.Parallel()
+	cluster := logintest.Start(t, "source")
+	cluster.AllowGroupsAndTransactions("source")
+	cluster.Allow("source", "Write", repairtest.Topic, "connect-offsets")
+	properties := cluster.Broker.Properties(testcluster.Admin)
+	for key, value := range cluster.Broker.Properties("source") {
+		properties["producer."+key] = value
+	}
+	c := &capture{db: repairtest.NewDatabase(), cl: cluster.Client, adm: kadm.NewClient(cluster.Client)}
+	c.restClient = startWorker(t, properties["bootstrap.servers"], properties, c.db.Connector())
+	for id := range int64(2) {
+		c.db.Write(id, &repairtest.Row{})
+	}
+	c.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "table"})
+	c.waitUntil("the rows", func() bool { return len(c.keys()) == 2 })
+	c.db.Gap(func(rows map[int64]repairtest.Row) { delete(rows, 0) })
+	c.waitForStatus("c", `"code":"marks_denied"`, "Create, Read and Write")
+	cluster.Allow("source", "Create Read Write", marks.Topic)
+	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })
+	if found := c.marks(); len(found) != 1 || found[0].Open() {
+		t.Errorf("got the marks %v, want a finished one", found)
+	}
 }

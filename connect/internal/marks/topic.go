@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -36,7 +37,10 @@ func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFaile
 func explain(err error, operations string) error {
 	switch {
 	case Denied(err):
-		return fmt.Errorf("topic %s: %w; grant the connector's user %s on it", Topic, err, operations)
+		return &plugin.TaskError{
+			Code: "marks_denied", Cause: fmt.Errorf("topic %s: %w", Topic, err), Repair: plugin.Grant,
+			Remedy: "grant the connector's user " + operations + " on it",
+		}
 	case err != nil:
 		return fmt.Errorf("topic %s: %w", Topic, err)
 	}

@@ -188,6 +188,10 @@ func readJSON(text []byte, to *plugin.Schema) (any, bool) {
 	if err != nil || data == nil {
 		return sample(to, 0), false
 	}
+	if number, isDecimal := data.(plugin.Decimal); isDecimal { // a JSON number has lost its last zeros
+		scale, _ := strconv.Atoi(to.Params[plugin.ScaleParam])
+		return number.Rescale(scale)
+	}
 	return data, true
 }
 

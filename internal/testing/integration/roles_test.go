@@ -46,6 +46,7 @@ func notExercised(name string, b acl.Binding) bool {
 		"weir-consumer DescribeConfigs in", "weir-consumer DescribeConfigs g.retry", "weir-consumer DescribeConfigs dlq.g",
 		"streams DescribeConfigs in", "streams DescribeConfigs out",
 		"streams AlterConfigs app-", "streams Delete app-", "streams Write __streams.reports", "connect DescribeConfigs lines",
+		"connect Read _weir-marks", "connect Write _weir-marks", "connect Create _weir-marks", // see TestRepairsSayWhatToGrant
 		"delay DescribeConfigs delay-", "delay Delete delay-", "delay Delete __delay_commands", "delay Alter __delay_state",
 		"delay Read __delay_state", "delay Write dlq.delay", "dlq Describe *", "registry Describe schema-registry",
 	}, fmt.Sprint(name, " ", b.Operation, " ", b.Name))

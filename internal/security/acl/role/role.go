@@ -83,7 +83,8 @@ func connect() Role {
 		Needs: []Need{
 			need(acl.Topic, "{storage-topic}", "the worker's state", acl.Read, acl.Write, acl.Create, acl.DescribeConfigs),
 			need(acl.Topic, "{from}", "input of sinks, and its size limit", acl.Read, acl.DescribeConfigs),
-			need(acl.Topic, "{to}", "output of sources, and dead letters", acl.Write, acl.Create, acl.DescribeConfigs),
+			need(acl.Topic, "{to}", "output of sources, which repairs read, and dead letters", acl.Read, acl.Write, acl.Create, acl.DescribeConfigs),
+			need(acl.Topic, "_weir-marks", "the repairs of captured tables", acl.Read, acl.Write, acl.Create),
 			need(acl.Group, "{group}", "share the connectors", acl.Read),
 			need(acl.Group, "connect-*", "commit and reset the offsets of sinks", acl.Read, acl.Delete),
 			need(acl.TransactionalID, "connect-cluster-{group}", "change the connectors", acl.Write),
