@@ -58,8 +58,9 @@ func (c *comparison) catchUp(p *plan) (bool, error) {
 
 // forgetAll says that no record so far proves that copies have a row.
 func (c *comparison) forgetAll() {
-	clear(c.recent)
-	c.void = true
+	if c.void = true; len(c.recent) > 0 {
+		c.recent = map[keyindex.Hash]uint64{} // clear would take as long as the map was ever large
+	}
 }
 
 // has notes a row of a chunk, and reports whether the last record of its key is equal to it.

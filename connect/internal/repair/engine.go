@@ -8,6 +8,7 @@ package repair
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,6 +71,8 @@ type Engine struct {
 	ctx    context.Context //nolint:containedctx // the methods of a sourcestate.Repair have none
 	source sourcestate.TableSource
 
+	streamPipeline, jobPipeline func() (Pipeline, error) // their converters keep their schemas from one repair to the next
+
 	current *run                     // nil if there is no repair
 	roles   map[*plugin.Record]*role // of the records that a repair knows and the task has yet to pass
 	indexes map[string]*topicIndex   // by topic; kept after a repair with a scope, for the next one
@@ -87,6 +90,7 @@ type role struct {
 	set       *keyindex.Set // it is obsolete once its ordinal has left this set
 	ordinal   int64
 	key       []byte
+	note      keyNote
 	partition int32
 }
 
@@ -101,6 +105,7 @@ const (
 // New returns the engine of a source, and hands it to the source.
 func New(ctx context.Context, c Config, source sourcestate.TableSource) *Engine {
 	e := &Engine{config: c, ctx: ctx, source: source, roles: map[*plugin.Record]*role{}, indexes: map[string]*topicIndex{}}
+	e.streamPipeline, e.jobPipeline = sync.OnceValues(c.NewPipeline), sync.OnceValues(c.NewPipeline)
 	source.UseRepairs(e)
 	return e
 }

@@ -4,16 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/repair/keyindex"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -39,8 +40,7 @@ type topicIndex struct {
 	log        string
 	ends       []int64
 	readAt     time.Time
-	key, scope *plugin.Schema     // for which the entries were made
-	keyHeaders []kgo.RecordHeader // the header that names the schema of current keys, if there is one
+	key, scope *plugin.Schema // for which the entries were made
 }
 
 // unanswerableError says why a topic cannot be compared with its table.
@@ -112,7 +112,7 @@ func (r *run) makePlan() error {
 // readTopic brings the index up to a state of the topic, and selects its keys.
 func (r *run) readTopic(state TopicState) error {
 	c, p := &r.engine.config, &r.plan
-	pipeline, err := c.NewPipeline()
+	pipeline, err := r.engine.jobPipeline()
 	if err != nil {
 		return err
 	}
@@ -180,31 +180,23 @@ func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) er
 		return cmp.Or[error](outage(err), errOtherKeys)
 	}
 	again, err := from.pipeline.EncodeKey(r.ctx, record.Topic, key)
-	if err := outage(err); err != nil {
-		return err
+	if err != nil {
+		return fmt.Errorf("key.converter: %w", err)
 	}
 	row, err := from.row(r.ctx, record)
 	if err != nil {
 		return err
 	}
-	x, stale := r.plan.index, !bytes.Equal(again, record.Key)
-	if i := slices.IndexFunc(record.Headers, func(h kgo.RecordHeader) bool { return strings.HasPrefix(h.Key, "__key_schema") }); i >= 0 && !stale {
-		x.keyHeaders = []kgo.RecordHeader{{Key: record.Headers[i].Key, Value: bytes.Clone(record.Headers[i].Value)}}
-	}
-	return x.Add(record.Key, from.exactKey(record), keyindex.Entry{
-		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted, Stale: stale,
+	return r.plan.index.Add(record.Key, from.noteOf(record).String(), keyindex.Entry{
+		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted,
+		Stale: !bytes.Equal(again, record.Key),
 	})
 }
 
 // selectKeys fills the plan's sets.
 func (r *run) selectKeys() error {
 	p, x := &r.plan, r.plan.index
-	wanted := map[uint64]bool{}
-	if r.table.Scope != nil {
-		for _, values := range r.table.Scope.Values {
-			wanted[digestOf(x.scope, values)] = true
-		}
-	}
+	wanted := scopeDigests(r.table.Scope, x.scope)
 	unseen, live, inScope, stale := x.NewSet(), x.NewSet(), x.NewSet(), x.NewSet()
 	unsure := false // of the scope
 	p.staleDeletedAt = math.MinInt64
@@ -236,4 +228,14 @@ func (r *run) selectKeys() error {
 		p.doomed = inScope
 	}
 	return nil
+}
+
+func scopeDigests(scope *sourcestate.Scope, schema *plugin.Schema) map[uint64]bool {
+	digests := map[uint64]bool{}
+	if scope != nil {
+		for _, values := range scope.Values {
+			digests[digestOf(schema, values)] = true
+		}
+	}
+	return digests
 }

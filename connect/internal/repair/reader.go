@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/internal/schema/exact"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // reader finds the key and the row in a Kafka record. A new row is encoded and read in the same way as an old one, so whatever the
@@ -140,7 +142,7 @@ func (r *reader) headerDigest(record *kgo.Record) (digest uint64) {
 			if text := exact.Unseal(h.Value, record.Value); text != "" {
 				digest += digestOfField(h.Key, plugin.Value{Data: exact.Format(exact.Parse(text))})
 			}
-		case h.Key == exact.Before, h.Key == "traceparent", h.Key == "tracestate", h.Key == "__key_schema_id", h.Key == "__value_schema_id",
+		case h.Key == exact.Before, h.Key == "traceparent", h.Key == "tracestate", h.Key == schemaformat.KeyHeader, h.Key == schemaformat.ValueHeader,
 			strings.HasPrefix(h.Key, "__debezium."), slices.Contains(r.route.eventHeaders, h.Key):
 		default:
 			digest += digestOfField(h.Key, plugin.Value{Data: h.Value})
@@ -155,14 +157,43 @@ func (r *reader) isIgnored(ctx context.Context, record *kgo.Record) bool {
 	return keyErr == nil && err == nil && r.table.Ignores(key, value)
 }
 
-// exactKey returns the exact values of a record's key fields, which its delete needs too, as the text of a header.
-func (r *reader) exactKey(record *kgo.Record) string {
+// keyNote is what a record's headers say of its key. The delete of that key must say the same.
+type keyNote struct {
+	exact  string // the exact values of the key's fields
+	schema []byte
+}
+
+func (r *reader) noteOf(record *kgo.Record) (n keyNote) {
 	for _, h := range record.Headers {
-		if h.Key == exact.Row {
+		switch h.Key {
+		case exact.Row:
 			values := exact.Parse(exact.Unseal(h.Value, record.Value))
 			maps.DeleteFunc(values, func(field, _ string) bool { return r.table.Key.Index(field) < 0 })
-			return exact.Format(values)
+			n.exact = exact.Format(values)
+		case schemaformat.KeyHeader:
+			n.schema = h.Value
 		}
 	}
-	return ""
+	return n
+}
+
+// String is the inverse of parseNote.
+func (n keyNote) String() string {
+	if n.schema == nil {
+		return n.exact
+	}
+	return n.exact + "\n" + string(n.schema) // the text of exact values has no control characters
+}
+
+func parseNote(text []byte) keyNote {
+	values, schema, _ := bytes.Cut(text, []byte("\n"))
+	return keyNote{exact: string(values), schema: bytes.Clone(schema)}
+}
+
+// nameSchema makes a record's headers name the schema that the note's key was written with.
+func (n keyNote) nameSchema(record *kgo.Record) {
+	record.Headers = slices.DeleteFunc(record.Headers, func(h kgo.RecordHeader) bool { return h.Key == schemaformat.KeyHeader })
+	if n.schema != nil {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: schemaformat.KeyHeader, Value: n.schema})
+	}
 }

@@ -167,7 +167,7 @@ func (r *run) afterJob(job func() error, phase func() (step, error)) (step, erro
 
 func (r *run) start() (step, error) {
 	c := &r.engine.config
-	pipeline, err := c.NewPipeline()
+	pipeline, err := r.engine.streamPipeline()
 	if err != nil {
 		return step{}, err
 	}
@@ -218,7 +218,6 @@ func (r *run) catchUp() (step, error) {
 // such a delete proves that copies have its row; see [comparison.has].
 func (r *run) deleteStale() (step, error) {
 	return r.deleteAll(r.plan.stale, func() (step, error) {
-		r.compared.forgetAll()
 		r.notBefore, r.phase = time.Now().Add(2*time.Millisecond), r.readRows // the rows get later timestamps
 		return step{}, nil
 	})
@@ -302,14 +301,16 @@ func (r *run) deleteAll(set *keyindex.Set, phase func() (step, error)) (step, er
 }
 
 func (r *run) appendDelete(to []*plugin.Record, set *keyindex.Set, at *keyindex.Cursor) ([]*plugin.Record, error) {
-	role := &role{run: r, kind: asDelete, set: set, ordinal: at.Ordinal, key: bytes.Clone(at.Key), partition: at.Partition}
-	key, err := r.reader.key(r.ctx, &kgo.Record{Topic: r.route.topic, Key: role.key, Headers: r.plan.index.keyHeaders})
-	if err != nil && set != r.plan.stale { // the schema of a stale key may have been in another header
+	role := &role{run: r, kind: asDelete, set: set, ordinal: at.Ordinal, key: bytes.Clone(at.Key), note: parseNote(at.Note), partition: at.Partition}
+	stored := &kgo.Record{Topic: r.route.topic, Key: role.key}
+	role.note.nameSchema(stored)
+	key, err := r.reader.key(r.ctx, stored)
+	if err != nil {
 		return nil, err
 	}
 	for _, record := range r.table.Delete(key) {
-		if len(at.Note) > 0 {
-			record.SetExact(exact.Parse(string(at.Note)), nil)
+		if role.note.exact != "" {
+			record.SetExact(exact.Parse(role.note.exact), nil)
 		}
 		r.engine.roles[record], to = role, append(to, record)
 	}
@@ -321,8 +322,12 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 	if failed {
 		r.distrust("a delete has failed")
 	}
+	if role.set == r.plan.stale {
+		r.compared.forgetAll()
+	}
 	if result != nil {
 		result.Topic, result.Key, result.Partition = r.route.topic, role.key, role.partition
+		role.note.nameSchema(result)
 	}
 	return true
 }

@@ -58,17 +58,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		if failed == nil && to != nil {
 			failed = s.check(ctx, to, limit, startedAt)
 		}
-		if failed != nil {
-			if to, err = s.fail(ctx, failed); err == nil {
-				s.noteFailed(ctx, failed)
-			}
-		} else if to != nil {
-			s.notePassed(ctx, &before)
-			s.noteDelivered(ctx, &before)
-			s.noteDelta(before.Topic, to.Topic)
-			s.converted.RecordSuccesses(1)
-		}
-		if err != nil {
+		if to, err = s.settle(ctx, &before, to, failed); err != nil {
 			return nil, err
 		}
 		if to != nil {
@@ -79,6 +69,21 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		s.tables.encoded += int64(len(records))
 	}
 	return records, nil
+}
+
+// settle counts the outcome of a record, and returns what is to be sent for it: its result, its dead letter, or nil.
+func (s *Source) settle(ctx context.Context, original *plugin.Record, result *kgo.Record, failed *failure) (_ *kgo.Record, err error) {
+	if failed != nil {
+		if result, err = s.fail(ctx, failed); err == nil {
+			s.noteFailed(ctx, failed)
+		}
+	} else if result != nil {
+		s.notePassed(ctx, original)
+		s.noteDelivered(ctx, original)
+		s.noteDelta(original.Topic, result.Topic)
+		s.converted.RecordSuccesses(1)
+	}
+	return result, err
 }
 
 // partitionCount is a topic's partition count at some time; 0 if the broker did not report it.

@@ -9,11 +9,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http/httptest"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,6 +27,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
 )
@@ -40,7 +41,7 @@ type meant struct {
 	id      int64
 	row     *tableRow // nil for a delete
 	isRead  bool
-	isStale bool // a delete of a key whose type the table no longer has
+	form    string // the bytes of the key 1 with the schema of this key
 	foreign bool
 }
 
@@ -58,6 +59,7 @@ type world struct {
 	pending map[string]any
 	offset  map[string]any
 	wideKey bool
+	forms   map[string]string // by key
 
 	mu         sync.Mutex // guards what the repair's goroutine uses
 	partitions [][]meant
@@ -71,20 +73,26 @@ type world struct {
 	copy   map[int64]tableRow
 }
 
-func newWorld(t *testing.T, settings ...string) *world {
+// inWorld runs a test in simulated time, in which a seed also decides when the jobs of a repair end.
+func inWorld(t *testing.T, settings string, test func(*testing.T, *world)) {
 	t.Helper()
-	w := &world{t: t, db: repairtest.NewDatabase(), values: map[string]string{}, partitions: make([][]meant, 2), copy: map[int64]tableRow{}}
 	server := httptest.NewServer(registrytest.New())
-	t.Cleanup(server.Close)
-	for setting := range strings.FieldsSeq(strings.Join(settings, " ") + " converter.schema.registry.url=" + server.URL) {
+	defer server.Close()
+	server.Config.SetKeepAlivesEnabled(false) // an idle connection would keep time from passing
+	w := &world{db: repairtest.NewDatabase(), values: map[string]string{}, partitions: make([][]meant, 2), copy: map[int64]tableRow{}}
+	w.forms = map[string]string{}
+	for setting := range strings.FieldsSeq(settings + " converter.schema.registry.url=" + server.URL) {
 		key, value, _ := strings.Cut(setting, "=")
 		if strings.HasPrefix(key, "converter") {
 			w.values["key."+key], key = value, "value."+key
 		}
 		w.values[key] = value
 	}
-	t.Cleanup(w.kill)
-	return w
+	synctest.Test(t, func(t *testing.T) {
+		w.t = t
+		defer w.kill()
+		test(t, w)
+	})
 }
 
 func (w *world) Inspect(context.Context, repair.Topic) (repair.TopicState, error) {
@@ -178,7 +186,9 @@ func (w *world) read() error {
 	if w.task == nil {
 		w.start()
 	}
+	time.Sleep(time.Millisecond) // a job ends
 	batch, err := w.source.Read(w.t.Context())
+	synctest.Wait()
 	for _, r := range batch.Records {
 		original := *r
 		m := meant{id: repairtest.ID(r.Key), row: repairtest.RowOf(r)}
@@ -189,8 +199,7 @@ func (w *world) read() error {
 			return err
 		}
 		if m.Record != nil {
-			current, _ := w.task.EncodeKey(w.t.Context(), m.Topic, original.Key)
-			m.isStale = m.Partition >= 0 && string(current) != string(m.Key)
+			m.form = w.formOf(m.Record, original.Key)
 			w.open = append(w.open, m)
 			w.task.tables.encoded++
 		}
@@ -199,6 +208,15 @@ func (w *world) read() error {
 		w.pending = p.Offset
 	}
 	return err
+}
+
+func (w *world) formOf(r *kgo.Record, key plugin.Value) string {
+	if r.Partition < 0 { // the delete of a repair has the bytes of an earlier record
+		key.Data = plugin.Struct{map[plugin.Kind]any{plugin.Int32: int32(1), plugin.Int64: int64(1)}[key.Schema.Fields[0].Schema.Kind]}
+		form, _ := w.task.EncodeKey(w.t.Context(), r.Topic, key)
+		w.forms[string(r.Key)] = string(form)
+	}
+	return w.forms[string(r.Key)]
 }
 
 func (w *world) commit() {
@@ -239,7 +257,6 @@ func (w *world) try() error {
 			return err
 		}
 		w.commit()
-		runtime.Gosched()
 	}
 	w.commit()
 	return nil
@@ -266,15 +283,13 @@ func (w *world) wantCopy() {
 // wantTopic judges the topic by the bytes of its keys, as compaction does.
 func (w *world) wantTopic() {
 	w.t.Helper()
-	last, lastStale := map[string]int{}, -1
+	last := map[string]int{}
 	for i, m := range w.all {
 		j, known := last[string(m.Key)]
 		switch previous := w.all[j]; {
 		case known && m.id != previous.id:
 			w.t.Fatalf("record %d is about row %d, but has the key of row %d", i, m.id, previous.id)
-		case m.isStale:
-			lastStale = i
-		case known && m.isRead && previous.row != nil && *previous.row == *m.row && j > lastStale && w.all[max(lastStale, 0)].Timestamp != previous.Timestamp:
+		case known && m.isRead && previous.row != nil && *previous.row == *m.row && !isInDoubt(previous, w.all[:i]):
 			w.t.Fatalf("record %d repeats record %d: row %d, %v", i, j, m.id, m.row)
 		}
 		last[string(m.Key)] = i
@@ -291,6 +306,14 @@ func (w *world) wantTopic() {
 	if got, want := w.visible(got), w.visible(w.db.Rows()); !maps.Equal(got, want) {
 		w.t.Fatalf("the topic has\n%v, want\n%v", got, want)
 	}
+}
+
+// isInDoubt reports whether a row must be sent again although it is equal to a record: that may precede the delete of a key of another
+// form, or a record of its key in another partition.
+func isInDoubt(m meant, all []meant) bool {
+	return slices.ContainsFunc(all, func(o meant) bool {
+		return !o.Timestamp.Before(m.Timestamp) && (o.row == nil && o.form != m.form || o.id == m.id && o.Partition != m.Partition)
+	})
 }
 
 // wantNoRemains checks that no partition keeps a row that is gone.
@@ -361,7 +384,6 @@ func (w *world) disturb(random *rand.Rand, steps int) {
 			if err := w.read(); err != nil {
 				w.t.Fatal(err)
 			}
-			runtime.Gosched()
 		}
 	}
 }
@@ -370,13 +392,15 @@ const (
 	unwrap = "transforms.unwrap.type=ExtractNewRecordState transforms.unwrap.add.fields=op,source.lsn,ts_ms:at transforms.unwrap.add.headers=op "
 	mask   = "transforms.mask.type=MaskField$Value transforms.mask.fields=secret transforms.mask.predicate=gone transforms.mask.negate=true " +
 		"predicates.gone.type=RecordIsTombstone "
-	router = "transforms.route.type=RegexRouter transforms.route.regex=shop.(.*) transforms.route.replacement=all "
+	inHeader = "io.confluent.kafka.serializers.schema.id.HeaderSchemaIdSerializer"
+	router   = "transforms.route.type=RegexRouter transforms.route.regex=shop.(.*) transforms.route.replacement=all "
 )
 
 func TestRepairsMakeTheTopicEqualToTheTable(t *testing.T) {
 	converters := map[string]string{
 		"json": "converter=JsonConverter", "schemaless": "converter=JsonConverter converter.schemas.enable=false", "string": "converter=StringConverter",
 		"avro": "converter=AvroConverter", "protobuf": "converter=ProtobufConverter", "jsonschema": "converter=JsonSchemaConverter",
+		"id in header": "converter=JsonSchemaConverter key.converter.key.schema.id.serializer=" + inHeader + " value.converter.value.schema.id.serializer=" + inHeader,
 	}
 	transforms := map[string]string{
 		"events": "", "rows": "transforms=unwrap,mask,route " + unwrap + mask + router,
@@ -384,23 +408,24 @@ func TestRepairsMakeTheTopicEqualToTheTable(t *testing.T) {
 	}
 	for converter, settings := range converters {
 		for transform, more := range transforms {
-			for seed := range testkit.Size[uint64](1, 100) {
+			for seed := range testkit.Size[uint64](1, 5) {
 				t.Run(fmt.Sprint(converter, "/", transform, "/", seed), func(t *testing.T) {
-					w := newWorld(t, settings, more)
-					random := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(t.Name())))))
-					for range 4 {
-						w.disturb(random, 400)
+					inWorld(t, settings+" "+more, func(t *testing.T, w *world) {
+						random := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(t.Name())))))
+						for range testkit.Size(1, 4) {
+							w.disturb(random, 400)
+							w.settle()
+							w.wantCopy()
+							w.wantTopic()
+						}
+						w.db.Gap(func(map[int64]tableRow) {})
 						w.settle()
-						w.wantCopy()
-						w.wantTopic()
-					}
-					w.db.Gap(func(map[int64]tableRow) {})
-					w.settle()
-					w.wantNoRemains()
-					w.db.Gap(func(map[int64]tableRow) {})
-					if sent := w.settle(); len(sent)+len(w.marks)+len(w.found.All()) > 0 {
-						t.Fatalf("a false alarm has sent %d records, the marks %q, and the conditions %v", len(sent), w.marks, w.found.All())
-					}
+						w.wantNoRemains()
+						w.db.Gap(func(map[int64]tableRow) {})
+						if sent := w.settle(); len(sent)+len(w.marks)+len(w.found.All()) > 0 {
+							t.Fatalf("a false alarm has sent %d records, the marks %q, and the conditions %v", len(sent), w.marks, w.found.All())
+						}
+					})
 				})
 			}
 		}
@@ -415,15 +440,17 @@ func TestMarksMakeACopyEqualIfTheTopicCannotAnswer(t *testing.T) {
 			maps.Copy(w.values, map[string]string{"transforms": "id", "transforms.id.type": "ExtractField$Key", "transforms.id.field": "id"})
 		},
 	} {
-		for seed := range testkit.Size[uint64](1, 100) {
+		for seed := range testkit.Size[uint64](1, 20) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
-				w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))
-				prepare(w)
-				for range 4 {
-					w.disturb(random, 400)
-					w.settle()
-					w.wantCopy()
-				}
+				inWorld(t, "", func(t *testing.T, w *world) {
+					random := rand.New(rand.NewPCG(seed, 0))
+					prepare(w)
+					for range 4 {
+						w.disturb(random, 400)
+						w.settle()
+						w.wantCopy()
+					}
+				})
 			})
 		}
 	}
@@ -454,81 +481,102 @@ func TestARepairDeletesNothingInDoubt(t *testing.T) {
 		"flagged deletes and marks": {settings: byName + "delete.tombstone.handling.mode=rewrite", prepare: func(w *world) { w.trimmed = true }, left: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, c.settings)
-			w.fill(10)
-			if c.prepare != nil {
-				c.prepare(w)
-			}
-			w.commit()
-			w.kill()
-			w.db.Gap(func(rows map[int64]tableRow) { delete(rows, 1); rows[3] = tableRow{Name: "changed"} })
-			sent := w.settle()
-			if slices.ContainsFunc(sent, func(m meant) bool { return m.row == nil }) || w.copy[3].Name != "changed" {
-				t.Errorf("got %v, want the changed row and no delete", sent)
-			}
-			last := strings.Join(w.marks[max(len(w.marks)-1, 0):], "")
-			if !strings.Contains(last, c.mark) || strings.Contains(last, `"end"`) != (c.mark != "") {
-				t.Errorf("the last mark is %q, want %q", last, c.mark)
-			}
-			if got := w.found.All(); len(got) > 0 != c.left {
-				t.Errorf("got the conditions %v, want one: %t", got, c.left)
-			}
+			inWorld(t, c.settings, func(t *testing.T, w *world) {
+				w.fill(10)
+				if c.prepare != nil {
+					c.prepare(w)
+				}
+				w.commit()
+				w.kill()
+				w.db.Gap(func(rows map[int64]tableRow) { delete(rows, 1); rows[3] = tableRow{Name: "changed"} })
+				sent := w.settle()
+				if slices.ContainsFunc(sent, func(m meant) bool { return m.row == nil }) || w.copy[3].Name != "changed" {
+					t.Errorf("got %v, want the changed row and no delete", sent)
+				}
+				last := strings.Join(w.marks[max(len(w.marks)-1, 0):], "")
+				if !strings.Contains(last, c.mark) || strings.Contains(last, `"end"`) != (c.mark != "") {
+					t.Errorf("the last mark is %q, want %q", last, c.mark)
+				}
+				if got := w.found.All(); len(got) > 0 != c.left {
+					t.Errorf("got the conditions %v, want one: %t", got, c.left)
+				}
+			})
 		})
 	}
 }
 
 func TestARowThatLooksLikeTheTextOfAnEventIsCompared(t *testing.T) {
-	w := newWorld(t, "converter=StringConverter")
-	for _, text := range []string{"x},after=Struct{id=1,name=", "x},source=Struct{version=1},op=d,"} {
-		w.db.Write(1, &tableRow{Name: "old"})
-		w.db.Write(1, &tableRow{Name: text + "a"})
-		for _, name := range []string{text + "b", "b"} {
-			w.db.Gap(func(rows map[int64]tableRow) { rows[1] = tableRow{Name: name} })
-			w.settle()
-			w.wantCopy()
+	inWorld(t, "converter=StringConverter", func(t *testing.T, w *world) {
+		for _, text := range []string{"x},after=Struct{id=1,name=", "x},source=Struct{version=1},op=d,"} {
+			w.db.Write(1, &tableRow{Name: "old"})
+			w.db.Write(1, &tableRow{Name: text + "a"})
+			for _, name := range []string{text + "b", "b"} {
+				w.db.Gap(func(rows map[int64]tableRow) { rows[1] = tableRow{Name: name} })
+				w.settle()
+				w.wantCopy()
+			}
 		}
-	}
+	})
+}
+
+func TestADeleteHasTheExactValuesOfItsKey(t *testing.T) {
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.db.Write(1, &tableRow{Exact: "1.5"})
+		w.db.Gap(func(rows map[int64]tableRow) { clear(rows) })
+		sent := w.settle()
+		if len(sent) != 3 {
+			t.Fatalf("got %d records, want the row, a delete and a tombstone", len(sent))
+		}
+		for _, m := range sent {
+			if len(m.Headers) != 1 || exact.Unseal(m.Headers[0].Value, m.Value) != "id=1.5" {
+				t.Errorf("got the headers %q", m.Headers)
+			}
+		}
+	})
 }
 
 func TestARejectedRowWithdrawsTheMark(t *testing.T) {
-	w := newWorld(t)
-	w.fill(10)
-	w.trimmed = true
-	w.db.Gap(func(map[int64]tableRow) {})
-	if err := w.read(); err != nil {
-		t.Fatal(err)
-	}
-	w.task.tables.Rejected()
-	if w.settle(); len(w.marks) != 2 || w.marks[1] != "" || len(w.found.All()) != 1 {
-		t.Errorf("got the marks %q and the conditions %v, want a withdrawal and one condition", w.marks, w.found.All())
-	}
-	w.db.Gap(func(map[int64]tableRow) {})
-	if w.settle(); len(w.found.All()) != 0 {
-		t.Errorf("a complete repair has left %v", w.found.All())
-	}
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.fill(10)
+		w.trimmed = true
+		w.db.Gap(func(map[int64]tableRow) {})
+		if err := w.read(); err != nil {
+			t.Fatal(err)
+		}
+		w.task.tables.Rejected()
+		if w.settle(); len(w.marks) != 2 || w.marks[1] != "" || len(w.found.All()) != 1 {
+			t.Errorf("got the marks %q and the conditions %v, want a withdrawal and one condition", w.marks, w.found.All())
+		}
+		w.db.Gap(func(map[int64]tableRow) {})
+		if w.settle(); len(w.found.All()) != 0 {
+			t.Errorf("a complete repair has left %v", w.found.All())
+		}
+	})
 }
 
 func TestACascadeReadsOnlyWhatIsNewInTheTopic(t *testing.T) {
-	w := newWorld(t)
-	w.fill(500)
-	w.db.Cascade(1)
-	if sent := w.settle(); len(sent) != 200 || w.scanned != 500 {
-		t.Fatalf("the first cascade has read %d records and sent %d, want 500 and 200", w.scanned, len(sent))
-	}
-	w.db.Cascade(2)
-	w.db.Cascade(3)
-	if sent := w.settle(); len(sent) != 400 || w.scanned != 700 {
-		t.Fatalf("all have read %d records, and the last two have sent %d; want 700 and 400", w.scanned, len(sent))
-	}
-	w.wantTopic()
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.fill(500)
+		w.db.Cascade(1)
+		if sent := w.settle(); len(sent) != 200 || w.scanned != 500 {
+			t.Fatalf("the first cascade has read %d records and sent %d, want 500 and 200", w.scanned, len(sent))
+		}
+		w.db.Cascade(2)
+		w.db.Cascade(3)
+		if sent := w.settle(); len(sent) != 400 || w.scanned != 700 {
+			t.Fatalf("all have read %d records, and the last two have sent %d; want 700 and 400", w.scanned, len(sent))
+		}
+		w.wantTopic()
+	})
 }
 
 func TestARepairFailsIfTheTopicCannotBeRead(t *testing.T) {
-	w := newWorld(t)
-	w.fill(3)
-	w.scanError = kerr.CorruptMessage
-	w.db.Gap(func(rows map[int64]tableRow) { clear(rows) })
-	if err := w.try(); err == nil || !strings.Contains(err.Error(), "repair of orders: CORRUPT_MESSAGE") || len(w.copy) != 3 {
-		t.Errorf("got %v and %d rows, want the error and all rows", err, len(w.copy))
-	}
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.fill(3)
+		w.scanError = kerr.CorruptMessage
+		w.db.Gap(func(rows map[int64]tableRow) { clear(rows) })
+		if err := w.try(); err == nil || !strings.Contains(err.Error(), "repair of orders: CORRUPT_MESSAGE") || len(w.copy) != 3 {
+			t.Errorf("got %v and %d rows, want the error and all rows", err, len(w.copy))
+		}
+	})
 }

@@ -21,7 +21,7 @@ const Topic = "shop.orders"
 type Row struct {
 	Name, Secret string
 	Parent       int32
-	Exact        string // goes to the header of exact values
+	Exact        string // the exact value of the key
 	Broken       bool   // its record fails
 }
 
@@ -287,7 +287,7 @@ func (s *Source) records(e entry, isRead bool) []*plugin.Record {
 	case e.after.Broken:
 		r.Key, r.Failed = plugin.Value{}, errors.New("the row cannot be converted")
 	case e.after.Exact != "":
-		r.SetExact(map[string]string{"parent": e.after.Exact}, nil)
+		r.SetExact(map[string]string{"id": e.after.Exact}, nil)
 	}
 	return []*plugin.Record{r}
 }
@@ -312,6 +312,6 @@ func RowOf(r *plugin.Record) *Row {
 	row.Secret, _ = fields[2].(string)
 	row.Parent, _ = fields[3].(int32)
 	exact, _ := r.Exact()
-	row.Exact = exact["parent"]
+	row.Exact = exact["id"]
 	return &row
 }
