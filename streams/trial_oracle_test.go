@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -71,6 +72,8 @@ type trialRun struct {
 	backupDir string
 	count     func(what string, n int)
 
+	overtaken atomic.Bool // production has reported a record that was not in its place
+
 	app     *runningApp
 	network *network
 }
@@ -89,9 +92,16 @@ func newTrialRun(t *testing.T, seed uint64) *trialRun {
 	must(t, created.Error())
 	r.cfg = streams.Config{
 		ApplicationID: w.prefix, Brokers: w.brokers, StateDir: testkit.Dir(t), Workers: 1 + r.IntN(2), OnError: r.onError,
-		Logger: slog.New(slog.NewTextHandler(testkit.KeptLog(t, "app.log"), nil)),
+		Logger: slog.New(slog.NewTextHandler(testkit.KeptLog(t, "app.log"), &slog.HandlerOptions{ReplaceAttr: r.watch})),
 	}
 	return r
+}
+
+func (r *trialRun) watch(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == "reason" && a.Value.String() == "overtaken" {
+		r.overtaken.Store(true)
+	}
+	return a
 }
 
 // fate is what the changed version does to the results with a key.
@@ -296,7 +306,7 @@ func (r *trialRun) try(from, to *format.Point) {
 	}
 	report, changed := r.trial(r.version(plant), o)
 	r.checkPlanted(name, changed, want, optional, plant)
-	if changed.Unknown > 0 && !r.has("MapValuesAsync") { // only another system's answers can explain them
+	if changed.Unknown > 0 && !r.has("MapValuesAsync") && !r.overtaken.Load() { // nothing else could explain them
 		r.t.Errorf("%s: %d planted rows are unknown", name, changed.Unknown)
 	}
 	total := tombstones

@@ -287,8 +287,7 @@ func TestReturnThatMayReplaceALaterChangeIsADeadLetter(t *testing.T) {
 		{"a later deletion", stored, nil, 3, false},
 		{"an earlier deletion", stored, nil, 1, true},
 		{"a row of the same time", stored, []byte("ok"), 2, false},
-		{"a later row without a store", nil, []byte("ok"), 3, false},
-		{"an earlier row without a store", nil, []byte("ok"), 1, true},
+		{"no store", nil, []byte("ok"), 3, true},
 	} {
 		for _, decision := range []streams.Decision{streams.Delay, streams.DeadLetter} {
 			r := newReturning(t, decision, func(r *returning, b *streams.Builder) {

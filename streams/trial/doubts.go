@@ -185,7 +185,7 @@ func (t *trial) isAtLeastOnce() bool {
 func (t *trial) doubtOfSpan() string {
 	from := cmp.Or(t.from, t.end)
 	switch {
-	case !t.end.Consistent || !from.Consistent:
+	case !t.end.Consistent && t.end.isRunning || !from.Consistent && from.isRunning:
 		return "a transaction of production may be split; stop it while its offsets are read, or on Weir use the permission that backups have"
 	case t.isAtLeastOnce() && (t.end.isRunning || from.isRunning):
 		return "production runs at least once, so it has results of records that it has not committed; stop it while its offsets are read"

@@ -58,6 +58,7 @@ type Output struct {
 	Examples   []Example `json:"examples,omitempty"`
 
 	checked  int64 // the equal rows that have been written since the start, and the pending ones that are not unchecked
+	rarest   int64 // the unknown rows of the kind that has the fewest, but some
 	hasLimit bool
 	note     string
 }

@@ -48,6 +48,7 @@ func (o Output) limitedBy(gone limit) Output {
 
 // inDoubt returns o with its differences as unknown rows.
 func (o Output) inDoubt(reason string) Output {
+	o.rarest = slices.Min(slices.DeleteFunc([]int64{o.Changed, o.Added, o.Missing}, func(n int64) bool { return n == 0 }))
 	o.Unknown, o.Changed, o.Added, o.Missing, o.hasLimit = o.Changed+o.Added+o.Missing, 0, 0, 0, true
 	o.CannotTell = fmt.Sprintf("%d rows are equal; %d differ, but can without a change: %s", o.checked, o.Unknown, reason)
 	return o
@@ -133,10 +134,10 @@ func (t *trial) isUnseen(n *graph.Node, outputs []Output) bool {
 const expectedDifferences = 10
 
 // isDecidedBy reports whether a later start that has found no difference has compared enough rows: as many as o, or so many that
-// differences as frequent as the unknown rows would have shown. Those of an earlier version end with its deploy, and those of a change go on.
+// the rarest kind of the unknown rows would have shown. Those of an earlier version end with its deploy, and those of a change go on.
 func (o Output) isDecidedBy(later Output) bool {
 	rows := o.checked + o.Unknown
-	return later.CannotTell == "" && (o.Unknown == 0 || later.checked >= min(rows, expectedDifferences*rows/o.Unknown))
+	return later.CannotTell == "" && (o.Unknown == 0 || later.checked >= min(rows, expectedDifferences*rows/o.rarest))
 }
 
 // merge takes the answers of a trial from a later state, where r has none.

@@ -361,7 +361,7 @@ func TestDifferencesThatNoStartExplains(t *testing.T) {
 	}
 	a.expect(changed(func(in purchases) purchases {
 		return streams.MapValuesAsync(in, func(_ context.Context, _ string, p purchase) (purchase, error) { return p, nil })
-	}), trial.Options{AllowEffects: true}, "verdict: cannot tell", "may give other answers", "unknown c1")
+	}), trial.Options{AllowEffects: true}, "verdict: cannot tell", "may give other answers", "can differ without a change) changed c1")
 	a.expect(changed(func(in purchases) purchases {
 		return streams.ProcessValues(in, func() streams.FixedProcessor[string, purchase, purchase] { return &ticking{} })
 	}), trial.Options{}, "verdict: cannot tell", "follows the wall clock")

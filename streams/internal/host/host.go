@@ -102,8 +102,8 @@ type Task interface {
 	OldestRow(topic string, key []byte) (*processor.Message, error)
 }
 
-// ForgottenMark has the latest timestamp of the changes that have passed a ToTable of the task, and have left no row.
-const ForgottenMark = "weir.forgotten"
+// DeletedMark has the latest timestamp of the deletions in the stores of the task's ToTable operators.
+const DeletedMark = "weir.deleted"
 
 // The marks of a recomputation.
 const (

@@ -4,57 +4,44 @@ import "github.com/weirstream/weir/streams/internal/host"
 
 // ToTable is [Table] for the records of a stream.
 //
-// Invariant: a record that returns after a failure replaces no change that has overtaken it. A stored row shows by its timestamp which is
-// later. A deletion leaves no row, and without a store no change does, so the task keeps the latest timestamp of those. A return that
-// is not later than that may have been overtaken, and becomes a dead letter.
+// Invariant: a record that returns after a failure replaces no change of the store that has overtaken it. A row shows by its timestamp which
+// is later. A deletion leaves no row, so the task keeps the time of the latest. A return that may precede either becomes a dead letter.
+// Without a store there are no rows, and a return is the next change, as it is the next record of a stream.
 func ToTable(e *Env, s State, next Next) (Next, error) {
-	if e.Trail() == nil {
+	if s.Store == "" || e.Trail() == nil {
 		return Table(e, s, next)
 	}
-	t := &streamTable{e: e, operator: s.Operator, put: next}
-	if s.Store != "" {
-		rows, err := OpenTable(e, s, next)
-		if err != nil || rows.versions != nil {
-			return DropNullKeys(e, s.Operator, rows.put), err
-		}
-		t.rows, t.put = rows, rows.put
+	t, err := OpenTable(e, s, next)
+	if err != nil || t.versions != nil {
+		return DropNullKeys(e, s.Operator, t.put), err
 	}
-	return DropNullKeys(e, s.Operator, t.process), nil
+	return DropNullKeys(e, s.Operator, t.putLatest), nil
 }
 
-type streamTable struct {
-	e        *Env
-	operator string
-	rows     *Rows // nil without a store
-	put      Next
-}
-
-func (t *streamTable) process(r Record) error {
+func (t *Rows) putLatest(r Record) error {
 	if t.e.Trail().Returned() {
 		if isLatest, err := t.isLatest(&r); !isLatest {
 			return err
 		}
 	}
-	if err := t.put(r); err != nil || t.rows != nil && !r.NullValue {
+	if err := t.put(r); err != nil || !r.NullValue {
 		return err
 	}
-	if last, ok := t.e.Remembered(host.ForgottenMark); !ok || r.Timestamp > last {
-		t.e.Remember(host.ForgottenMark, r.Timestamp)
+	if last, ok := t.e.Remembered(host.DeletedMark); !ok || r.Timestamp > last {
+		t.e.Remember(host.DeletedMark, r.Timestamp)
 	}
 	return nil
 }
 
 // isLatest reports whether a return is known to be the latest change of its row, and otherwise drops it.
-func (t *streamTable) isLatest(r *Record) (_ bool, err error) {
-	var row Row
-	if t.rows != nil {
-		if row, err = t.rows.Get(r.Key); err != nil {
-			return false, err
-		}
+func (t *Rows) isLatest(r *Record) (bool, error) {
+	row, err := t.Get(r.Key)
+	if err != nil {
+		return false, err
 	}
-	last, hasChanged := t.e.Remembered(host.ForgottenMark)
-	if row.OK {
-		last, hasChanged = row.At, true
+	last, hasChanged := row.At, row.OK
+	if !row.OK {
+		last, hasChanged = t.e.Remembered(host.DeletedMark)
 	}
 	if !hasChanged || last < r.Timestamp {
 		return true, nil
