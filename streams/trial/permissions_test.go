@@ -34,7 +34,7 @@ func TestDoubtsOfAUserWithFewPermissions(t *testing.T) {
 		point := &production.Point{Consistent: true, Topics: map[string]*production.Topic{"in": {}, "out": {}}}
 		c.change(point)
 		o := &output{topic: "out"}
-		run := &trial{topology: (*wiring.Topology)(topology), end: &state{Point: point, rules: saved.NewRules}, main: &replay{}, outputs: map[string]*output{"out": o}}
+		run := &trial{topology: (*wiring.Topology)(topology), end: &state{Point: point, rules: saved.NewRules, isRunning: true}, main: &replay{}, outputs: map[string]*output{"out": o}}
 		if err := run.bind(); err != nil {
 			t.Fatal(err)
 		}
