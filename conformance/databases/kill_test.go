@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/sinks"
 )
 
 // TestKilledWorkers kills a worker with SIGKILL while a source reads a table and a sink inserts the rows into another
@@ -29,7 +31,7 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 			from.run("INSERT INTO numbers VALUES " + strings.Join(rows, ", "))
 		}
 	}
-	n, kills := *rowCount, *killCount
+	n, kills := *rowCount, cmp.Or(*sinks.KillCount, 4)
 	fill(0, n/2)
 	w, topic := startWorkerOn(t, c), "numbers-"+from.kind
 	w.startCopy(from, to, topic, config{"incrementing.column.name": "id", "batch.max.rows": 200},

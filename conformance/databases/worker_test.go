@@ -20,8 +20,7 @@ import (
 var (
 	servers = map[string]*rig.Server{"postgresql": rig.PostgreSQL(), "mariadb": rig.MariaDB()}
 
-	killCount = flag.Int("kills", 4, "number of times to kill a worker")
-	rowCount  = flag.Int("rows", 20_000, "number of rows to copy during the kills")
+	rowCount = flag.Int("rows", 20_000, "number of rows to copy during the kills")
 )
 
 func serverKinds() []string { return []string{"postgresql", "mariadb"} }

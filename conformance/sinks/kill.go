@@ -16,16 +16,17 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-var killCount = flag.Int("kills", 0, "number of times to kill the worker (default 20, or 3 without TEST_FULL=1)")
+// KillCount is 0 unless the flag is set.
+var KillCount = flag.Int("kills", 0, "number of times to kill the worker (default 20, or 3 without TEST_FULL=1)")
 
 // Kill runs a sink with two tasks under continuous traffic, and kills its worker again and again, each time at a random
 // moment after it has made progress. It returns when everything is committed, with the name of the connector and its
 // topic, and the records in the order in which they were produced. The caller compares them with the target.
 func Kill(t *testing.T, target Target) (name string, sent []*kgo.Record) {
 	t.Helper()
-	kills := cmp.Or(*killCount, 20)
+	kills := cmp.Or(*KillCount, 20)
 	if !testkit.Full() {
-		kills = cmp.Or(*killCount, 3)
+		kills = cmp.Or(*KillCount, 3)
 	}
 	// Frequent heartbeats let the two tasks finish most rebalances before the next kill.
 	p, name := Start(t, "heartbeat.interval.ms=100"), uniqueName("kill")

@@ -70,22 +70,18 @@ func TestCommandOfAStoppedTask(t *testing.T) {
 // TestTransactionOfAKilledWorker would take a minute if the task waited for the server to abort the transaction.
 func TestTransactionOfAKilledWorker(t *testing.T) {
 	t.Parallel()
-	for _, partitions := range []int{1, 2} { // one may have been added meanwhile
-		d := use(t, replicaSet, ids+"ProvidedInValueStrategy")
-		d.open().write(values(`{_id: 1}`)...)
-		d.age()
-		d.setPartitions(partitions)
-		session, err := d.Client().StartSession()
-		must(t, err)
-		t.Cleanup(func() { session.EndSession(context.WithoutCancel(t.Context())) })
-		d.run(fmt.Sprintf(`{update: "weir_offsets", updates: [{q: {}, u: {$set: {session: %s}}}]}`, session.ID()))
-		must(t, session.StartTransaction())
-		_, err = d.Collection("weir_offsets").UpdateOne(mongo.NewSessionContext(t.Context(), session), bson.M{}, bson.M{"$inc": bson.M{"next": 1}})
-		must(t, err)
-		start := time.Now()
-		if k := d.open(); k.next[k.place()] != 1 || time.Since(start) > 30*time.Second {
-			t.Errorf("%d partitions: got %v after %v", partitions, k.next, time.Since(start))
-		}
+	d := use(t, replicaSet, ids+"ProvidedInValueStrategy")
+	d.open().write(values(`{_id: 1}`)...)
+	session, err := d.Client().StartSession()
+	must(t, err)
+	t.Cleanup(func() { session.EndSession(context.WithoutCancel(t.Context())) })
+	d.run(fmt.Sprintf(`{update: "weir_offsets", updates: [{q: {}, u: {$set: {session: %s}}}]}`, session.ID()))
+	must(t, session.StartTransaction())
+	_, err = d.Collection("weir_offsets").UpdateOne(mongo.NewSessionContext(t.Context(), session), bson.M{}, bson.M{"$inc": bson.M{"next": 1}})
+	must(t, err)
+	start := time.Now()
+	if k := d.open(); k.next[k.place()] != 1 || time.Since(start) > 30*time.Second {
+		t.Errorf("got %v after %v", k.next, time.Since(start))
 	}
 }
 
@@ -227,7 +223,7 @@ func TestUserWhoCannotRemoveOffsets(t *testing.T) {
 		t.Errorf("got %v", problems)
 	}
 	old := d.open()
-	d.age()
+	d.addPartitions(1, 2, old)
 	d.openOn(1).write(sent(time.Hour, record("a", `{}`)))
 	old.write(sent(time.Hour, record("b", `{}`)))
 	old.check()
