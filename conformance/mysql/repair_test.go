@@ -246,6 +246,37 @@ func TestCascadesAreRepaired(t *testing.T) {
 	x.step("SET binlog_format = 'STATEMENT'; DELETE FROM q", "e", "ed")
 }
 
+// A topic with transformed keys cannot be compared, so the repairs send marks, and the sink finds the rows that are gone.
+func TestCascadesReachACopyThroughMarks(t *testing.T) {
+	t.Parallel()
+	d := openOn(t, startServer(t))
+	d.createFamily()
+	d.run("CREATE DATABASE copy")
+	w := cdc.StartWorker(t)
+	w.Create("capture", d.source(config{
+		"table.include.list": "own.[a-d]", "key.converter.schemas.enable": true, "value.converter.schemas.enable": true,
+		"transforms": "id", "transforms.id.type": "org.apache.kafka.connect.transforms.ExtractField$Key", "transforms.id.field": "id",
+	}))
+	w.Create("copy", config{
+		"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "connection.url": "jdbc:mysql://127.0.0.1:" + d.server.Port + "/copy",
+		"connection.username": d.server.Admin, "topics.regex": `own\.own\..`, "insert.mode": "upsert",
+		"primary.key.mode": "record_key", "primary.key.fields": "id", "schema.evolution": "basic",
+	})
+	for _, statement := range []string{"DO 0", "DELETE FROM p WHERE id = 1", "UPDATE p SET id = 7 WHERE id = 2", "DELETE FROM d WHERE id = 1"} {
+		d.run(statement)
+		for name, column := range map[string]string{"a": "p", "b": "a", "c": "p", "d": "up"} {
+			query := "SELECT GROUP_CONCAT(CONCAT_WS(':', id, " + column + ") ORDER BY id) FROM "
+			rig.Wait(t, "the copy of "+name+" after "+statement, func() bool {
+				var got string
+				return d.QueryRow(query+"copy.own_own_"+name).Scan(&got) == nil && got == d.value(query+name)
+			})
+		}
+	}
+	if w.Printed("the repair sends all rows") == 0 {
+		t.Error("no repair has used marks")
+	}
+}
+
 func TestCascadesOfBusyParentsSurviveKills(t *testing.T) {
 	t.Parallel()
 	d := openOn(t, startServer(t))
