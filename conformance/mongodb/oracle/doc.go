@@ -16,8 +16,8 @@
 //     partitions. A deleted document returns under another form of its id only if the topics have one partition, or if the sink gets events
 //     and has transactions.
 //
-// A second test runs through a mongos, loses history, drops collections and adds partitions. Each copy must then be equal, or have a
-// condition whose remedy makes it equal. After added partitions it must be equal.
+// A second test runs through a mongos, loses history, drops collections and adds partitions. Each copy must then end equal
+// by itself, unless its route rules out a repair.
 //
 // The flags -seed and -seeds choose the seeds. A seed fixes the route, the faults and the sequence of writes, but not their timing.
 package oracle

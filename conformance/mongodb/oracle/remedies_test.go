@@ -22,8 +22,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestRemediesThroughAMongos does what the records cannot carry. Each collection must then be equal, or have a condition whose remedy
-// makes it equal. Added partitions must end equal. After them, the ids change their types on all routes.
+// TestRemediesThroughAMongos does what the records cannot carry. Each collection must then end equal by itself. Only with a pipeline for
+// the copy, or with ids whose types change on a route that cannot follow them, may it have a condition whose remedy makes it equal.
 func TestRemediesThroughAMongos(t *testing.T) {
 	testkit.Soak(t, "it runs five servers, and waits for them to truncate their oplogs")
 	cluster := rig.StartShardedMongoDB(t, "--oplogSize=1", "--oplogMinRetentionHours=1", "--syncdelay=1", "--setParameter=minSnapshotHistoryWindowInSeconds=10")
@@ -78,10 +78,10 @@ func (s *site) runSteps(awaitRollover func()) {
 		s.writeSome(200)
 		awaitRollover()
 	})
-	s.checkOrRepair("history lost")
+	s.checkRepaired("history lost")
 
 	s.dropCollection()
-	s.checkOrRepair("collection dropped")
+	s.checkRepaired("collection dropped")
 }
 
 func (s *site) writeSome(steps int) {
@@ -190,8 +190,8 @@ func (s *site) settle() {
 	s.t.Helper()
 	s.awaitMarker(s.mark())
 	s.await(func(context.Context) error {
-		if _, offsets := s.worker.Request("GET", "/connectors/source/offsets", nil); strings.Contains(offsets, `"copy"`) { //nolint:contextcheck // the rig uses the context of the test
-			return errors.New("the snapshot is unfinished")
+		if _, offsets := s.worker.Request("GET", "/connectors/source/offsets", nil); strings.Contains(offsets, `"copy"`) || strings.Contains(offsets, `"repairs"`) { //nolint:contextcheck // the rig uses the context of the test
+			return errors.New("the snapshot or a repair is unfinished")
 		}
 		return nil
 	})
@@ -246,13 +246,28 @@ func (s *site) checkEqual(step string) {
 	s.counts.add(step + ": equal")
 }
 
+// checkRepaired waits for the source's repairs, and for the sink's sweeps, which follow its commits.
+func (s *site) checkRepaired(step string) {
+	s.t.Helper()
+	if s.settle(); !s.copyPipeline {
+		s.await(func(context.Context) error {
+			unordered := slices.ContainsFunc(s.conditions(), func(c condition) bool { return c.Code == "order_unknown" }) //nolint:contextcheck // the rig uses the context of the test
+			if found := s.differences(); len(found) > 0 && (s.followsTwins() || !unordered) {                             //nolint:contextcheck // see above
+				return fmt.Errorf("%s: %v differ", step, found)
+			}
+			return nil
+		})
+	}
+	s.checkOrRepair(step)
+}
+
 func (s *site) checkOrRepair(step string) {
 	s.t.Helper()
 	s.settle()
 	differences, conditions := s.differences(), s.conditions()
 	s.t.Logf("%s: %v differ, with the conditions %v", step, differences, conditions)
 	for topic, id := range differences {
-		if !slices.ContainsFunc(conditions, func(c condition) bool { return c.Table == topic || c.Code == "changes_lost" }) {
+		if !slices.ContainsFunc(conditions, func(c condition) bool { return c.Table == topic || c.Code == "copy_differs" && c.Table == "" }) {
 			s.t.Fatalf("%v differs in silence", id)
 		}
 	}

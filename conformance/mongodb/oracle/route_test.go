@@ -147,7 +147,7 @@ func (r route) sourceConfig(uri string) config {
 		c["transaction.boundary"], c["transaction.boundary.interval.ms"] = "interval", 20
 	}
 	if r.skipsLoss {
-		c["mongo.errors.tolerance"] = "all"
+		c["mongo.errors.tolerance"], c["repair.mode"] = "all", "when_needed"
 	}
 	if r.preImages {
 		c["change.stream.full.document.before.change"] = "required"

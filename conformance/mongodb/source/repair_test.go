@@ -129,6 +129,7 @@ func (m *mirror) awaitEqual(collections ...string) {
 
 func TestChangesWithoutEventsAreRepaired(t *testing.T) {
 	for name, c := range map[string]config{
+		"deltas":    nil,
 		"compared":  {"topic.creation.default.partitions": 1, "topic.creation.default.replication.factor": 1},
 		"lookup":    {"change.stream.full.document": "updateLookup"},
 		"documents": {"publish.full.document.only": true, "publish.full.document.only.tombstone.on.delete": true},
@@ -144,7 +145,7 @@ func TestChangesWithoutEventsAreRepaired(t *testing.T) {
 			m.rename("b", "a")
 			f.update("a", "7", `{$inc: {n: 1}}`) // the copy does not have the document yet
 			f.run(`{drop: "e"}`)
-			f.insert("e", `{_id: 2, n: 1}`)
+			f.insert("e", `{_id: 2, n: 1}, {_id: NumberLong(3)}`) // the delete of the key 3 would remove the latter
 			m.awaitEqual("a", "b", "e")
 
 			f.run(`{cloneCollectionAsCapped: "a", toCollection: "clone", size: 4096}`)

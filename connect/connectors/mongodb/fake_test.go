@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -20,7 +21,8 @@ import (
 type fakeServer struct {
 	mu sync.Mutex
 	contents
-	fails func(command bson.Raw) bool // with ChangeStreamHistoryLost; may be nil
+	fails func(command bson.Raw) bool // may be nil
+	code  int                         // of those failures; 0 for ChangeStreamHistoryLost
 	hello bson.M
 	wall  bson.DateTime // of the oplog's entries
 }
@@ -119,7 +121,7 @@ func (s *fakeServer) respond(command bson.Raw, sequence []bson.Raw) bson.Raw {
 	name, response := command.Index(0).Key(), bson.M{"ok": 1, "operationTime": s.now()}
 	collection, _ := command.Index(0).Value().StringValueOK()
 	if s.fails != nil && s.fails(command) {
-		return marshal(bson.M{"ok": 0, "code": 286, "errmsg": "planted"})
+		return marshal(bson.M{"ok": 0, "code": cmp.Or(s.code, 286), "errmsg": "planted"})
 	}
 	switch name {
 	case "hello", "isMaster":

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
@@ -23,6 +25,7 @@ type mender struct {
 	lastID  bsoncore.Value // its Type is 0 before the first chunk
 	exists  bool           // the name is that of a collection
 	sent    bool           // a record of it was sent during the repair
+	deleted bson.A         // the ids of the deletes in the current step
 	due     bool           // the stream has had its turn
 
 	// notBefore is the time that the stream must reach first, or 0 if that is yet to be read. It lets the gaps of a migration merge.
@@ -136,8 +139,11 @@ func (s *source) mend(ctx context.Context) error {
 			return err
 		}
 	}
+	m.deleted = nil
 	step, err := m.running.Next()
-	s.out = append(s.out, step.Records...)
+	if s.out = append(s.out, step.Records...); err == nil && len(m.deleted) > 0 && m.exists {
+		err = s.resendTwins(ctx, at)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -168,6 +174,9 @@ func (s *source) beginRepair(ctx context.Context) error {
 	table := sourcestate.Table{
 		Name: g.name, Topic: s.topicOf(g.name), Key: s.records.KeySchema(), Content: s.records.Content, Ignores: s.records.IsAboutCollection,
 		Delete: func(key plugin.Value) []*plugin.Record {
+			if id := event.IDOf(key); id.Type != 0 {
+				s.mender.deleted = append(s.mender.deleted, rawValue(id))
+			}
 			return []*plugin.Record{s.records.Deletion(database, collection, key)}
 		},
 	}
@@ -223,6 +232,28 @@ func (s *source) sendRange(ctx context.Context, name string, at clusterTime) (en
 		}
 	}
 	return end, found.Err()
+}
+
+// resendTwins sends the documents again whose ids MongoDB takes for those of deleted keys. After a migration from 7 to NumberLong(7), the
+// delete of the old key follows the new document, and removes it from a copy.
+func (s *source) resendTwins(ctx context.Context, at clusterTime) error {
+	name := s.pending[0].name
+	stages := slices.Insert(s.asInsert(name), 0, any(stage("$match", stage("_id", stage("$in", s.mender.deleted)))))
+	found, err := s.aggregate(ctx, name, at, stages)
+	if isExpired(err) { // as in [source.completeDeltas]
+		found, err = s.aggregate(ctx, name, latest, stages)
+	}
+	if err == nil {
+		defer func() { _ = found.Close(ctx) }() // the server also drops an idle cursor
+		for found.Next(ctx) {
+			s.send(found.Current)
+		}
+		err = found.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("read %s for its repair: %w", name, err)
+	}
+	return nil
 }
 
 func (s *source) endRepair(compared bool) {
