@@ -143,6 +143,13 @@ func TestARepairWritesAMarkIfTheTopicMayLackKeys(t *testing.T) {
 	}
 }
 
+func TestATopicWithoutASnapshotIsNotTakenToHoldEveryRow(t *testing.T) {
+	c := startCapture(t, startBroker(t), map[string]string{"snapshot.mode": "no_data"})
+	if c.repair("0 1 2 1 2"); len(c.marks()) != 1 {
+		t.Errorf("got the marks %v, want one", c.marks())
+	}
+}
+
 func TestATopicThatHadRecordsIsLeftAsItIs(t *testing.T) {
 	at := startBroker(t)
 	produce(t, at, repairtest.Topic, "old")

@@ -50,8 +50,8 @@ type Origin struct {
 	Log       string `json:"log"` // the kafka.LogID of Topic
 	Connector string `json:"connector"`
 	From      string `json:"from"` // the topic before the transforms, which stands for the table
-	// First says that this log has got the first record that the table ever had. As long as nothing is removed from its start, it has
-	// the last record of every key that a copy can have.
+	// First says that this log was empty when the table first sent a record, and gets all of its rows. As long as nothing is removed
+	// from its start, it has the last record of every key that a copy can have.
 	First bool `json:"first,omitempty"`
 	// Shared says that another table or connector has written to it since.
 	Shared bool `json:"shared,omitempty"`

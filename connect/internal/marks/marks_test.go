@@ -51,6 +51,26 @@ func TestAFinishedMarkReplacesTheOpenOneAndThoseOfItsScope(t *testing.T) {
 	}
 }
 
+func TestMarksWithAScopeBecomeObsolete(t *testing.T) {
+	r := newReader()
+	r.marks["t"] = map[key]Entry{
+		{Table: "a", Scope: "superseded"}: {Offset: 1, Mark: Mark{Log: "now", End: []int64{20}}},
+		{Table: "a"}:                      {Offset: 2, Mark: Mark{Log: "now", End: []int64{5}}},
+		{Table: "a", Scope: "needed"}:     {Offset: 3, Mark: Mark{Log: "now", End: []int64{10}}},
+		{Table: "b", Scope: "trimmed"}:    {Offset: 4, Mark: Mark{Log: "now", End: []int64{9}}},
+		{Table: "b", Scope: "old"}:        {Offset: 5, Mark: Mark{Log: "before", End: []int64{20}}},
+	}
+	tombstones := r.Obsolete("t", "now", []int64{10})
+	for _, record := range tombstones {
+		if record.Value != nil || !strings.Contains(string(record.Key), "scope") || strings.Contains(string(record.Key), "needed") {
+			t.Errorf("got the record %s: %s", record.Key, record.Value)
+		}
+	}
+	if len(tombstones) != 3 {
+		t.Errorf("got %d tombstones, want 3", len(tombstones))
+	}
+}
+
 func TestAReaderStopsAtARecordThatItCannotRead(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"version":2}`: "upgrade this worker", `{`: "offset 7",

@@ -145,3 +145,24 @@ func (r *Reader) Origin(topic string) (o Origin, found bool) {
 	o, found = r.origins[topic]
 	return o, found
 }
+
+// Obsolete returns tombstones for the marks of a data topic that have a scope, and that no sink can use any more. There is one for each
+// cascade, so they would pile up. A mark is of no use in another log, after one of the whole table, or once its records have been
+// trimmed: starts has the log start offsets.
+func (r *Reader) Obsolete(topic, log string, starts []int64) (tombstones []*kgo.Record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for k, e := range r.marks[topic] {
+		whole := k
+		whole.Scope = ""
+		isTrimmed := len(e.End) <= len(starts)
+		for i := 0; isTrimmed && i < len(e.End); i++ {
+			isTrimmed = e.End[i] < starts[i]
+		}
+		if k.Scope != "" && (e.Log != log || isTrimmed || r.marks[topic][whole].Offset > e.Offset) {
+			tombstone, _ := record(k, nil) // a struct of strings can be encoded
+			tombstones = append(tombstones, tombstone)
+		}
+	}
+	return tombstones
+}

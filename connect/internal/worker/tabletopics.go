@@ -1,11 +1,13 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -56,9 +59,8 @@ func (w *Worker) newTableTopics(
 
 // topicFacts is what the brokers say of a topic. It is zero if the topic does not exist.
 type topicFacts struct {
-	log     string
-	ends    []int64
-	trimmed bool // records have gone from the start of a partition
+	log          string
+	starts, ends []int64 // by partition
 }
 
 func (t *tableTopics) describe(ctx context.Context, topic string) (f topicFacts, _ error) {
@@ -88,9 +90,10 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 		return err
 	}
 	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
-	f.ends = make([]int64, len(ends[topic]))
-	for i := range f.ends {
-		f.ends[i], f.trimmed = ends[topic][int32(i)].Offset, f.trimmed || starts[topic][int32(i)].Offset > 0
+	n := max(len(ends[topic]), 1)
+	f.starts, f.ends = make([]int64, n), make([]int64, n)
+	for i := range int32(n) {
+		f.starts[i], f.ends[i] = starts[topic][i].Offset, ends[topic][i].Offset
 	}
 	return err
 }
@@ -132,8 +135,8 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		return f, origin, err
 	}
 	if origin = old; old.Log != f.log {
-		// If the table has had another log, copies have keys that this one will never hear of.
-		first := !slices.ContainsFunc(f.ends, func(end int64) bool { return end > 0 }) && (!written || t.isNew())
+		// If the table has had another log, or sends only some rows, copies may have keys that this log will never hear of.
+		first := slices.Max(f.ends) == 0 && (!written || t.isNew()) && topic.KeepsRows && !omitsRows(t.values, topic.From)
 		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
 	}
 	if origin.Shared = origin.Shared || origin.From != topic.From; origin != old {
@@ -142,6 +145,15 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		}
 	}
 	return f, origin, nil
+}
+
+// omitsRows reports whether Debezium's keys keep rows of a table out of its topic. Its copies may then have been filled from a dump.
+func omitsRows(values map[string]string, topic string) bool {
+	table := strings.TrimPrefix(topic, values["topic.prefix"]+cmp.Or(values["topic.delimiter"], "."))
+	mode, included := strings.ToLower(strings.TrimSpace(values["snapshot.mode"])), values["snapshot.include.collection.list"]
+	return !slices.Contains([]string{"", "initial", "initial_only", "always", "when_needed"}, mode) ||
+		included != "" && !matches(included, table) || matches(values["snapshot.select.statement.overrides"], table) ||
+		slices.Contains(config.SplitList(values["skipped.operations"]), "c")
 }
 
 // history returns the origin that was recorded last for a topic's name, and whether a source is known to have written to that name.
@@ -182,13 +194,19 @@ func (t *tableTopics) Inspect(ctx context.Context, topic repair.Topic) (s repair
 		return repair.TopicState{Whole: true}, err
 	}
 	f, origin, err := t.claim(ctx, topic, true)
-	if err == nil && f.log == "" {
-		err = fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
+	if err != nil {
+		return s, err
+	}
+	if f.log == "" {
+		return s, fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
 	}
 	// A sink that has obeyed a mark lacks rows that the topic still has.
 	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marks.Entry) bool { return m.Log == f.log && !m.Open() })
+	if obsolete := t.marks.Obsolete(topic.Name, f.log, f.starts); len(obsolete) > 0 {
+		err = t.tolerate(t.WriteMarks(ctx, obsolete...))
+	}
 	return repair.TopicState{
-		Log: f.log, Ends: f.ends, Whole: origin.First && !f.trimmed && !swept,
+		Log: f.log, Ends: f.ends, Whole: origin.First && slices.Max(f.starts) == 0 && !swept,
 		Shared: origin.Shared || slices.ContainsFunc(t.worker.sourcesOf(topic.Name), func(name string) bool { return name != t.connector }),
 	}, err
 }

@@ -202,7 +202,7 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 	}
 	next, err := r.handle.Next()
 	if err != nil {
-		return Step{}, fmt.Errorf("repair %s: %w", want.Table, err)
+		return Step{}, err
 	}
 	step := Step{Records: next.Records}
 	switch next.Action {
