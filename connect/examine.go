@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors"
@@ -25,6 +26,9 @@ type Finding struct {
 	Verdict string `json:"verdict"`
 	Key     string `json:"key"`
 	Text    string `json:"text"`
+	// Code and Table are those of a [plugin.Problem] that is an error.
+	Code  string `json:"code,omitempty"`
+	Table string `json:"table,omitempty"`
 }
 
 // Examine validates a connector's configuration, explains each key, and runs the connector's checks of its external system.
@@ -40,25 +44,29 @@ func Examine(ctx context.Context, values map[string]string, plugins ...plugin.Co
 	var found []Finding
 	for _, item := range report.Items {
 		for _, text := range item.Errors {
-			found = append(found, Finding{Wrong, item.Key.Name, text})
+			f := Finding{Verdict: Wrong, Key: item.Key.Name, Text: text}
+			if i := slices.IndexFunc(report.External, func(p plugin.Problem) bool { return p.Text == text }); i >= 0 {
+				f.Code, f.Table = report.External[i].Code, report.External[i].Table
+			}
+			found = append(found, f)
 		}
 		switch {
 		case len(item.Errors) > 0 || !item.Set:
 		case item.Key.Refused != "":
-			found = append(found, Finding{Accepted, item.Key.Name, "only its default is supported"})
+			found = append(found, Finding{Verdict: Accepted, Key: item.Key.Name, Text: "only its default is supported"})
 		case item.Key.Ignored != "":
-			found = append(found, Finding{Ignored, item.Key.Name, item.Key.Ignored})
+			found = append(found, Finding{Verdict: Ignored, Key: item.Key.Name, Text: item.Key.Ignored})
 		default:
-			found = append(found, Finding{Accepted, item.Key.Name, item.Key.Doc})
+			found = append(found, Finding{Verdict: Accepted, Key: item.Key.Name, Text: item.Key.Doc})
 		}
 	}
 	for _, text := range report.Warnings {
 		// A worker accepts such a connector, which may be about to take over. But it cannot start now.
 		if key, reason, _ := strings.Cut(text, ": "); inUse != "" && reason == inUse {
-			found = append(found, Finding{Wrong, key, reason})
+			found = append(found, Finding{Verdict: Wrong, Key: key, Text: reason})
 			continue
 		}
-		found = append(found, Finding{Note, "", text})
+		found = append(found, Finding{Verdict: Note, Text: text})
 	}
 	return found
 }

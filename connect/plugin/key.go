@@ -84,6 +84,8 @@ func (k *Key) asListed(value string) string {
 type Problem struct {
 	Key, Text string
 	Warning   bool // the connector can still start
+	// Code and Table are for programs, as in a [TaskError]. They may be empty.
+	Code, Table string
 }
 
 // Config holds configuration values. Keys that are not set have their default values.

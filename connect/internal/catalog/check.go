@@ -29,6 +29,7 @@ type Item struct {
 type Report struct {
 	Items    []*Item
 	Warnings []string
+	External []plugin.Problem // the results of the connector's own check, which the other fields have as text
 
 	typos []string // the warnings about misspelled keys
 }
@@ -123,7 +124,8 @@ func (c *Catalog) CheckExternal(ctx context.Context, values map[string]string, r
 	if connector == nil || connector.Check == nil || r.Errors() > 0 {
 		return
 	}
-	for _, p := range connector.Check(ctx, plugin.NewConfig(connector.Keys, values)) {
+	r.External = connector.Check(ctx, plugin.NewConfig(connector.Keys, values))
+	for _, p := range r.External {
 		if p.Warning {
 			r.Warnings = append(r.Warnings, strings.TrimPrefix(p.Key+": "+p.Text, ": "))
 			continue

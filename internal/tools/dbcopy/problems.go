@@ -3,6 +3,7 @@ package dbcopy
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
@@ -87,9 +88,20 @@ func (c *Copy) blockedBy(t *tracker, s *connectorStatus) (table, cause string) {
 		if f == nil || f.Repair != condition.Skip && f.Repair != condition.Rebuild {
 			continue
 		}
-		if i := slices.Index(c.topicsOf(t.tables), f.Topic); i >= 0 {
+		if i := slices.IndexFunc(t.tables, func(table string) bool { return c.concerns(f, table) }); i >= 0 {
 			return t.tables[i], f.Cause
 		}
 	}
 	return "", ""
+}
+
+// concerns reports whether a failure is about a table. One without a record names the table's copy, perhaps with its schema and in quotes.
+func (c *Copy) concerns(f *condition.Failure, table string) bool {
+	if f.Topic != "" {
+		return f.Topic == c.Name.Topic(table)
+	}
+	schema, name, _ := strings.Cut(table, ".")
+	name = strings.NewReplacer("${schema}", schema, "${table}", name).Replace(c.Selection.Format(c.Source.Kind, c.TargetURL.Kind, schema))
+	named := strings.ReplaceAll(f.Table, `"`, "")
+	return named == name || !strings.Contains(name, ".") && strings.HasSuffix(named, "."+name)
 }

@@ -6,11 +6,13 @@ import (
 
 	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/kafka/stall"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 func TestProblemsFollowRepairsAndNotWords(t *testing.T) {
 	t.Parallel()
-	c := &Copy{Name: "c"}
+	c := &Copy{Name: "c", Source: &sqldb.DB{}}
+	c.Source.Kind, c.TargetURL.Kind = sqldb.PostgreSQL, sqldb.PostgreSQL
 	failed := func(repair, table string) connectorStatus {
 		f := &condition.Failure{Topic: c.Name.Topic(table), Cause: "cause", Remedy: "lose rows", Repair: repair}
 		return connectorStatus{Tasks: []taskStatus{{State: "FAILED", Trace: "drop the table, or set errors.tolerance", Failure: f}}}
@@ -24,6 +26,7 @@ func TestProblemsFollowRepairsAndNotWords(t *testing.T) {
 	}{
 		{failed(condition.Skip, "s.t"), "1 true 0 s.t"},
 		{failed(condition.Rebuild, "s.t"), "1 true 0 s.t"},
+		{connectorStatus{Tasks: []taskStatus{{State: "FAILED", Failure: &condition.Failure{Table: "s.t", Repair: condition.Rebuild}}}}, "1 true 0 s.t"},
 		{failed(condition.Grant, "s.t"), "1 false 0 "},
 		{failed(condition.Skip, "s.other"), "1 false 0 "},
 		{raised(condition.DataDiffers, condition.Resend), "1 true 0 "},

@@ -197,9 +197,8 @@ func (c *Copy) explainOwnership(found plan.Findings, d plan.Databases, tables []
 	var owners, published []string
 	for _, name := range tables {
 		t := d.Source.Find(d.NameOf(name))
-		isAboutIt := func(text string) bool { return strings.HasPrefix(text, "only the owner of "+name+" may publish") }
-		if published = append(published, "ONLY "+sqldb.PostgreSQL.Qualified(t.Name)); slices.ContainsFunc(found.Errors, isAboutIt) {
-			found.Errors, owners = slices.DeleteFunc(found.Errors, isAboutIt), append(owners, t.Owner)
+		if published = append(published, "ONLY "+sqldb.PostgreSQL.Qualified(t.Name)); slices.Contains(found.Unowned, name) {
+			owners = append(owners, t.Owner)
 		}
 	}
 	if slices.Sort(owners); len(owners) > 0 {

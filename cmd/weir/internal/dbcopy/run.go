@@ -83,9 +83,11 @@ func examine(ctx context.Context, config plan.Config) (found plan.Findings) {
 		// A note begins with the key that it is about, which the user has not written.
 		text := regexp.MustCompile(`^[a-z]+(\.[a-z]+)+: `).ReplaceAllString(x.Text, "")
 		switch {
+		case x.Code == "table_not_owned":
+			found.Unowned = append(found.Unowned, x.Table)
 		case x.Verdict == connect.Wrong:
 			found.Errors = append(found.Errors, text)
-		case x.Verdict == connect.Note && !strings.Contains(text, "CASCADE") && !strings.Contains(text, "generated column"): // the plan names those
+		case x.Verdict == connect.Note:
 			found.Warnings = append(found.Warnings, text)
 		}
 	}

@@ -188,7 +188,8 @@ func (l *Layout) newRecord(headers []plugin.Header) *plugin.Record {
 // Failed returns the record for a row that cannot be converted. The caller has applied filters and masks to shown.
 func (l *Layout) Failed(table string, shown map[string]any, err error) *plugin.Record {
 	return &plugin.Record{
-		Topic: l.Topic, Partition: plugin.AnyPartition, Value: plugin.Value{Data: shown}, Failed: fmt.Errorf("%s: %w", table, err),
+		Topic: l.Topic, Partition: plugin.AnyPartition, Value: plugin.Value{Data: shown},
+		Failed: &plugin.TaskError{Table: table, Cause: fmt.Errorf("%s: %w", table, err)},
 	}
 }
 

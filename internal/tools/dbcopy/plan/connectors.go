@@ -77,7 +77,8 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 			// A publication of all tables would make the server refuse updates in any table without a key.
 			"publication.autocreate.mode": "filtered", "publish.via.partition.root": "true",
 			"unavailable.value.read": "true", "interval.handling.mode": "string", "status.update.interval.ms": "1000",
-			"topic.naming.strategy": "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
+			"generated.columns.read": "false", // a target that has such a column computes it
+			"topic.naming.strategy":  "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
 		}
 	}
 	return c.Overlay(Connectors{common, common}, Connectors{Source: own})

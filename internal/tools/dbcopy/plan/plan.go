@@ -35,6 +35,7 @@ const (
 type Findings struct {
 	Errors   []string `json:"errors,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	Unowned  []string `json:"-"` // the tables that the source's user may not publish
 }
 
 func (f *Findings) fail(format string, args ...any) {

@@ -58,8 +58,10 @@ func parseArray(text, delimiter string) ([]Cell, error) {
 		return nil, fmt.Errorf("%.40q is not an array", text)
 	}
 	if strings.HasPrefix(inner, "{") {
-		return nil, errors.New("an array of several dimensions has no schema in Kafka Connect; " +
-			"omit the column with column.exclude.list, or skip the record with errors.tolerance=all")
+		return nil, &plugin.TaskError{
+			Cause:  errors.New("an array of several dimensions has no schema in Kafka Connect"),
+			Remedy: "omit the column with column.exclude.list, or skip the record with errors.tolerance=all",
+		}
 	}
 	cells := []Cell{}
 	for inner != "" {

@@ -14,7 +14,9 @@ import (
 )
 
 // errSpecial is returned for NaN and infinity, which a decimal cannot represent.
-var errSpecial = errors.New("a decimal cannot represent this value; set decimal.handling.mode=string or double")
+var errSpecial error = &plugin.TaskError{
+	Cause: errors.New("a decimal cannot represent this value"), Remedy: "set decimal.handling.mode=string or double",
+}
 
 // numeric returns the codec for numeric(precision, scale). Without a modifier, each value has its own scale.
 func (f *Format) numeric(modifier int32) codec {

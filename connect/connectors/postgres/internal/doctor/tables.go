@@ -62,9 +62,9 @@ func (d *Doctor) reportUnpublished(t *catalog.Table, fails bool) {
 // checkTable checks a table that is or will be published.
 func (d *Doctor) checkTable(ctx context.Context, t *catalog.Table) error {
 	if !t.Sent && d.inventory.AddsTablesByName() && !t.Owned {
-		d.Fail("database.user", "only the owner of %s may publish it. Let a superuser create the publication with it, or: "+
-			"ALTER TABLE %s OWNER TO %s",
+		text := fmt.Sprintf("only the owner of %s may publish it. Let a superuser create the publication with it, or: ALTER TABLE %s OWNER TO %s",
 			t, t.Quoted(), client.Quote(d.String("database.user")))
+		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: text, Code: "table_not_owned", Table: t.String()})
 	}
 	if !d.Captures(t.Schema, t.Name) {
 		return nil
