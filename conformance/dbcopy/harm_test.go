@@ -113,6 +113,17 @@ func TestZeroDatesAreRefused(t *testing.T) {
 	says(t, c.Do("finish"), 1, "0000-00-00")
 }
 
+func TestZeroDatesAreCopiedWhereTheyFit(t *testing.T) {
+	t.Parallel()
+	for _, server := range []*rig.Server{mysql, nil} {
+		source, target, c := pair(t, mysql, server)
+		source.run("SET sql_mode = ''", "CREATE TABLE t (id int PRIMARY KEY, d date, m datetime NOT NULL)", "INSERT INTO t VALUES (1, '2020-00-07', '0000-00-00')")
+		c.Run()
+		says(t, c.Do("finish"), 0, "1 row in 1 table")
+		target.has("SELECT CAST(d AS CHAR) FROM t", "2020-00-07")
+	}
+}
+
 func TestSameCollationIsNoProblem(t *testing.T) {
 	t.Parallel()
 	source, target, c := pair(t, mysql, mysql)

@@ -81,15 +81,14 @@ func TestLibraryOfMySQL(t *testing.T) {
 				loadDump(source, target)
 				says(t, c.Do("run"), 1, "has triggers", "stamp", "--triggers suspend", "nothing was changed")
 			}
-			run := c.Run("--triggers", "suspend")
+			c.Run("--triggers", "suspend")
 			says(t, c.Do("verify"), 0, "1,507 rows in 7 tables")
-			if run.Printed("(reviews ON DELETE CASCADE)") != 1 {
-				t.Error("the cascade was not named once")
-			}
 			source.run("UPDATE book SET copies = 5, title = 'Other' WHERE id < 20", "UPDATE loan SET day = day + INTERVAL 100 DAY WHERE id % 7 = 0",
 				"UPDATE branch SET name = 'x' WHERE id = 1", "UPDATE branch SET name = 'North' WHERE id = 2", "INSERT INTO clerk (name, branch) VALUES ('Gone', 1)",
 				"DELETE FROM clerk WHERE name = 'Gone'", "INSERT INTO book (title, price, copies, added) VALUES ('New', 1, 1, now())", "DELETE FROM book WHERE id = 299")
-			says(t, c.Do("finish"), 1, "id=2: only in the copy", "weir copy verify --repair")
+			says(t, c.Do("verify"), 0) // also the review that a cascade has deleted
+			target.run("INSERT INTO review (id, book) VALUES (99, 1)")
+			says(t, c.Do("finish"), 1, "id=99: only in the copy", "weir copy verify --repair")
 			says(t, c.Do("verify", "--repair"), 1, "review: delete 1 row from the copy", "--yes")
 			says(t, c.Do("verify", "--repair", "--yes"), 0)
 			says(t, c.Do("finish"), 0, "can take over")

@@ -168,14 +168,18 @@ func (c *Copy) resend(ctx context.Context, table, filter string) error {
 	if filter != "" {
 		data["additional-conditions"] = []map[string]string{{"data-collection": expression, "filter": filter}}
 	}
-	value, err := json.Marshal(map[string]any{"type": "execute-snapshot", "data": data})
-	if err == nil {
-		err = kafka.Produce(ctx, c.Host.Client, &kgo.Record{Topic: c.Name.SignalTopic(), Key: []byte(c.Name.Prefix()), Value: value})
-	}
-	if err != nil {
+	if err := c.signal(ctx, "execute-snapshot", data); err != nil {
 		return fmt.Errorf("ask for the rows of %s: %w", table, err)
 	}
 	return nil
+}
+
+func (c *Copy) signal(ctx context.Context, kind string, data map[string]any) error {
+	value, err := json.Marshal(map[string]any{"type": kind, "data": data})
+	if err != nil {
+		return err
+	}
+	return kafka.Produce(ctx, c.Host.Client, &kgo.Record{Topic: c.Name.SignalTopic(), Key: []byte(c.Name.Prefix()), Value: value})
 }
 
 // moveSink makes the stopped sink continue a topic at an offset.
@@ -195,6 +199,7 @@ type sourceOffset struct {
 	SnapshotTable     string                   `json:"snapshot_table"`
 	Requests          []struct{ Table string } `json:"incremental_snapshot"`
 	Gaps              []struct{ Table string } `json:"snapshot_needed"`
+	Cascading         []string                 `json:"cascading"` // tables whose repair is to follow
 	Signals           int64                    `json:"signal_topic_offset_0"`
 }
 

@@ -2,6 +2,7 @@ package dbcopy
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -91,8 +92,8 @@ func (c *Copy) prepareNewTable(ctx context.Context, d plan.Databases, name strin
 	return ""
 }
 
-// capture adds tables to the connectors, and asks for their rows. The source is stopped meanwhile, so that only the task that knows the
-// tables gets the signals. They are sent first: after a crash, they are sent again.
+// capture adds tables to the connectors, and the source then sends their rows by itself. A signal without effect keeps the [tracker] waiting
+// until the task that knows the tables has committed. So the source is stopped meanwhile, and the signal is sent first.
 func (c *Copy) capture(ctx context.Context, d plan.Databases, added []string) error {
 	if len(added) == 0 {
 		return nil
@@ -109,9 +110,9 @@ func (c *Copy) capture(ctx context.Context, d plan.Databases, added []string) er
 	return c.whileStopped(ctx, c.Name.Source(), func() error {
 		for _, table := range added {
 			c.Say("%s: new table", table)
-			if err := c.resend(ctx, table, ""); err != nil {
-				return err
-			}
+		}
+		if err := c.signal(ctx, "log", map[string]any{"message": "weir copy has added " + strings.Join(added, ", ")}); err != nil {
+			return fmt.Errorf("tell the source of new tables: %w", err)
 		}
 		tables := slices.Concat(plan.Tables(stored.Source), added)
 		slices.Sort(tables)

@@ -133,13 +133,13 @@ func (c *Copy) planTable(ctx context.Context, d plan.Databases, t *sqldb.Table, 
 		hasRows, err = c.Target.HasRows(ctx, existing, "1 = 1")
 	}
 	p := d.Add(t, hasRows, consent)
-	if err == nil && len(p.Errors) == 0 && d.Source.Kind == sqldb.MySQL {
+	if err == nil && len(p.Errors) == 0 && d.Source.Kind == sqldb.MySQL && d.Target.Kind == sqldb.PostgreSQL {
 		p.Errors, err = c.findZeroDates(ctx, t)
 	}
 	return p, err
 }
 
-// findZeroDates returns an error text for each column with a date such as 0000-00-00, which a change event cannot hold.
+// findZeroDates returns an error text for each column with a date such as 0000-00-00, which PostgreSQL cannot hold.
 func (c *Copy) findZeroDates(ctx context.Context, t *sqldb.Table) (texts []string, err error) {
 	var names, conditions []string
 	for _, column := range c.Selection.Columns(t) {

@@ -144,7 +144,7 @@ func (t *tracker) pending() (tables []string) {
 			tables = append(tables, g.Table)
 		}
 	}
-	return tables
+	return append(tables, t.offset.Cascading...)
 }
 
 // isSending reports whether the source has yet to send existing rows of a table. Its first snapshot goes by their names.

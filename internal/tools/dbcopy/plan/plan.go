@@ -79,10 +79,6 @@ func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
 	if len(p.Errors) > 0 {
 		return p
 	}
-	if len(t.Cascades) > 0 {
-		p.warn("%s: the binlog lacks the rows that a foreign key changes (%s); if that happens, run weir copy verify --repair",
-			t.Name, strings.Join(t.Cascades, ", "))
-	}
 	p.Warnings = append(p.Warnings, d.Source.LargeObjects(t, d.Selection.Columns(t))...)
 	existing := d.Target.Find(d.TargetName(t))
 	if existing == nil {

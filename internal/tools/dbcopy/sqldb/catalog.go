@@ -67,7 +67,6 @@ type Table struct {
 	MissingGrant string   // the statement that would let the user read and write it, or ""
 	Uncapturable string   // why its changes are not in the server's log, and what to do; or ""
 	Triggers     []string // those that run even when a replica writes
-	Cascades     []string // in MySQL, its foreign keys that change its rows, each with its rule
 }
 
 // Key is a unique index.

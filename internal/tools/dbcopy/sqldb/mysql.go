@@ -82,9 +82,6 @@ const (
 	// MariaDB lists the collations that serve several character sets without those.
 	mysqlCollations = `SELECT collation_name FROM information_schema.collations
 		/*M!101001 UNION SELECT full_collation_name FROM information_schema.collation_character_set_applicability */`
-
-	mysqlCascades = `SELECT table_name, constraint_name, update_rule, delete_rule FROM information_schema.referential_constraints
-		WHERE constraint_schema = database() ORDER BY 2`
 )
 
 func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
@@ -118,7 +115,6 @@ func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
 		}),
 		tableRows(ctx, db, tables, mysqlKeys, addKeyColumn),
 		tableRows(ctx, db, tables, mysqlTriggers, func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }),
-		tableRows(ctx, db, tables, mysqlCascades, addCascades),
 		readSet(ctx, db, c.Collations, mysqlCollations), readMySQLPrivileges(ctx, db, c))
 	for _, t := range c.Tables {
 		t.keepMySQLKeys(primary)
@@ -186,14 +182,6 @@ func addKeyColumn(t *Table, row []string) {
 	}
 	key := &t.Keys[len(t.Keys)-1]
 	key.Columns, key.Sorted = append(key.Columns, row[1]), key.Sorted && row[2] == "1"
-}
-
-func addCascades(t *Table, row []string) {
-	for i, event := range []string{"UPDATE", "DELETE"} {
-		if rule := row[1+i]; rule != "RESTRICT" && rule != "NO ACTION" {
-			t.Cascades = append(t.Cascades, row[0]+" ON "+event+" "+rule)
-		}
-	}
 }
 
 // keepMySQLKeys drops the indexes with an expression or a nullable column, and puts the primary one first.

@@ -13,7 +13,7 @@ import (
 const timePrefix = "io.debezium.time."
 
 var (
-	errNoSuchDay   = errors.New("the calendar has no such day; " + skipAdvice)
+	errNoSuchDay   = unsendable("the calendar has no such day")
 	errNotClock    = errors.New("the TIME is not a time of day; set time.precision.mode=adaptive_time_microseconds")
 	errNanoseconds = errors.New("the year is out of range for nanoseconds; set time.precision.mode=microseconds")
 	errZeroInKey   = errors.New("the date has a zero year, month or day, so different rows would get the same key; " +

@@ -31,11 +31,14 @@ func asText(cell table.Cell) any { return cell.Text }
 
 func asInteger[N int8 | int16 | int32 | int64](cell table.Cell) any { return N(cell.Number) }
 
-const skipAdvice = "omit the column with column.exclude.list, or set errors.tolerance=all to skip such rows"
+// unsendable returns the error for a value that no setting lets a record hold.
+func unsendable(cause string) error {
+	return &plugin.TaskError{Cause: errors.New(cause), Remedy: "omit the column with column.exclude.list, or set errors.tolerance=all to skip such rows"}
+}
 
 var (
 	errUnsigned = errors.New("the number does not fit a signed 64-bit integer; set bigint.unsigned.handling.mode=precise")
-	errGeometry = errors.New("the geometry is malformed; " + skipAdvice)
+	errGeometry = unsendable("the geometry is malformed")
 )
 
 func (b *Builder) codec(c *table.Column) codec {

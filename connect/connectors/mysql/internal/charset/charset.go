@@ -11,14 +11,18 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/simplifiedchinese"
+
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // Binary is the character set of byte strings.
 const Binary = "binary"
 
 // ErrInvalid is returned for text that has no Unicode equivalent.
-var ErrInvalid = errors.New("the text has bytes that are not a character of the column's character set; " +
-	"omit the column with column.exclude.list, or set errors.tolerance=all to skip such rows")
+var ErrInvalid error = &plugin.TaskError{
+	Cause:  errors.New("the text has bytes that are not a character of the column's character set"),
+	Remedy: "omit the column with column.exclude.list, or set errors.tolerance=all to skip such rows",
+}
 
 // Charset is a character set.
 type Charset struct {

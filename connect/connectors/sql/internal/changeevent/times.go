@@ -176,7 +176,9 @@ func (t Types) finite(at time.Time) (any, error) {
 func (t Types) infinity(positive bool) (any, error) {
 	switch {
 	case t.Database.IsMySQL():
-		return nil, errors.New("this database has no infinite dates; leave the field out with field.exclude.list, or set errors.tolerance=all")
+		return nil, &plugin.TaskError{
+			Cause: errors.New("this database has no infinite dates"), Remedy: "leave the field out with field.exclude.list, or set errors.tolerance=all",
+		}
 	case positive:
 		return "infinity", nil
 	}
