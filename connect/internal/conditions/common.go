@@ -24,29 +24,34 @@ func Common() []plugin.ConditionType {
 	const rebuild = "empty the copy, take a new snapshot of the table, and then dismiss this condition. " + WithoutCascades
 	return []plugin.ConditionType{
 		{
-			Code: RecordsExpired, Severity: plugin.DataDiffers, Doc: "Retention has deleted records of a topic before the sink read them.",
+			Code: RecordsExpired, Severity: plugin.DataDiffers, Repair: plugin.Resend,
+			Doc:    "Retention has deleted records of a topic before the sink read them.",
 			Remedy: "Raise the topic's retention.ms or retention.bytes. If it has the changes of a table, " + rebuild,
 		},
 		{
-			Code: TopicStartsLate, Severity: plugin.Advice, Lasting: true, Doc: "A sink has begun to read a topic from which retention had already deleted records.",
+			Code: TopicStartsLate, Severity: plugin.Advice, Lasting: true, Repair: plugin.Resend,
+			Doc:    "A sink has begun to read a topic from which retention had already deleted records.",
 			Remedy: "If the target must have those records, send them again, as with a new snapshot. Then dismiss this condition.",
 		},
 		{
-			Code: TopicRecreated, Severity: plugin.Advice, Lasting: true, Doc: "A sink reads a topic from its start again, because it was re-created or truncated.",
+			Code: TopicRecreated, Severity: plugin.Advice, Lasting: true, Repair: plugin.Resend,
+			Doc:    "A sink reads a topic from its start again, because it was re-created or truncated.",
 			Remedy: "If the sink had not read all of the old records, send them again, as with a new snapshot. Then dismiss this condition.",
 		},
 		{
-			Code: OffsetsReused, Severity: plugin.DataDiffers,
+			Code: OffsetsReused, Severity: plugin.DataDiffers, Repair: plugin.Rebuild,
 			Doc: "A restore, a failover or an unclean election has removed records that a sink had read, and their offsets may hold other records.",
 			Remedy: "The target may have records that the topic lacks. Stop the connector, empty the target and reset the offsets. Or keep the target, " +
 				"follow the task's error, and dismiss this condition.",
 		},
 		{
-			Code: TruncationDropped, Severity: plugin.DataDiffers, Doc: "A transform has dropped the truncation of a table, so its copy keeps the old rows.",
+			Code: TruncationDropped, Severity: plugin.DataDiffers, Repair: plugin.Configure,
+			Doc:    "A transform has dropped the truncation of a table, so its copy keeps the old rows.",
 			Remedy: "Let a sink read the change events without the transform, or use DELETE in the source. To repair the copy, " + rebuild,
 		},
 		{
-			Code: CompactedDeltas, Severity: plugin.Advice, Doc: "A source writes records that omit unchanged values to a compacted topic.",
+			Code: CompactedDeltas, Severity: plugin.Advice, Repair: plugin.Configure,
+			Doc:    "A source writes records that omit unchanged values to a compacted topic.",
 			Remedy: "Set cleanup.policy=delete, or make the source send whole values. Then take a new snapshot.",
 		},
 		{
@@ -55,7 +60,8 @@ func Common() []plugin.ConditionType {
 			Remedy: "Delete the rows that the table lacks from its copies, and dismiss this condition. A later repair without that cause does both.",
 		},
 		{
-			Code: OffsetsUnreadable, Severity: plugin.Advice, Doc: "A source that produces to another cluster may not read its offsets there.",
+			Code: OffsetsUnreadable, Severity: plugin.Advice, Repair: plugin.Grant,
+			Doc:    "A source that produces to another cluster may not read its offsets there.",
 			Remedy: "Create that compacted topic in the producer's cluster, allow the producer's user to read it, and restart the task.",
 		},
 		{
@@ -70,9 +76,11 @@ const TopicInherited = "topic_inherited"
 
 // TopicInheritedType is declared by the sources whose topics hold the changes of tables.
 func TopicInheritedType() plugin.ConditionType {
-	return LastingAdvice(TopicInherited, "A new connector has begun to write to a topic that has the records of a deleted one, or of another program.",
+	t := LastingAdvice(TopicInherited, "A new connector has begun to write to a topic that has the records of a deleted one, or of another program.",
 		"Copies keep the rows that were deleted while neither connector ran. If there are such copies, empty them and take a new snapshot. "+
 			"Then dismiss this condition. "+WithoutCascades)
+	t.Repair = plugin.Resend
+	return t
 }
 
 // RemarkError is a [plugin.RemarkError] with which a transform also raises a condition.

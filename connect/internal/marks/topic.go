@@ -127,6 +127,13 @@ func (r *Reader) apply(record *kgo.Record) error {
 	return nil
 }
 
+// Next returns the offset after the last record that has been read.
+func (r *Reader) Next() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.next
+}
+
 // Marks returns the open and the finished marks of a data topic, oldest first. The caller must compare their Log with the topic's.
 func (r *Reader) Marks(topic string) (found []Entry) {
 	r.mu.Lock()

@@ -42,7 +42,8 @@ type stateInfo struct {
 	Failure  *condition.Failure `json:"failure,omitempty"`
 	Progress *state.Progress    `json:"progress,omitempty"`
 	Backlog  *state.Backlog     `json:"backlog,omitempty"`
-	// Stalls are the causes that Trace lists. They are included only if the request has ?warnings=true.
+	// Stalls are the causes that Trace lists. They and Swept are included only if the request has ?warnings=true.
+	Swept  *int64        `json:"swept,omitempty"`
 	Stalls []stall.Cause `json:"stalls,omitempty"`
 }
 
@@ -62,7 +63,7 @@ type status struct {
 }
 
 func showState(s state.Status) stateInfo {
-	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Failure, s.Progress, s.Backlog, nil}
+	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Failure, s.Progress, s.Backlog, nil, nil}
 }
 
 func showStatus(r *http.Request, s worker.Status) status {
@@ -70,7 +71,7 @@ func showStatus(r *http.Request, s worker.Status) status {
 	for n, task := range s.Tasks {
 		shown.Tasks = append(shown.Tasks, taskStateInfo{n, showState(task)})
 		if isTrue(r, "warnings") {
-			shown.Tasks[n].Stalls = task.Stalls
+			shown.Tasks[n].Stalls, shown.Tasks[n].Swept = task.Stalls, task.Swept
 		}
 	}
 	return shown

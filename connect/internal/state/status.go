@@ -38,6 +38,8 @@ type Status struct {
 
 	Progress *Progress `json:"progress,omitempty"` // nil unless a long-running operation is in progress
 	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil if the external system retains no data for the task
+	// Swept is the offset in the topic of the marks before which a sink has none left to sweep. It is nil if the task does not follow them.
+	Swept *int64 `json:"swept,omitempty"`
 
 	Stalls []stall.Cause `json:"stalls,omitempty"` // of a running task; Trace has their texts
 	// Delivered identifies the configuration with which the task has last delivered a record. It is "never" or empty if there is none.

@@ -38,6 +38,8 @@ type Sweeps struct {
 	// StateKeys returns the keys with a prefix in the state of all sinks.
 	StateKeys       func(ctx context.Context, prefix string) ([]string, error)
 	DeleteRetention func(ctx context.Context, topic string) (time.Duration, error)
+	// ReportSwept gets the offset in the topic of the marks before which none is left to sweep, or -1 if the task does not follow them. It may be nil.
+	ReportSwept func(offset int64)
 
 	marks   marks.Reader
 	denials int // how many of the two clients may not read the marks
@@ -201,6 +203,7 @@ func (s *Sink) upkeep(ctx context.Context) error {
 		return err
 	}
 	if !s.sweeps() || len(s.order.targets) == 0 {
+		s.reportSwept()
 		return s.endAlone(ctx)
 	}
 	limited, cancel := context.WithTimeout(ctx, anchorCheckTimeout)
@@ -218,10 +221,29 @@ func (s *Sink) upkeep(ctx context.Context) error {
 			return err
 		}
 	}
-	if waits {
+	if s.reportSwept(); waits {
 		return s.goAlone(ctx, 0)
 	}
 	return s.endAlone(ctx)
+}
+
+// reportSwept lets a program tell when a copy is current: the sink's offsets say nothing of the rows that a sweep is yet to delete.
+func (s *Sink) reportSwept() {
+	if s.ReportSwept == nil {
+		return
+	}
+	swept := s.marks.Next()
+	for topic, st := range s.order.sweeps {
+		if pending := s.pendingMarks(topic, st); len(pending) > 0 && len(s.ownedOf(topic)) > 0 {
+			swept = min(swept, max(pending[0].Offset, 0))
+		}
+	}
+	if !s.sweeps() || len(s.order.targets) == 0 || s.denials == 2 {
+		swept = -1
+	}
+	if !s.isResuming() { // which postpones all sweeps
+		s.ReportSwept(swept)
+	}
 }
 
 // sweepTopic does the sweeps of a topic that are due. It reports whether one needs the partitions of other tasks.

@@ -120,7 +120,7 @@ func (w *Worker) reportActive(p workItem) {
 	stats := w.stats.get(p)
 	stats.reporting.Lock()
 	defer stats.reporting.Unlock()
-	s := state.Status{State: state.StateRunning, Progress: stats.progress.Load(), Backlog: stats.backlog.Load()}
+	s := state.Status{State: state.StateRunning, Progress: stats.progress.Load(), Backlog: stats.backlog.Load(), Swept: stats.swept.Load()}
 	if f := stats.failure.Load(); f != nil {
 		s.State, s.Trace, s.Failure = state.StateFailed, f.trace, f.typed
 	} else if stalls := stats.stalls.Load(); stalls != nil && len(*stalls) > 0 {

@@ -20,6 +20,7 @@ type taskStats struct {
 	reporting sync.Mutex                     // serializes the task's status updates
 	progress  atomic.Pointer[state.Progress] // nil unless a long-running operation is in progress
 	backlog   atomic.Pointer[state.Backlog]  // nil for none
+	swept     atomic.Pointer[int64]          // see state.Status
 	failure   atomic.Pointer[failure]
 	note      atomic.Pointer[string]        // the trace of a running connector: why it has no tasks
 	stalls    atomic.Pointer[[]stall.Cause] // why a running task moves no records

@@ -60,3 +60,18 @@ func (w *Worker) backlog(ctx context.Context, p workItem) func(bytes int64) {
 		w.reportActive(p)
 	}
 }
+
+// swept returns the callback with which a sink reports how far it has applied the marks.
+func (w *Worker) swept(ctx context.Context, p workItem) func(offset int64) {
+	stats := w.stats.get(p)
+	return func(offset int64) {
+		now := &offset
+		if offset < 0 {
+			now = nil
+		}
+		if before := stats.swept.Load(); ctx.Err() == nil && before != now && (before == nil || *before != offset) {
+			stats.swept.Store(now)
+			w.reportActive(p)
+		}
+	}
+}

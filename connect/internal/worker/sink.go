@@ -56,6 +56,7 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	}
 	s.StateCluster = own.Cluster
 	s.Number, s.Tasks, s.Sweeps = info.Number, 1, w.sweeps(values)
+	s.ReportSwept = w.swept(ctx, workItem{info.Connector, info.Number})
 	if connector.Tasks != nil {
 		s.Tasks, _ = strconv.Atoi(strings.TrimSpace(values["tasks.max"])) // it has been validated, or is not set
 	}

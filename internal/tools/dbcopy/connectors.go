@@ -83,6 +83,7 @@ type taskStatus struct {
 	State, Trace string
 	Failure      *condition.Failure
 	Stalls       []stall.Cause
+	Swept        *int64
 }
 
 // failure returns why the connector or its task has failed, or "".
@@ -113,6 +114,11 @@ func (s *connectorStatus) trouble() string {
 		return "its connector is paused or stopped; weir copy run resumes it"
 	}
 	return s.failure()
+}
+
+// hasSwept reports whether a sink has deleted the rows that the marks before an offset call for, or never will.
+func (s *connectorStatus) hasSwept(offset int64) bool {
+	return !slices.ContainsFunc(s.Tasks, func(x taskStatus) bool { return x.Swept != nil && *x.Swept < offset })
 }
 
 func (s *connectorStatus) isPaused() bool {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,6 +30,25 @@ func (m *mark) limit(cut int64) int64 {
 		return min(cut, m.Start[0])
 	}
 	return cut
+}
+
+// marksEnd returns the end offset of the marks' topic, or 0 if there is none or the user may not know.
+func (c *Copy) marksEnd(ctx context.Context) (int64, error) {
+	var ends kadm.ListedOffsets
+	err := kafka.Retry(ctx, 15*time.Second, func() (err error) { // a new topic may have no leader yet
+		if ends, err = kafka.Check(c.admin().ListEndOffsets(ctx, marksTopic)); errors.Is(err, kerr.UnknownTopicOrPartition) {
+			ends = nil
+			return nil
+		}
+		return err
+	})
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("list the offsets of topic %s: %w", marksTopic, err)
+	}
+	return ends[marksTopic][0].Offset, nil
 }
 
 // readMarks returns the current marks of all topics.

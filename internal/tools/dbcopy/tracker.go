@@ -14,7 +14,7 @@ import (
 //
 // A probe notes a time, and then the end of the source's log and of the signal topic. Once the source connector has passed both and
 // runs no snapshot, the topics have everything from before that time, and the probe notes their ends. Once the sink has passed those,
-// so has the target.
+// and has swept by the marks of the source's repairs, so has the target.
 type tracker struct {
 	started time.Time
 	probes  []probe   // the oldest first
@@ -28,6 +28,7 @@ type tracker struct {
 	// The latest observations.
 	offset        *sourceOffset
 	signals       int64
+	marks         int64 // the end of their topic
 	ends, written offsets
 	source, sink  connectorStatus
 }
@@ -36,6 +37,7 @@ type probe struct {
 	time     time.Time
 	position logPosition
 	signals  int64
+	marks    int64
 	ends     offsets // nil until the source has passed the probe
 }
 
@@ -87,6 +89,9 @@ func (c *Copy) observe(ctx context.Context, t *tracker) error {
 	if err != nil {
 		return err
 	}
+	if t.marks, err = c.marksEnd(ctx); err != nil {
+		return err
+	}
 	written, err := c.written(ctx)
 	if err != nil {
 		return err
@@ -117,12 +122,12 @@ func (t *tracker) advance(kind sqldb.Kind, offset *sourceOffset, ends, written o
 	// After a failover, the positions of earlier probes may be of another log. A later probe speaks for them.
 	for i := len(t.probes) - 1; i >= 0 && t.probes[i].ends == nil && !t.inSnapshot(); i-- {
 		if p := &t.probes[i]; offset.Signals >= p.signals && !offset.position(kind).before(p.position) {
-			p.ends, t.sentUntil = ends, p.time
+			p.ends, p.marks, t.sentUntil = ends, t.marks, p.time
 			break
 		}
 	}
 	for i, p := range slices.Backward(t.probes) {
-		if p.ends != nil && written.reaches(p.ends) {
+		if p.ends != nil && written.reaches(p.ends) && t.sink.hasSwept(p.marks) {
 			t.probes, t.until, t.moved = t.probes[i+1:], p.time, now
 			break
 		}

@@ -45,3 +45,15 @@ func TestBinlogFilesAreComparedByNumber(t *testing.T) {
 		t.Error("the later file is not later")
 	}
 }
+
+func TestTargetIsCurrentOnlyAfterItsSweep(t *testing.T) {
+	t.Parallel()
+	tr := tracker{marks: 2, sink: connectorStatus{Tasks: []taskStatus{{}}}}
+	tr.add(probe{time: time.Unix(1, 0)})
+	for _, swept := range []int64{1, 2} {
+		tr.sink.Tasks[0].Swept = &swept
+		if tr.advance(sqldb.PostgreSQL, &sourceOffset{}, offsets{}, offsets{}, time.Unix(2, 0)); tr.until.IsZero() != (swept < 2) {
+			t.Errorf("with %d of 2 marks swept, the target is current until %v", swept, tr.until)
+		}
+	}
+}
