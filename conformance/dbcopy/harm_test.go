@@ -109,8 +109,8 @@ func TestZeroDatesAreRefused(t *testing.T) {
 	run := c.Run("--exclude-column", "t.s")
 	says(t, c.Do("verify"), 0)
 	source.run("UPDATE t SET d = '0000-00-00'")
-	rig.Wait(t, "the problem", func() bool { return run.Printed("a zero date") > 0 })
-	says(t, c.Do("finish"), 1, "0000-00-00")
+	rig.Wait(t, "the problem", func() bool { return run.Printed("Change the value in the source") > 0 })
+	says(t, c.Do("finish"), 1, "a change cannot be copied")
 }
 
 func TestZeroDatesAreCopiedWhereTheyFit(t *testing.T) {
