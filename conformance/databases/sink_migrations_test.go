@@ -48,7 +48,7 @@ func TestSinkStopsWhenTheKeyChanges(t *testing.T) {
 			return captured(key, "a", n, int32(1), "b", n, int32(2), "c", n, int32(3))
 		}
 		for _, class := range []string{"JdbcSinkConnector", "io.debezium.connector.jdbc.JdbcSinkConnector"} {
-			s := db.sink(copying("connector.class", class, "auto.evolve", "true"))
+			s := db.sink(copying("connector.class", class, "auto.evolve", "false"))
 			s.mustWrite(row("a b"))
 			renamed := captured("a d", "a", n, int32(1), "d", n, int32(2))
 			for _, r := range []*plugin.Record{row("a b c"), row("a"), row("c"), renamed, {Key: row("a").Key}, {Key: renamed.Key}, row("")} {
@@ -86,8 +86,6 @@ func TestColumnsFollowAChangedTypeOrStopTheSink(t *testing.T) {
 			timestamp, enum = "timestamp(3)", "mood"
 		}
 		const class = "io.debezium.connector.jdbc.JdbcSinkConnector"
-		strict := db.sink(copying("connector.class", class))
-		evolving := db.sink(copying("connector.class", class, "auto.evolve", "true"))
 		for _, c := range []struct {
 			column string
 			schema *plugin.Schema
@@ -106,13 +104,15 @@ func TestColumnsFollowAChangedTypeOrStopTheSink(t *testing.T) {
 			row := func(id int64) *plugin.Record {
 				return captured("id", "id", kind(plugin.Int64), id, "c", c.schema, c.data)
 			}
-			strict.next = evolving.next
+			strict := db.sink(copying("connector.class", class, "auto.evolve", "false"))
+			evolving := db.sink(copying("connector.class", class, "auto.evolve", "true"))
+			db.run("DELETE FROM weir_offsets")
 			wantWords(t, strict.write(row(1)), "column c", "drop the table")
 			evolving.mustWrite(&plugin.Record{Key: row(1 << 40).Key}, row(1<<40))
 			equal(t, db.rows("SELECT id, concat(c) AS c FROM t"), fmt.Sprint("id=", 1<<40, " c=", c.want))
 		}
-		db.run("DROP TABLE t", "CREATE TABLE t (id int PRIMARY KEY, c int)")
-		evolving = db.sink(copying("auto.evolve", "true"))
+		db.run("DROP TABLE t", "CREATE TABLE t (id int PRIMARY KEY, c int)", "DELETE FROM weir_offsets")
+		evolving := db.sink(copying("auto.evolve", "true"))
 		wantWords(t, evolving.write(captured("id", "id", kind(plugin.Int32), int32(1), "c", micros, at)), "column c", "drop the table")
 	})
 }
@@ -164,7 +164,10 @@ func TestColumnsOfAUsersDesignAreNotAltered(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id int PRIMARY KEY, f real, n numeric(9,2), m int NOT NULL DEFAULT 1)")
-	s, note := db.notingSink(upserts("auto.evolve", "true"))
+	strict := db.sink(upserts("auto.evolve", "true"))
+	wantWords(t, strict.write(polled("02")), "column id", "round.values=true")
+	wantWords(t, strict.write(polled("2", "f", kind(plugin.Float64), 0.1234567890123)), "column f", "round.values=true")
+	s, note := db.notingSink(upserts("auto.evolve", "true", "round.values", "true"))
 	s.mustWrite(polled("1", "f", kind(plugin.Float64), 0.1, "n", kind(plugin.String), "7"))
 	wantNote(t, note, "")
 	s.mustWrite(polled("02", "f", kind(plugin.Float64), 0.1234567890123))
@@ -178,7 +181,7 @@ func TestSinkRoundsIfAColumnCannotBeWidened(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id int PRIMARY KEY, f real)", "CREATE VIEW v AS SELECT f FROM t")
-	s, note := db.notingSink(copying("auto.evolve", "true"))
+	s, note := db.notingSink(copying("auto.evolve", "true", "round.values", "true"))
 	s.mustWrite(captured("id", "id", kind(plugin.Int32), int32(1), "f", kind(plugin.Float64), 0.1))
 	wantNote(t, note, "")
 	s.mustWrite(captured("id", "id", kind(plugin.Int32), int32(1), "f", kind(plugin.Float64), 0.1234567890123))
@@ -256,4 +259,36 @@ func TestSinksCreateTheOffsetsTableAtOnce(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// TestCopyFollowsMigrations sends what a source sends that repairs its table after each migration.
+func TestCopyFollowsMigrations(t *testing.T) {
+	t.Parallel()
+	number, text := &plugin.Schema{Kind: plugin.Int32}, &plugin.Schema{Kind: plugin.String}
+	day := &plugin.Schema{Kind: plugin.Int32, Name: "io.debezium.time.Date"}
+	gone := func(key string, fields ...any) *plugin.Record {
+		return &plugin.Record{Key: captured(key, fields...).Key}
+	}
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+		s := db.sink(copying("connector.class", "io.debezium.connector.jdbc.JdbcSinkConnector"))
+		step := func(columns string, want string, records ...*plugin.Record) {
+			t.Helper()
+			for _, r := range records {
+				s.mustWrite(r)
+			}
+			equal(t, []string{strings.Join(db.rows("SELECT "+columns+" FROM t ORDER BY 1"), ", ")}, want)
+		}
+		step("*", "id=1 v=a card=x, id=2 v=b card=y",
+			captured("id", "id", number, int32(1), "v", text, "a", "card", text, "x"), captured("id", "id", number, int32(2), "v", text, "b", "card", text, "y"))
+		step("*", "id=1 v=c card=<nil>, id=2 v=b card=<nil>", captured("id", "id", number, int32(1), "v", text, "c"))
+		step("id, v, w", "id=1 v=<nil> w=c, id=2 v=<nil> w=b",
+			captured("id", "id", number, int32(1), "w", text, "c"), captured("id", "id", number, int32(2), "w", text, "b"))
+		step("id, w", "id=1 w=b, id=2 w=b", captured("w id", "id", number, int32(1), "w", text, "b"),
+			gone("id", "id", number, int32(1)), gone("id", "id", number, int32(2)),
+			captured("w id", "id", number, int32(1), "w", text, "b"), captured("w id", "id", number, int32(2), "w", text, "b"))
+		step("n, w", "n=7 w=b", captured("n", "n", number, int32(7), "w", text, "b"), gone("w id", "id", number, int32(1), "w", text, "b"))
+		step("n, w + 1 AS w", "n=7 w=6", captured("n", "n", number, int32(7), "w", number, int32(5)))
+		step("n, concat(w, '') AS w", "n=7 w=1970-01-03", captured("n", "n", number, int32(7), "w", day, int32(2)))
+		step("n", "n=007", captured("n", "n", text, "007", "w", day, int32(2)), gone("n", "n", number, int32(7)), captured("n", "n", text, "007", "w", day, int32(2)))
+	})
 }

@@ -145,6 +145,8 @@ func (s *Source) Migrated(to Shape, at Stamp) *Source {
 
 // Table is the history of a copy.
 type Table struct {
-	Created bool               `json:"created,omitempty"` // by the sink
-	Sources map[string]*Source `json:"sources,omitempty"`
+	Created bool `json:"created,omitempty"` // by the sink
+	// Settings identifies those of the sink that shape its rows. With others, a new shape is no migration, and no rows follow it.
+	Settings string             `json:"settings,omitempty"`
+	Sources  map[string]*Source `json:"sources,omitempty"`
 }

@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
@@ -37,11 +41,23 @@ func (s *sink) historyOf(ctx context.Context, name database.Table) (*tableHistor
 	if err := s.loadState(ctx, historyKey+database.QuotedName(name), &h.Table); err != nil {
 		return nil, err
 	}
+	if h.Settings != s.shaping {
+		h.Settings = s.shaping
+		clear(h.Sources)
+	}
 	if len(s.histories) >= maxCached {
 		clear(s.histories)
 	}
 	s.histories[name] = h
 	return h, nil
+}
+
+// hashShaping returns [history.Table.Settings].
+func hashShaping(c plugin.Config) string {
+	shapes := regexp.MustCompile(`^(transforms|predicates|pk\.|primary\.key\.|fields?\.|timestamp\.|(key|value)\.converter(\.schemas\.enable)?$)`)
+	values := c.All()
+	maps.DeleteFunc(values, func(key, _ string) bool { return !shapes.MatchString(key) })
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE(fmt.Append(nil, values))), 16)
 }
 
 func (s *sink) saveHistory(ctx context.Context, name database.Table, h *tableHistory) error {
@@ -105,13 +121,16 @@ func (s *sink) followRow(ctx context.Context, b *batch, h *tableHistory, seen *s
 	case known.IsNewer(seen.at) && !seen.replay:
 		return false, s.advance(ctx, b, h, seen, known)
 	}
+	if t == nil || !s.mirrors(t) {
+		return false, nil
+	}
 	for _, f := range seen.shape.Fields {
 		if i := slices.Index(seen.names, f.Name); known.IsOutdated(f) && !slices.Contains(seen.key, f.Name) {
 			seen.without(i)
 		}
 	}
 	// The row has no place under the new key, and the source sends it again.
-	return known.HadKey(seen.shape.Key) && t != nil && s.checkKey(t, seen.record) != nil, nil
+	return known.HadKey(seen.shape.Key) && s.checkKey(t, seen.record) != nil, nil
 }
 
 // followDeletion tells the first deletion with a new key from one with a former key. The source sends those for all rows, and then the
@@ -129,8 +148,8 @@ func (s *sink) followDeletion(ctx context.Context, b *batch, h *tableHistory, se
 	case known.Key.Equal(key):
 	case known.HadKey(key) && len(h.Sources) == 1:
 		t, err := s.lookUp(ctx, seen.table)
-		seen.hasFormerKey = true
-		return t != nil && !s.mayHaveKey(t, seen.record), err
+		seen.hasFormerKey = t != nil && t.isUnique(s.keyColumns(t, known.Key.Names))
+		return seen.hasFormerKey && !s.mayHaveKey(t, seen.record), err
 	case known.IsNewer(seen.at) && !seen.replay && !known.HadKey(key):
 		seen.shape = known.WithKey(seen.shape)
 		return false, s.advance(ctx, b, h, seen, known)

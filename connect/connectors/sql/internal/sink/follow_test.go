@@ -100,6 +100,19 @@ func TestRecordsFromBeforeAMigrationAreNoMigration(t *testing.T) {
 	}
 }
 
+func TestNewSettingIsNoMigration(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"pk.fields=v", "field.exclude.list=v", "transforms=hide"} {
+		e, records := newEventSink(t), script("r *id=1 v=a", "r *id=2 v=a", "u *id=2")
+		e.resume(newChangeLog())
+		e.mustWrite(records[:2]...)
+		e.resume(newChangeLog(), setting)
+		if err := e.Write(t.Context(), records[2:]); !strings.HasPrefix(e.dump(), "db_t(id,v): 1 a; 2") {
+			t.Errorf("%s: got %s and %v", setting, e.dump(), err)
+		}
+	}
+}
+
 func TestTableThatCannotFollowStopsTheTask(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ column, setting string }{

@@ -60,6 +60,7 @@ type sink struct {
 	firstValues slab.Buffer[any] // the parameters of the first change of a batch
 	tables      map[database.Table]*table
 	claims      sinkstate.Claims // of tables, by the names that they were derived from
+	shaping     string           // see [hashShaping]
 	histories   map[database.Table]*tableHistory
 	firsts      map[tableTopic]*firstTypes
 
@@ -99,7 +100,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		waiting: map[database.Table]waitingRows{},
 		claims:  sinkstate.Claims{Subscribed: sinkstate.Subscription(c.List("topics"), c.String("topics.regex"))},
 	}
-	s.histories, s.guards = map[database.Table]*tableHistory{}, !c.Has(sinkkeys.Replica)
+	s.histories, s.shaping, s.guards = map[database.Table]*tableHistory{}, hashShaping(c), !c.Has(sinkkeys.Replica)
 	s.adopts = s.create && !c.Has("auto.evolve") && !c.Has("schema.evolution")
 	var opened plugin.Sink = s
 	if s.exactlyOnce {
