@@ -47,3 +47,21 @@ func foldEuropean(r rune) rune {
 	}
 	return unicode.ToLower(r)
 }
+
+// HasOneSpelling reports whether PostgreSQL takes a parameter for equal to no other one for which this holds. That is not so for 1.0 and
+// 1.00, or with a collation that is not deterministic, which the caller must rule out.
+func (c *Column) HasOneSpelling(param any) bool {
+	text, _ := param.(string)
+	switch c.rule.class {
+	case integers, booleans, binaries:
+		return true
+	case decimals:
+		return c.base == "numeric" && !strings.ContainsAny(text, ".eE+ ") && (text == "0" || !strings.HasPrefix(strings.TrimPrefix(text, "-"), "0"))
+	case texts:
+		return c.base == "text" || c.base == "character varying" || c.base == "character" && !strings.HasSuffix(text, " ")
+	case dates, timestamps: // any other form is left to the server
+		t, _, ok := parseTimestamp(text)
+		return ok && t.Year() > 0
+	}
+	return c.base == "uuid" && len(text) == 36 && strings.Trim(text, "0123456789abcdef-") == "" && text[8] == '-' && text[13] == '-' && text[18] == '-' && text[23] == '-'
+}

@@ -193,7 +193,7 @@ func (s *sink) isCapturedChange(name database.Table, row *record) bool {
 }
 
 // add appends a row to a batch that will get at most remaining more rows. Only consecutive rows share a change. Rows
-// are never reordered or dropped, since constraints, collations and triggers can make the order significant.
+// are not reordered or dropped here, since constraints, collations and triggers can make the order significant.
 func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record, remaining int) error {
 	if err := s.trackTypes(ctx, name, r); err != nil {
 		return err

@@ -21,6 +21,8 @@ type statement struct {
 	whole           bool     // the records have a schema, and all of its fields
 	lacked          []string // see [record]
 	clears, setsKey bool
+	captured        bool     // the records are whole rows from change capture, or their deletions
+	foldKey         *foldKey // nil until it is needed
 
 	params []param
 	text   string // for one row; empty if there is nothing to write
@@ -46,6 +48,7 @@ type change struct {
 	*statement
 	rows   int
 	values []any // the parameters, row after row
+	folded bool  // it stands for several changes
 }
 
 // valuesOf returns the parameters of n rows, starting at row.
@@ -149,6 +152,7 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 	}
 	st := &statement{table: t, kind: r.kind, names: slices.Clone(r.names), key: slices.Clone(r.key), setsKey: r.setsKey}
 	st.whole, st.lacked, st.clears = !r.partial && !slices.Contains(r.schemas, nil), slices.Clone(r.lacked), r.clears
+	st.captured = r.captured || s.events != nil
 	var all, key []field
 	for i, name := range r.names {
 		c := s.column(t, name)

@@ -85,25 +85,25 @@ func (p postgres) upsert(_ *table, key, others []string) string {
 	return conflictClause(p, key, others)
 }
 
-// run writes a change in bulk if that is known to have the same effect, and otherwise row by row.
+// run folds changes and writes them in bulk if that is known to have the same effect, and otherwise row by row.
 func (p postgres) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
 	// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
 	// the check at the commit, and it is that attempt which decides whether a record fails.
 	immediate := len(changes) > 1 || len(changes) == 1 && changes[0].rows > 1
-	done := 0
-	for i, c := range changes {
-		bulk, err := p.qualifies(ctx, tx, c)
-		if bulk {
-			if failed, err := runRows(ctx, tx, changes[done:i], immediate); err != nil {
-				return failed, err
-			}
-			done, err = i+1, p.runBulk(ctx, tx, c)
-		}
-		if err != nil {
-			return c, fmt.Errorf("%w: %w", errBulk, err)
-		}
+	plain, err := p.plainTables(ctx, tx, changes)
+	if len(plain) == 0 && err == nil {
+		return runRows(ctx, tx, changes, immediate)
 	}
-	return runRows(ctx, tx, changes[done:], immediate)
+	if err == nil {
+		err = p.runPlain(ctx, tx, changes, plain)
+	}
+	if err == nil {
+		return nil, nil
+	}
+	for _, t := range plain {
+		t.bulk = bulkState{pause: bulkPause} // also spares the halves of a batch with a bad record the attempt
+	}
+	return nil, fmt.Errorf("%w: %w", errBulk, err)
 }
 
 // withPostgres calls f with the connection of a transaction in PostgreSQL.

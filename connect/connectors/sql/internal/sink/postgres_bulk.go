@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/binary"
@@ -17,9 +18,10 @@ import (
 )
 
 const (
-	minBulkRows = 100      // fewer rows do not pay for the query of the catalog
-	chunkBytes  = 64 << 10 // the server works on one chunk while the next is encoded
-	bulkPause   = 32       // changes that are written row by row before a table gets another try
+	minBulkRows   = 100      // fewer rows do not pay for the query of the catalog
+	minFoldedRows = 8        // fewer rows do not pay for a round trip
+	chunkBytes    = 64 << 10 // the server works on one chunk while the next is encoded
+	bulkPause     = 32       // batches that are written row by row before a table gets another try
 )
 
 // errBulk means that a transaction has to be repeated row by row, which decides whether and why it fails.
@@ -31,108 +33,146 @@ type bulkState struct {
 	pause int
 }
 
-// obstaclesQuery tells whether anything can see the difference between one statement and a statement for each row:
-// a view, a foreign table, a rule, row security, a trigger, or a default or check that may read the table. Foreign keys and
+// obstaclesQuery tells whether anything can see the difference between one statement and a statement for each row, in some tables:
+// a view, a foreign table, a rule, row security, a trigger that fires, or a default or check that may read the table. Foreign keys and
 // deferrable constraints are triggers too. Only the immediate check of a key into another table is harmless. Other
 // constraints are checked row by row in any case. Above READ COMMITTED the query could miss a recent change.
 // Without array_nulls, a null in an array parameter would be stored as the string NULL.
 const obstaclesQuery = `WITH RECURSIVE tree(id) AS (
-		SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id)
+		SELECT to_regclass(name)::oid FROM unnest($1::text[]) name UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id)
 	SELECT current_setting('transaction_isolation') <> 'read committed' OR current_setting('array_nulls') = 'off'
 	OR EXISTS (SELECT FROM tree WHERE
 		(SELECT relkind NOT IN ('r', 'p') OR relhasrules OR relrowsecurity FROM pg_class WHERE oid = id) IS NOT FALSE
 		OR (SELECT bool_or(tgdeferrable OR tgfoid NOT IN ('"RI_FKey_check_ins"'::regproc, '"RI_FKey_check_upd"'::regproc))
-			FROM pg_trigger WHERE tgrelid = id)
+			FROM pg_trigger WHERE tgrelid = id
+			AND tgenabled::text IN ('A', CASE current_setting('session_replication_role') WHEN 'replica' THEN 'R' ELSE 'O' END))
 		OR (SELECT bool_or(m[1] IS NULL OR m[1]::oid >= 16384 OR m[1]::oid::regproc::text ~ '_to_xml|^(pg_catalog.)?ts_')
 			FROM (SELECT adbin::text FROM pg_attrdef WHERE adrelid = id
 				UNION ALL SELECT conbin::text FROM pg_constraint WHERE conrelid = id) e(nodes),
 			regexp_matches(nodes, 'funcid ([0-9]+)|COERCETODOMAIN', 'g') m))`
 
 // castsQuery returns for each column how to expand the array parameter $0, or "" if the column rules out bulk writes: the
-// checks of a domain, also inside another type, may read the table, and COPY parses an interval by the column's fields.
+// checks of a domain, also inside another type, may read the table, COPY parses an interval by the column's fields, and
+// a collation that is not deterministic hides which keys are equal.
 // The types have no modifiers, since a cast would truncate a value that an assignment rejects.
 const castsQuery = `SELECT attname, CASE
 		WHEN e.typtype NOT IN ('b', 'e') AND e.oid >= 16384 OR e.typtype = 'd' OR e.oid = 'interval'::regtype AND atttypmod >= 0 THEN ''
+		WHEN NOT (SELECT collisdeterministic FROM pg_collation WHERE oid = attcollation) THEN ''
 		WHEN y.typarray <> 0 AND y.typdelim = ',' THEN 'unnest($0::' || format_type(y.oid, -1) || '[])'
 		ELSE 'unnest($0::text[])::' || format_type(y.oid, -1) END
 	FROM pg_attribute JOIN pg_type y ON y.oid = atttypid
 	JOIN pg_type e ON e.oid = CASE WHEN y.typelem <> 0 AND y.typlen = -1 THEN y.typelem ELSE y.oid END
 	WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped`
 
-func (p postgres) hasObstacles(ctx context.Context, tx *transaction, t *table) (bool, error) {
-	found, err := queryText(ctx, tx, obstaclesQuery, database.Quoted(p, t.Table))
+func (p postgres) hasObstacles(ctx context.Context, tx *transaction, tables ...*table) (bool, error) {
+	names := []byte{'{'}
+	for _, t := range tables {
+		names = append(coerce.AppendItem(names, database.Quoted(p, t.Table)), ',')
+	}
+	found, err := queryText(ctx, tx, obstaclesQuery, string(names[:len(names)-1])+"}")
 	return found != "false", err
 }
 
-// qualifies reports whether a change is to be written in bulk.
-func (p postgres) qualifies(ctx context.Context, tx *transaction, c *change) (bool, error) {
-	state := &c.table.bulk
-	switch {
-	case !tx.bulk || c.rows < minBulkRows || len(c.params) == 0 || c.kind != insert && c.kind != upsert:
-		return false, nil
-	case state.pause > 0:
-		state.pause--
-		return false, nil
-	case state.casts != nil:
-		return true, nil
+// plainTables returns the tables of a batch that have had no obstacles, if the batch is large enough for that to matter.
+func (p postgres) plainTables(ctx context.Context, tx *transaction, changes []*change) (plain []*table, err error) {
+	var tables []*table
+	rows := 0
+	for _, c := range changes {
+		if !c.mayBulk() || c.rows < minBulkRows && !c.captured {
+			continue
+		}
+		if rows += c.rows; !slices.Contains(tables, c.table) {
+			tables = append(tables, c.table)
+		}
 	}
-	state.pause = bulkPause
-	if found, err := p.hasObstacles(ctx, tx, c.table); found {
-		return false, err
+	for i := 0; i < len(tables) && tx.bulk && rows >= minBulkRows && err == nil; i++ {
+		state := &tables[i].bulk
+		switch {
+		case state.pause > 0:
+			state.pause--
+		case state.casts == nil:
+			if state.casts, err = p.readCasts(ctx, tx, tables[i]); state.casts == nil {
+				state.pause = bulkPause
+			}
+		}
+		if state.casts != nil {
+			plain = append(plain, tables[i])
+		}
 	}
-	rows, err := tx.QueryContext(ctx, castsQuery, database.Quoted(p, c.table.Table))
+	return plain, err
+}
+
+// mayBulk reports whether a statement has a form for many rows.
+func (st *statement) mayBulk() bool {
+	return len(st.params) > 0 && len(st.names) > 0 && (st.kind == insert || st.kind == upsert || st.kind == remove)
+}
+
+// readCasts returns [bulkState.casts], or nil if a table is written row by row.
+func (p postgres) readCasts(ctx context.Context, tx *transaction, t *table) (map[string]string, error) {
+	if found, err := p.hasObstacles(ctx, tx, t); found {
+		return nil, err
+	}
+	rows, err := tx.QueryContext(ctx, castsQuery, database.Quoted(p, t.Table))
 	columns, err := database.Collect(rows, err, func(r *sql.Rows, c *[2]string) error { return r.Scan(&c[0], &c[1]) })
-	if err != nil {
-		return false, err
+	if err != nil || slices.ContainsFunc(columns, func(c [2]string) bool { return c[1] == "" }) {
+		return nil, err
 	}
 	casts := map[string]string{}
 	for _, column := range columns {
-		if column[1] == "" {
-			return false, nil
-		}
 		casts[column[0]] = column[1]
 	}
-	*state = bulkState{casts: casts}
-	return true, nil
+	return casts, nil
 }
 
-// runBulk writes a change that qualifies. It then looks for obstacles again, under the locks that the write has taken.
-func (p postgres) runBulk(ctx context.Context, tx *transaction, c *change) error {
-	err := tx.withPostgres(func(conn *pgconn.PgConn) error {
-		if c.kind == upsert {
-			return upsertArrays(ctx, conn, c)
+// runPlain writes changes, some of whose tables are plain. It then looks for obstacles again, under the locks that the writes have taken.
+func (p postgres) runPlain(ctx context.Context, tx *transaction, changes []*change, plain []*table) error {
+	isPlain := func(t *table) bool { return slices.Contains(plain, t) }
+	changes, done := fold(changes, isPlain), 0
+	for i, c := range changes {
+		if !c.mayBulk() || !isPlain(c.table) || c.rows < minBulkRows && !c.folded || c.rows < minFoldedRows {
+			continue
 		}
-		names := make([]string, len(c.params))
-		for i, param := range c.params {
-			names[i] = param.column.Name
+		if _, err := runRows(ctx, tx, changes[done:i], true); err != nil {
+			return err
 		}
-		rows := newCopyReader(c.valuesOf(0, c.rows), len(c.params))
-		defer rows.End()
-		_, err := conn.CopyFrom(ctx, rows, "COPY "+database.Quoted(p, c.table.Table)+" ("+database.QuotedList(p, names)+") FROM STDIN")
+		if err := tx.withPostgres(func(conn *pgconn.PgConn) error { return p.runBulk(ctx, conn, c) }); err != nil {
+			return err
+		}
+		done = i + 1
+	}
+	if _, err := runRows(ctx, tx, changes[done:], true); err != nil {
 		return err
-	})
-	found := false
-	if err == nil {
-		found, err = p.hasObstacles(ctx, tx, c.table)
 	}
-	if err == nil && found {
-		err = errAltered
+	if found, err := p.hasObstacles(ctx, tx, plain...); found {
+		return cmp.Or(err, errAltered)
 	}
-	if err != nil {
-		c.table.bulk = bulkState{pause: bulkPause} // also spares the halves of a batch with a bad record the attempt
+	return nil
+}
+
+func (p postgres) runBulk(ctx context.Context, conn *pgconn.PgConn, c *change) error {
+	names, arrays := make([]string, len(c.params)), make([]string, len(c.params))
+	for i, param := range c.params {
+		names[i] = param.column.Name
+		arrays[i] = strings.Replace(c.table.bulk.casts[names[i]], "$0", fmt.Sprint("$", i+1), 1)
 	}
+	list, selection := "("+database.QuotedList(p, names)+")", "SELECT "+strings.Join(arrays, ", ")
+	switch c.kind {
+	case upsert:
+		return sendArrays(ctx, conn, c, strings.TrimSuffix(c.head, "VALUES ")+selection+c.tail)
+	case remove:
+		return sendArrays(ctx, conn, c, c.head+list+" IN ("+selection+")")
+	}
+	rows := newCopyReader(c.valuesOf(0, c.rows), len(c.params))
+	defer rows.End()
+	_, err := conn.CopyFrom(ctx, rows, "COPY "+database.Quoted(p, c.table.Table)+" "+list+" FROM STDIN")
 	return err
 }
 
-// upsertArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
+// sendArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
 // that repeats starts the next one. Keys that are equal only to the server, such as 1.0 and 1.00, make it fail.
-func upsertArrays(ctx context.Context, conn *pgconn.PgConn, c *change) error {
-	columns := make([]string, len(c.params))
-	for i, p := range c.params {
-		columns[i] = strings.Replace(c.table.bulk.casts[p.column.Name], "$0", fmt.Sprint("$", i+1), 1)
-	}
+func sendArrays(ctx context.Context, conn *pgconn.PgConn, c *change, statement string) error {
 	pipeline := conn.StartPipeline(ctx)
-	pipeline.SendPrepare("", strings.TrimSuffix(c.head, "VALUES ")+"SELECT "+strings.Join(columns, ", ")+c.tail, nil)
+	pipeline.SendPrepare("", statement, nil)
 	e := newArrayEncoder(c)
 	responses, unsent := 1, 0
 	var err error
@@ -197,7 +237,7 @@ func (e *arrayEncoder) encode() (size int) {
 	if len(e.lastRow) >= minBulkRows { // a small map stays in the processor's cache
 		clear(e.lastRow)
 	}
-	for first := e.next; e.next < e.rows && size < chunkBytes && !e.repeats(first); e.next++ {
+	for first := e.next; e.next < e.rows && size < chunkBytes && (e.folded || e.kind == remove || !e.repeats(first)); e.next++ {
 		size = 0
 		for i, v := range e.valuesOf(e.next, 1) {
 			array := append(coerce.AppendItem(e.arrays[i], v), ',')

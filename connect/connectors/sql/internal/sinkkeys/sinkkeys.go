@@ -200,7 +200,7 @@ func ignoredKeys() []plugin.Key {
 	const (
 		retries = "tasks retry with exponential backoff"
 		pool    = "a task writes through one connection at a time"
-		batches = "a batch always has the same result as writing its records one by one"
+		batches = "the sink does so where the table then has the same rows"
 		dialect = "that database is not supported"
 	)
 	keys := []plugin.Key{
