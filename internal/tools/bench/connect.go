@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/weirstream/weir/internal/tools/bench/carry"
 	"github.com/weirstream/weir/internal/tools/bench/page"
@@ -61,7 +62,17 @@ func databaseRows() []*Row {
 		w.Avro = true
 		all = append(all, json, databaseRow(c.name+", Avro", w, c.ofCopy, 0))
 	}
-	return append(all, long...)
+	return slices.Concat(all, []*Row{
+		backlogRow("200,000 transactions of pgbench", tables.Backlog{Transactions: 200_000}, 1),
+		backlogRow("800,000 uniform updates, 5% of them deletes", tables.Backlog{Uniform: true, Transactions: 800_000}, .5),
+	}, long)
+}
+
+// backlogRow returns a row from table to table, with a target for the ratio of its throughput to a subscription's.
+func backlogRow(name string, b tables.Backlog, ratio float64) *Row {
+	memory := resident(0)
+	memory.name = "peak memory"
+	return pairedRow("tables: a backlog of "+name, b.Run, throughput(ratio, 0), cpuPerRecord(0), memory)
 }
 
 // databaseRow returns a row with targets for the ratios of throughput and of CPU time to the baseline's. The baseline is
@@ -69,12 +80,16 @@ func databaseRows() []*Row {
 func databaseRow(name string, w tables.Workload, throughputRatio, cpuRatio float64) *Row {
 	rate, cpu, memory := throughput(throughputRatio, 0), cpuPerRecord(0), resident(256)
 	cpu.target.Baseline, memory.name = cpuRatio, "peak memory"
+	return pairedRow(fmt.Sprintf("tables: %d million rows, %s", w.Rows/mb, name), w.Run, rate, cpu, memory)
+}
+
+// pairedRow returns a row whose run also measures the baseline.
+func pairedRow(name string, run func(context.Context, rig.Config) (ours, baseline *rig.Figures, err error), metrics ...metric) *Row {
 	var copied *rig.Figures
 	return &Row{
-		Section: sectionTables, Name: fmt.Sprintf("tables: %d million rows, %s", w.Rows/mb, name), Mode: allPagecache, once: true,
-		metrics: []metric{rate, cpu, memory},
+		Section: sectionTables, Name: name, Mode: allPagecache, once: true, metrics: metrics,
 		runWeir: connectBenchmark(func(r carry.Run, ctx context.Context) (*rig.Figures, error) {
-			f, baseline, err := w.Run(ctx, rig.Config(r))
+			f, baseline, err := run(ctx, rig.Config(r))
 			copied = baseline
 			return f, err
 		}, false),

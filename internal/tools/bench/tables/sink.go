@@ -62,7 +62,7 @@ func (r *run) copyFrom(ctx context.Context) (*rig.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.exec(ctx, "TRUNCATE orders", "CHECKPOINT"); err != nil {
+	if err := execAll(ctx, r.db.Conn, "TRUNCATE orders", "CHECKPOINT"); err != nil {
 		return nil, err
 	}
 	return r.measureStatement(func() (pgconn.CommandTag, error) {

@@ -31,13 +31,13 @@ func (r *run) measureSource(ctx context.Context) (*rig.Figures, error) {
 
 // fillTable leaves no work for the first reader, for autovacuum or for the checkpointer.
 func (r *run) fillTable(ctx context.Context) error {
-	if err := r.exec(ctx, "BEGIN", "TRUNCATE orders"); err != nil { // FREEZE requires it
+	if err := execAll(ctx, r.db.Conn, "BEGIN", "TRUNCATE orders"); err != nil { // FREEZE requires it
 		return err
 	}
 	if _, err := r.db.Conn.PgConn().CopyFrom(ctx, &text{last: row(r.Rows)}, "COPY orders FROM STDIN (FREEZE)"); err != nil {
 		return err
 	}
-	return r.exec(ctx, "COMMIT", "VACUUM ANALYZE orders", "CHECKPOINT")
+	return execAll(ctx, r.db.Conn, "COMMIT", "VACUUM ANALYZE orders", "CHECKPOINT")
 }
 
 func (r *run) endOffset(ctx context.Context) (int64, error) {

@@ -1,4 +1,4 @@
-// Package tables measures connectors that read or write a PostgreSQL table, and COPY as their baseline.
+// Package tables measures connectors that read or write a PostgreSQL table, and COPY or a subscription as their baseline.
 package tables
 
 import (
@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/internal/httpapi/rest"
@@ -159,10 +160,10 @@ func (r *run) measureStatement(statement func() (pgconn.CommandTag, error)) (f *
 	return f, err
 }
 
-// exec runs statements one by one, because some cannot run in a transaction.
-func (r *run) exec(ctx context.Context, statements ...string) error {
+// execAll runs statements one by one, because some cannot run in a transaction.
+func execAll(ctx context.Context, conn *pgx.Conn, statements ...string) error {
 	for _, statement := range statements {
-		if _, err := r.db.Conn.Exec(ctx, statement); err != nil {
+		if _, err := conn.Exec(ctx, statement); err != nil {
 			return fmt.Errorf("%s: %w", statement, err)
 		}
 	}

@@ -63,3 +63,24 @@ func TestWorkloads(t *testing.T) {
 		})
 	}
 }
+
+// TestBacklogs runs both on a small backlog. Each verifies its copies.
+func TestBacklogs(t *testing.T) {
+	program := os.Getenv("CONFORMANCE_BIN")
+	if program == "" {
+		testkit.SkipMissing(t, "CONFORMANCE_BIN is not set to a weir binary")
+	}
+	broker := testcluster.Start(t)[0]
+	for id, b := range map[string]Backlog{"pgbench": {Transactions: 20_000}, "uniform": {Uniform: true, Transactions: 80_000}} {
+		t.Run(id, func(t *testing.T) {
+			ours, theirs, err := b.Run(t.Context(), rig.Config{Program: program, Broker: broker, ID: id, Dir: filepath.Join(t.TempDir(), id)})
+			if errors.Is(err, rig.ErrNoPostgres) {
+				testkit.SkipMissing(t, "%v", err)
+			}
+			if err != nil || ours.Records != 80_000 || theirs.Records != ours.Records {
+				t.Fatalf("connectors: %+v, subscription: %+v, %v", ours, theirs, err)
+			}
+			t.Logf("connectors: %+v; subscription: %v", ours, theirs.To.At.Sub(theirs.From.At))
+		})
+	}
+}
