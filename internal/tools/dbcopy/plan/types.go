@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -28,12 +29,13 @@ func (d Databases) typeFor(c *sqldb.Column) columnType {
 		return d.sameMySQLType(c)
 	case hasNoCounterpart(c):
 		return columnType{limit: fmt.Sprintf("%s has no type for %s", to, c.Declared+brackets(c))}
-	case to == sqldb.PostgreSQL:
-		return postgresType(c)
-	case to == sqldb.MySQL:
-		return mysqlType(c)
 	}
-	return sqliteType(c)
+	t := kindOf(c, to)
+	declared := t.In([...]sqltypes.Database{sqldb.PostgreSQL: sqltypes.PostgreSQL, sqldb.MySQL: sqltypes.MySQL, sqldb.SQLite: sqltypes.SQLite}[to])
+	if to == sqldb.PostgreSQL && (c.Type == "char" || c.Type == "varchar") && c.Length > 0 {
+		declared = fmt.Sprintf("varchar(%d)", c.Length)
+	}
+	return columnType{declared, limitOf(t, to, declared)}
 }
 
 // hasNoCounterpart reports whether only PostgreSQL can read a column's values as change events have them.
@@ -83,85 +85,89 @@ func (d Databases) exactCollation() string {
 	return " COLLATE utf8mb4_0900_bin"
 }
 
-// postgresType is for a column of MySQL.
-func postgresType(c *sqldb.Column) columnType {
-	switch {
+// kindOf returns what a column holds, for another kind of database.
+func kindOf(c *sqldb.Column, to sqldb.Kind) sqltypes.Type {
+	kind := map[sqldb.Class]sqltypes.Kind{
+		sqldb.Float32: sqltypes.Float32, sqldb.Float64: sqltypes.Float64, sqldb.Bool: sqltypes.Bool, sqldb.Bytes: sqltypes.Bytes,
+		sqldb.Date: sqltypes.Date, sqldb.Timestamp: sqltypes.Timestamp, sqldb.Time: sqltypes.Time, sqldb.Interval: sqltypes.Interval,
+		sqldb.UUID: sqltypes.UUID, sqldb.JSON: sqltypes.Document, sqldb.Hstore: sqltypes.Document, sqldb.Geometry: sqltypes.Geometry,
+	}[c.Class]
+	switch fromMySQL := to == sqldb.PostgreSQL; {
+	case c.Dimensions > 0:
+		kind = sqltypes.Document
 	case c.Class == sqldb.Number:
-		return columnType{declared: postgresNumber(c)}
-	case c.Class == sqldb.Bits && c.Length == 1:
-		return columnType{declared: "boolean"}
+		return numberOf(c)
+	case c.Class == sqldb.Money:
+		return sqltypes.Type{Kind: sqltypes.Decimal, Length: 19, Scale: 2}
+	case c.Class == sqldb.Bits && (c.Length != 1 || to == sqldb.MySQL):
+		return sqltypes.Type{Kind: sqltypes.Bits, Length: max(c.Length, 1)}
 	case c.Class == sqldb.Bits:
-		return columnType{declared: c.Declared}
-	case c.Class == sqldb.Time:
-		return columnType{"time", "a time below zero or beyond 24 hours would stop the copy"}
-	case c.Class == sqldb.Float32 && c.Scale == 0 && !strings.Contains(c.Declared, "("):
-		return columnType{declared: "real"}
-	case c.Type == "timestamp":
-		return columnType{declared: "timestamptz"}
-	case c.Type == "point":
-		return columnType{"point", "its points lose their SRID; to keep it, create the table with a geometry of PostGIS"}
-	case c.Class == sqldb.Geometry:
-		return columnType{"text", "it becomes text, in the hexadecimal form that PostGIS reads"}
-	case (c.Type == "char" || c.Type == "varchar") && c.Length > 0:
-		return columnType{declared: fmt.Sprintf("varchar(%d)", c.Length)}
+		kind = sqltypes.Bool
+	case c.Type == "timetz":
+		kind = sqltypes.ZonedTime
+	case fromMySQL:
+		kind = mysqlKind(c, kind)
 	}
-	return columnType{declared: map[sqldb.Class]string{
-		sqldb.Text: "text", sqldb.Float32: "double precision", sqldb.Float64: "double precision", sqldb.Bytes: "bytea", sqldb.Date: "date",
-		sqldb.Timestamp: "timestamp", sqldb.UUID: "uuid", sqldb.JSON: "jsonb",
-	}[c.Class]}
+	return sqltypes.Type{Kind: kind}
 }
 
-func postgresNumber(c *sqldb.Column) string {
-	if c.Type == "decimal" {
-		return fmt.Sprintf("numeric(%d,%d)", c.Length, c.Scale)
+func mysqlKind(c *sqldb.Column, usual sqltypes.Kind) sqltypes.Kind {
+	switch {
+	case c.Class == sqldb.Float32 && (c.Scale != 0 || strings.Contains(c.Declared, "(")):
+		return sqltypes.Float64
+	case c.Type == "timestamp":
+		return sqltypes.ZonedTimestamp
+	case c.Type == "point":
+		return sqltypes.Point
 	}
-	types := map[string][2]string{
-		"tinyint": {"smallint", "smallint"}, "year": {"smallint", "smallint"}, "smallint": {"smallint", "integer"},
-		"mediumint": {"integer", "integer"}, "int": {"integer", "bigint"}, "bigint": {"bigint", "numeric(20,0)"},
+	return usual
+}
+
+func numberOf(c *sqldb.Column) sqltypes.Type {
+	switch {
+	case isDecimal(c) && c.Length == 0:
+		return sqltypes.Type{Kind: sqltypes.Decimal, Scale: sqltypes.MaxMySQLScale}
+	case isDecimal(c):
+		return sqltypes.Type{Kind: sqltypes.Decimal, Length: c.Length, Scale: c.Scale}
+	}
+	kind := map[string]sqltypes.Kind{
+		"tinyint": sqltypes.Int8, "year": sqltypes.Year, "smallint": sqltypes.Int16, "int2": sqltypes.Int16, "mediumint": sqltypes.Int32,
+		"int": sqltypes.Int32, "int4": sqltypes.Int32, "bigint": sqltypes.Int64, "int8": sqltypes.Int64, "oid": sqltypes.Int64,
 	}[c.Type]
-	if strings.Contains(c.Declared, "unsigned") {
-		return types[1]
+	switch {
+	case !strings.Contains(c.Declared, "unsigned"), c.Type == "mediumint":
+	case kind == sqltypes.Int64:
+		return sqltypes.Type{Kind: sqltypes.Decimal, Length: 20}
+	default:
+		kind++ // the next width
 	}
-	return types[0]
+	return sqltypes.Type{Kind: kind}
+}
+
+// limitOf returns [columnType.limit].
+func limitOf(t sqltypes.Type, to sqldb.Kind, declared string) string {
+	switch {
+	case t.Kind == sqltypes.ZonedTime:
+		return losesZone
+	case to == sqldb.PostgreSQL:
+		return map[sqltypes.Kind]string{
+			sqltypes.Time:     "a time below zero or beyond 24 hours would stop the copy",
+			sqltypes.Point:    "its points lose their SRID; to keep it, create the table with a geometry of PostGIS",
+			sqltypes.Geometry: "it becomes text, in the hexadecimal form that PostGIS reads",
+		}[t.Kind]
+	case to != sqldb.MySQL || t.Kind != sqltypes.Decimal:
+	case t.Length == 0:
+		return "a number with more than 35 digits before the point or 30 after it would stop the copy"
+	case declared == longText:
+		return "MySQL has no decimal with so many digits, so it becomes text"
+	}
+	return ""
 }
 
 const (
 	longText = "LONGTEXT"
 	longBlob = "LONGBLOB"
 )
-
-// mysqlType is for a column of PostgreSQL.
-func mysqlType(c *sqldb.Column) columnType {
-	switch {
-	case c.Dimensions > 0:
-		return columnType{declared: "JSON"}
-	case c.Type == "numeric":
-		return mysqlDecimal(c)
-	case c.Class == sqldb.Number:
-		return columnType{declared: map[string]string{"int2": "SMALLINT", "int4": "INT", "int8": "BIGINT", "oid": "BIGINT"}[c.Type]}
-	case c.Class == sqldb.Bits && c.Length <= 64:
-		return columnType{declared: fmt.Sprintf("BIT(%d)", max(c.Length, 1))}
-	case c.Type == "timetz":
-		return columnType{"TIME(6)", losesZone}
-	}
-	return columnType{declared: map[sqldb.Class]string{
-		sqldb.Text: longText, sqldb.Interval: longText, sqldb.Float32: "FLOAT", sqldb.Float64: "DOUBLE", sqldb.Bool: "BOOLEAN",
-		sqldb.Money: "DECIMAL(19,2)", sqldb.Bits: longBlob, sqldb.Bytes: longBlob, sqldb.Date: "DATE", sqldb.Timestamp: "DATETIME(6)",
-		sqldb.Time: "TIME(6)", sqldb.UUID: "CHAR(36)", sqldb.JSON: "JSON", sqldb.Hstore: "JSON", sqldb.Geometry: "GEOMETRY",
-	}[c.Class]}
-}
-
-func mysqlDecimal(c *sqldb.Column) columnType {
-	scale := max(c.Scale, 0)
-	switch precision := max(c.Length-c.Scale, 0) + scale; {
-	case c.Length == 0:
-		return columnType{"DECIMAL(65,30)", "a number with more than 35 digits before the point or 30 after it would stop the copy"}
-	case precision > 65 || scale > 30:
-		return columnType{longText, "MySQL has no decimal with so many digits, so it becomes text"}
-	default:
-		return columnType{declared: fmt.Sprintf("DECIMAL(%d,%d)", precision, scale)}
-	}
-}
 
 // fitMySQL gives text and bytes of a limited length a type with that limit, for as long as a row has room for them. MySQL counts their
 // longest values against the size of a row, and InnoDB the short ones against half a page. A key must have such a type.
@@ -204,27 +210,4 @@ func (d Databases) mysqlKeyType(long columnType, length, room int) (t columnType
 		t.declared = fmt.Sprintf("VARBINARY(%d)", length)
 	}
 	return t
-}
-
-func sqliteType(c *sqldb.Column) columnType {
-	const floatDigits = 15 // a NUMERIC column stores floats
-	isDecimal := c.Type == "numeric" || c.Type == "decimal"
-	switch {
-	case c.Dimensions > 0, isDecimal && (c.Length == 0 || c.Length > floatDigits), c.Type == "bigint" && strings.Contains(c.Declared, "unsigned"):
-		return columnType{declared: "TEXT"}
-	case isDecimal:
-		return columnType{declared: "NUMERIC"}
-	case c.Class == sqldb.Bits && c.Length == 1:
-		return columnType{declared: "BOOLEAN"}
-	case c.Type == "timetz":
-		return columnType{"TIME", losesZone}
-	}
-	declared, found := map[sqldb.Class]string{
-		sqldb.Number: "INTEGER", sqldb.Float32: "REAL", sqldb.Float64: "REAL", sqldb.Bool: "BOOLEAN", sqldb.Bits: "BLOB", sqldb.Bytes: "BLOB",
-		sqldb.Date: "DATE", sqldb.Timestamp: "TIMESTAMP", sqldb.Time: "TIME",
-	}[c.Class]
-	if !found {
-		declared = "TEXT"
-	}
-	return columnType{declared: declared}
 }

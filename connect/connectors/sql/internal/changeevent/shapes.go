@@ -26,7 +26,7 @@ func WithShapeType(v plugin.Value) *plugin.Schema {
 		return v.Schema
 	}
 	s := *v.Schema
-	s.Params = map[string]string{sourceTypeParam: figure}
+	s.Params = map[string]string{SourceTypeParam: figure}
 	maps.Copy(s.Params, v.Schema.Params)
 	return &s
 }

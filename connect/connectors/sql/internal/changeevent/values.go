@@ -113,7 +113,7 @@ func (t Types) bits(s *plugin.Schema, data any) any {
 		if zeros, err := strconv.Atoi(s.Params["leading.zeros"]); err == nil && zeros >= 0 && zeros <= maxZeros {
 			return strings.Repeat("0", zeros) + strings.TrimPrefix(digits, "0")
 		}
-		return strings.Repeat("0", max(bitsLength(s)-len(digits), 0)) + digits
+		return strings.Repeat("0", max(BitsLength(s)-len(digits), 0)) + digits
 	}
 	return n.FillBytes(make([]byte, max((n.BitLen()+7)/8, 1)))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // Database is a kind of database.
@@ -24,6 +25,11 @@ const (
 )
 
 func (d Database) isMySQL() bool { return d == MariaDB || d == MySQL }
+
+// Columns returns the database as the table of types for new columns names it.
+func (d Database) Columns() sqltypes.Database {
+	return [...]sqltypes.Database{PostgreSQL: sqltypes.PostgreSQL, MariaDB: sqltypes.MySQL, MySQL: sqltypes.MySQL, SQLite: sqltypes.SQLite}[d]
+}
 
 // Type is the type of a value, at the granularity that matters to columns.
 type Type int8

@@ -122,37 +122,3 @@ func TestConvert(t *testing.T) {
 		}
 	}
 }
-
-func TestColumnType(t *testing.T) {
-	t.Parallel()
-	decimal := func(precision string) *plugin.Schema {
-		return &plugin.Schema{Name: plugin.DecimalName, Params: map[string]string{plugin.ScaleParam: "2", "connect.decimal.precision": precision}}
-	}
-	for _, c := range []struct {
-		schema *plugin.Schema
-		data   any
-		want   string // for PostgreSQL, MySQL and SQLite
-	}{
-		{nil, int64(1), "NUMERIC|DECIMAL(65,30)|"},
-		{nil, 6.123233995736766e-17, "NUMERIC|DOUBLE|"},
-		{nil, 1e35, "NUMERIC|DOUBLE|"},
-		{nil, nil, "TEXT|LONGTEXT|TEXT"},
-		{nil, []any{}, "JSONB|JSON|TEXT"},
-		{decimal("15"), nil, "DECIMAL|DECIMAL(65,2)|NUMERIC"},
-		{decimal("16"), nil, "DECIMAL|DECIMAL(65,2)|TEXT"},
-		{&plugin.Schema{Kind: plugin.List, Elem: &plugin.Schema{Kind: plugin.Bytes}}, nil, "BYTEA[]|JSON|TEXT"},
-		{&plugin.Schema{Kind: plugin.Object}, nil, "refused|refused|refused"},
-	} {
-		var got []string
-		for _, d := range []Database{PostgreSQL, MySQL, SQLite} {
-			name, err := ColumnType(d, c.schema, c.data, false)
-			if err != nil {
-				name = "refused"
-			}
-			got = append(got, name)
-		}
-		if strings.Join(got, "|") != c.want {
-			t.Errorf("%+v, %v: %q, want %s", c.schema, c.data, got, c.want)
-		}
-	}
-}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // number is a finite number in decimal form: 0.digits times 10 to the power of point. digits
@@ -191,8 +192,8 @@ func (c *Column) integerFromText(v value) (any, bool, error) {
 
 // The limits of DECIMAL in MySQL.
 const (
-	maxMySQLPrecision = 65
-	maxMySQLScale     = 30
+	maxMySQLPrecision = sqltypes.MaxMySQLPrecision
+	maxMySQLScale     = sqltypes.MaxMySQLScale
 )
 
 // toDecimal takes a short cut for a small decimal that fits a column with limits.

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // EnumName is the schema name of an enum in change events.
@@ -73,7 +74,7 @@ func (c *Column) longerText(chars int) string {
 	case max(chars, int(c.chars)) > maxIndexedChars || c.bytes > 0:
 		return "longtext"
 	case c.rule.class != texts:
-		return fmt.Sprintf("varchar(%d)%s", max(chars, 256), ExactText)
+		return fmt.Sprintf("varchar(%d)%s", max(chars, 256), sqltypes.ExactText)
 	}
 	return fmt.Sprintf("varchar(%d)", min(max(chars, 2*int(c.chars)), maxIndexedChars))
 }

@@ -12,19 +12,6 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// columnType returns the type of a new column, or "" to use the default type for the schema.
-func (m *mapping) columnType(s *plugin.Schema, keyed bool) string {
-	switch {
-	case s == m.epochTime && m.types.Database.IsMySQL():
-		return "DATETIME(6)"
-	case s == m.epochTime:
-		return "TIMESTAMP"
-	case s == nil || m.events == nil && !changeevent.IsDebeziumType(s):
-		return ""
-	}
-	return m.types.ColumnType(s, keyed)
-}
-
 // adapt applies the changes that depend on the table's columns: it omits unchanged values and converts logical types.
 // If it returns another row, the caller writes that row next.
 func (s *sink) adapt(t *table, r *record) (next *record, err error) {

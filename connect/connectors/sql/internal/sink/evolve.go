@@ -189,11 +189,7 @@ func (s *sink) definition(r *record, i int) (string, error) {
 
 // typeFor returns the type of a new column for a field.
 func (s *sink) typeFor(r *record, i int) (string, error) {
-	keyed := slices.Contains(r.key, r.names[i])
-	if chosen := s.columnType(r.schemas[i], keyed); chosen != "" {
-		return chosen, nil
-	}
-	kind, err := coerce.ColumnType(s.db.types, r.schemas[i], r.values[i], keyed)
+	kind, err := s.chooser.Type(r.schemas[i], r.values[i], slices.Contains(r.key, r.names[i]))
 	if err != nil {
 		return "", recordError{fmt.Errorf("field %s: %w", r.names[i], err)}
 	}
@@ -206,7 +202,8 @@ func (s *sink) newColumn(r *record, i int) (*coerce.Column, error) {
 	if declared = strings.ToLower(declared); s.db.Kind == database.PostgreSQL {
 		end := strings.IndexAny(declared+"(", "([")
 		aliases := map[string]string{
-			"int": "integer", "decimal": "numeric", "time": "time without time zone", "timestamp": "timestamp without time zone",
+			"time": "time without time zone", "timestamp": "timestamp without time zone",
+			"timetz": "time with time zone", "timestamptz": "timestamp with time zone",
 		}
 		declared = cmp.Or(aliases[declared[:end]], declared[:end]) + declared[end:]
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/newcolumn"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
@@ -34,6 +35,7 @@ type mapping struct {
 
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known
+	chooser     newcolumn.Chooser   // likewise
 	placeholder toast.Placeholder
 
 	timestamps    []string // fields that hold a time since the Unix epoch
@@ -50,7 +52,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		rounds: c.Flag(sinkkeys.Round), valueColumn: c.String("string.output.value.column.name"),
 		defaults: c.Flag("replace.null.with.default"), fields: sinkkeys.NewFieldFilter(c), redacts: c.Flag("trim.sensitive.log"),
 		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: sinkkeys.Enum(c, sinkkeys.Missing),
-		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
+		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: newcolumn.EpochTime, Optional: true},
 	}
 	if m.mode == "multi" {
 		m.mode = insert

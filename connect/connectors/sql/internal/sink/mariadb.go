@@ -12,7 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // whereTable selects a table in information_schema. Its parameters are the table's name, and its schema twice.
@@ -22,7 +22,7 @@ const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' TH
 type mariadb struct{ database.Dialect }
 
 const (
-	exactText    = coerce.ExactText
+	exactText    = sqltypes.ExactText
 	maxMySQLName = 64 // characters
 	// Larger statements are not faster.
 	maxInserts = 1024

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/newcolumn"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/internal/conditions"
@@ -88,7 +89,8 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		return nil, err
 	}
 	m.names.Fold = m.names.Fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
-	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
+	m.types = changeevent.Types{Database: db.Kind}
+	m.chooser = newcolumn.Chooser{Database: db.types.Columns(), PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema")), Events: m.events != nil}
 	basic := sinkkeys.Enum(c, "schema.evolution") == "basic"
 	s := &sink{
 		mapping: m, db: db, log: t.Log, connector: t.Connector, conditions: conditions.Set{Conditions: t.Conditions},
