@@ -456,7 +456,7 @@ func TestValuesAreKeptOrFail(t *testing.T) {
 			definitions = append(definitions, [2]string{fmt.Sprint("c", i), c.declared})
 		}
 		db.create("t", primaryKeyID, definitions)
-		s := db.sink(map[string]string{"db.timezone": sinkZone.String()})
+		s := db.sink(map[string]string{"db.timezone": sinkZone.String(), "round.values": "true"})
 		var id, failed int64
 		for i, c := range columns {
 			for range rounds() {

@@ -34,7 +34,7 @@ func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, c
 	if err := s.widen(ctx, t, r, p); err != nil {
 		return err
 	}
-	if s.fitsNewColumn(r, p.field) {
+	if s.fitsNewColumn(r, p.field) || changeevent.IsTimeAsNumber(r.schemas[p.field], p.column.Declared) {
 		return migrationError{recordError{rebuildError(t.Table, cause)}}
 	}
 	return recordError{cause}
