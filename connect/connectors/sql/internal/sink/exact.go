@@ -9,29 +9,39 @@ import (
 )
 
 // preferExact replaces the fields that have lost a part of their values by what the record's header has.
-//
-// A column for dates and times then follows or rejects the value like any other. Other columns get the field if they cannot hold more,
-// since they have the type that the source's settings ask for, such as a double for a decimal.
 func (s *sink) preferExact(t *table, r *record) {
-	for name, text := range r.exact {
+	for name := range r.exact {
 		i, c := slices.Index(r.names, name), s.column(t, name)
 		if i < 0 || c == nil || c.Generated {
 			continue
 		}
-		var data any = text
-		if _, isText := r.values[i].(string); !isText {
-			if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-				data = at
-			}
-		}
-		column := t.types[c.Name]
-		param, rounded, err := column.Convert(r.schemas[i], data)
-		takesNumber := changeevent.IsTimeAsNumber(r.schemas[i], c.Kind) || column.IsInteger() && isString(param) // SQLite would store the text
-		holds := err == nil && !rounded && !takesNumber
-		if holds || changeevent.IsTemporal(c.Kind) && (err == nil || column.HasDates() && !s.rounds) {
+		if data := s.exactValue(t, r, i); data != nil {
 			r.values[i] = data
 		} else {
 			s.raise(codes.ValuesRounded, t.Table, c.Name, "cannot hold the values of the source, and gets the approximations that the fields have")
 		}
 	}
+}
+
+// exactValue returns what the header has for a field with a column, or nil if the field is to be written.
+//
+// A column for dates and times follows or rejects the value like any other. Other columns get the field if they cannot hold more,
+// since they have the type that the source's settings ask for, such as a double for a decimal.
+func (s *sink) exactValue(t *table, r *record, i int) any {
+	text, found := r.exact[r.names[i]]
+	if !found {
+		return nil
+	}
+	var data any = text
+	if at, err := time.Parse(time.RFC3339Nano, text); err == nil && !isString(r.values[i]) {
+		data = at
+	}
+	c := s.column(t, r.names[i])
+	column := t.types[c.Name]
+	param, rounded, err := column.Convert(r.schemas[i], data)
+	takesNumber := changeevent.IsTimeAsNumber(r.schemas[i], c.Kind) || column.IsInteger() && isString(param) // SQLite would store the text
+	if err == nil && !rounded && !takesNumber || changeevent.IsTemporal(c.Kind) && (err == nil || column.HasDates() && !s.rounds) {
+		return data
+	}
+	return nil
 }

@@ -231,6 +231,9 @@ func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record)
 			return values, nil
 		}
 		v, err := w.param(r.names[i], r.schemas[i], r.values[i])
+		if exact := w.exactValue(w.table, r, i); exact != nil {
+			v, _, err = w.table.types[column].Convert(r.schemas[i], exact)
+		}
 		if err != nil && r.kind != remove && !w.Passed { // the column may be about to change its type
 			return nil, sinkstate.ErrTooEarly
 		} else if err != nil {
