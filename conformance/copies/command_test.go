@@ -1,13 +1,10 @@
 package copies
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -47,23 +44,17 @@ func TestCommandCopyEqualsSource(t *testing.T) {
 		}
 		return map[string]*rig.Server{"mariadb": otherMariaDB}[kind]
 	}
-	var mu sync.Mutex
-	counts := map[string]int{}
-	t.Cleanup(func() { t.Log(counts) })
+	count := newCounter(t)
 	for i, pair := range pairs {
 		for seed := *first; seed < *first+*seeds; seed++ {
 			t.Run(fmt.Sprint(pair[0], "-", pair[1], "/", seed), func(t *testing.T) {
 				t.Parallel()
 				own := 1000*uint64(i+1) + seed // each pair has other histories
-				r := newRoute(own)
-				d := newDatabase(t, serverOf(pair[0], seed), own, route{mode: capture, capitals: r.capitals, unattended: r.unattended, partitions: 1})
+				drawn := newRoute(own)
+				r := route{mode: capture, capitals: drawn.capitals, unattended: drawn.unattended, otherTarget: pair[0] != pair[1]}
+				d := newDatabase(t, serverOf(pair[0], seed), own, r, count)
 				u := startCommand(d, copycmd.Create(t, serverOf(pair[1], seed/2), d.name+"_target"))
-				u.count = func(step string) {
-					mu.Lock()
-					defer mu.Unlock()
-					counts[step]++
-				}
-				play(d, u.process, u.awaitEqual, u.count)
+				play(d, u.process, u.awaitEqual, func() string { d.write(); return "write" })
 				u.verifyUnderWrites()
 				u.finish()
 			})
@@ -71,19 +62,16 @@ func TestCommandCopyEqualsSource(t *testing.T) {
 	}
 }
 
-// commandUser reads the status of the copy, and repairs it when that says so.
+// commandUser reads the status of the copy, and repairs it only if it has stopped for a reason.
 type commandUser struct {
 	*database
 	command *copycmd.Copy
 	process *rig.Process
 	target  *copycmd.Database
-	count   func(step string)
 }
 
 func startCommand(d *database, target *copycmd.Database) *commandUser {
-	d.addTable()
-	d.changeSettings()
-	d.write()
+	d.addFirstRows()
 	u := &commandUser{database: d, command: copycmd.New(d.t, copycmd.URL(d.server, d.name), target.URL), target: target}
 	u.process = u.command.Run()
 	return u
@@ -92,15 +80,13 @@ func startCommand(d *database, target *copycmd.Database) *commandUser {
 // awaitEqual waits until the copy equals the source, its status has no problem, and its verification agrees.
 func (u *commandUser) awaitEqual() {
 	u.t.Helper()
-	for _, t := range u.tables { // a migration alone sends no record
-		u.insert(t)
-	}
-	tick := time.NewTicker(500 * time.Millisecond)
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for deadline := time.Now().Add(*patience); ; {
 		differences, status := u.differences(), u.command.Status()
 		if len(differences) == 0 && len(status.Problems) == 0 && status.State == "following" {
 			if u.checkVerification(); len(u.command.Status().Problems) == 0 {
+				u.unchecked = nil
 				return
 			}
 		}
@@ -118,13 +104,13 @@ func (u *commandUser) awaitEqual() {
 	}
 }
 
-// needsRepair fails the test if all migrations of the table should have been followed. SQLite cannot widen a column.
+// needsRepair fails the test unless the copy has stopped at a table with another key or type. SQLite cannot widen a column.
 func (u *commandUser) needsRepair(status copycmd.Status) (needed bool) {
 	u.t.Helper()
 	for _, p := range status.Problems {
-		t := u.tableNamed(p.Table)
-		if needed = needed || p.NeedsRepair; p.NeedsRepair && u.target.Server != nil && (t == nil && u.unattended || t != nil && !t.mayNeedHelp) {
-			u.t.Fatalf("table %s should need no help, but the status says: %s", p.Table, p.Text)
+		allowed := u.target.Server == nil || u.stops[strings.ToLower(p.Table[strings.LastIndexByte(p.Table, '.')+1:])]&otherShape != 0
+		if needed = needed || p.NeedsRepair; p.NeedsRepair && (!allowed || status.State != "failed") {
+			u.t.Fatalf("table %s should need no help, but the status says: %+v", p.Table, status)
 		}
 	}
 	return needed
@@ -165,7 +151,9 @@ func (u *commandUser) verifyUnderWrites() {
 	u.t.Helper()
 	const planted = 999_999
 	t := u.tables[0]
-	u.inTarget(fmt.Sprintf("INSERT INTO `%[1]s` (id, %[2]s) SELECT %[3]d, %[2]s FROM `%[1]s` LIMIT 1", t.name, names(t.columns[1:]), planted))
+	u.insert(t)
+	u.awaitEqual()
+	u.inTarget(fmt.Sprintf("INSERT INTO `%[1]s` (id, %[2]s) SELECT %[3]d, %[2]s FROM `%[1]s` LIMIT 1", t.name, names(t.written()[1:]), planted))
 	report := u.command.Parse(u.whileWriting("verify", "-o", "json"))
 	var found []string
 	for _, r := range report.Tables {
@@ -226,45 +214,17 @@ func (u *commandUser) differences() map[*table]string {
 	conn, err := u.target.Conn(u.t.Context())
 	u.must(err)
 	defer conn.Close()
+	if u.target.IsPostgres() {
+		_, err = conn.ExecContext(u.t.Context(), "SET IntervalStyle = 'iso_8601'")
+		u.must(err)
+	}
 	differences := map[*table]string{}
 	for _, t := range u.tables {
-		query := fmt.Sprintf("SELECT %s FROM `%s`", names(t.columns), t.name)
-		format := func(column int, value string) string { return strconv.Quote(neutral(t.columns[column].kind, value)) }
-		want, err := u.formatRows(u.source, query, format)
-		u.must(err)
-		if got, err := u.formatQuery(conn, u.forTarget(query), format); err != nil {
+		if rows, err := u.query(conn, u.forTarget(fmt.Sprintf("SELECT * FROM `%s`", t.name))); err != nil {
 			differences[t] = fmt.Sprintf("table %s: %v", t.name, err)
-		} else if !slices.Equal(got, want) {
-			differences[t] = fmt.Sprintf("%s\nonly in the copy:\n%s\nonly in the source:\n%s", query, without(got, want), without(want, got))
+		} else if difference := u.differenceOf(t, "copy", rows); difference != "" {
+			differences[t] = difference
 		}
 	}
 	return differences
-}
-
-// neutral returns a value as it reads on every server.
-func neutral(kind, value string) string {
-	switch kind {
-	case "money", "amount", "bigint":
-		return trailingZeros.ReplaceAllString(value, "$1")
-	case "real", "double":
-		if f, err := strconv.ParseFloat(value, 64); err == nil {
-			return fmt.Sprint(f)
-		}
-	case "flag":
-		return strings.NewReplacer("true", "1", "false", "0").Replace(value)
-	case "list":
-		return strings.Replace(value, "[]", "{}", 1)
-	case "json":
-		var document any
-		if json.Unmarshal([]byte(value), &document) == nil {
-			return fmt.Sprintf("%#v", document)
-		}
-	case "day", "time", "micros", "instant":
-		for _, layout := range []string{time.RFC3339Nano, "2006-01-02 15:04:05.999999", time.DateOnly} {
-			if at, err := time.Parse(layout, value); err == nil {
-				return at.UTC().String()
-			}
-		}
-	}
-	return value
 }

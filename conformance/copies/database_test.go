@@ -5,60 +5,94 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
-// database is the source database, and the database that has its copy.
+// database is the source database.
 type database struct {
 	route
 	t      *testing.T
+	seed   uint64
 	rand   *rand.Rand
+	count  func(step string)
 	server *rig.Server
 	name   string
 
-	session      *sql.Conn // of the applications and the administrator; its settings change
-	source, copy *sql.Conn // for comparisons
-	script       []string  // all that has happened
+	session   *sql.Conn // of the applications and the administrator; its settings change
+	source    *sql.Conn // for comparisons
+	script    []string  // all that has happened
+	unchecked []string  // the steps since the last comparison
 
 	tables  []*table
-	names   int // counts the tables, columns and indexes
+	stops   map[string]stop // what the migrations allow, by the names of the tables in lower case
+	label   string          // of the enum
+	names   int             // counts the tables, columns and indexes
 	lastID  int
 	queries int
 }
 
-func newDatabase(t *testing.T, server *rig.Server, seed uint64, r route) *database {
+func newDatabase(t *testing.T, server *rig.Server, seed uint64, r route, count func(step string)) *database {
 	t.Helper()
-	d := &database{t: t, rand: rand.New(rand.NewPCG(seed, 0)), server: server, name: fmt.Sprint("shop", seed), route: r}
+	d := &database{
+		route: r, t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), count: count, server: server, name: fmt.Sprint("shop", seed),
+		stops: map[string]stop{}, label: "sad",
+	}
 	if r.documents {
 		d.name += "_mongodb" // both sinks may run a seed at the same time
 	}
-	server.Use(t)
-	admin := cdc.Connect(t, server, "")
-	for _, name := range []string{d.name, d.name + "_copy"} {
-		_, err := admin.ExecContext(t.Context(), "CREATE DATABASE "+name)
-		d.must(err)
-	}
-	d.session, d.source, d.copy = d.connect(d.name), d.connect(d.name), d.connect(d.name+"_copy")
+	d.createDatabase(server, d.name)
+	d.connectSource()
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("%+v\n%s", d.route, strings.Join(d.script, ";\n"))
+			t.Logf("%s\n%+v\nsince the last comparison: %s", strings.Join(d.script, ";\n"), d.route, strings.Join(d.unchecked, " "))
 		}
 	})
-	d.run("CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048))")
+	if d.isPostgres() {
+		d.run("CREATE TYPE mood AS ENUM ('ok', '$label')")
+	}
 	return d
 }
 
-func (d *database) connect(name string) *sql.Conn {
-	conn, err := cdc.Connect(d.t, d.server, name).Conn(d.t.Context())
+func (d *database) addFirstRows() {
+	d.addTable()
+	d.changeSettings()
+	d.write()
+}
+
+// note counts a step that has been taken.
+func (d *database) note(step string) {
+	d.count(step)
+	d.script, d.unchecked = append(d.script, "-- "+step), append(d.unchecked, step)
+}
+
+func (d *database) createDatabase(server *rig.Server, name string) *sql.Conn {
+	server.Use(d.t)
+	admin := cdc.Connect(d.t, server, "")
+	_, err := admin.ExecContext(d.t.Context(), "CREATE DATABASE "+name)
+	d.must(err)
+	d.must(admin.Close())
+	return d.connect(server, name)
+}
+
+func (d *database) connectSource() {
+	d.session, d.source = d.connect(d.server, d.name), d.connect(d.server, d.name)
+}
+
+// connect returns a session that does not depend on the database's defaults, and that allows zero dates.
+func (d *database) connect(server *rig.Server, name string) *sql.Conn {
+	conn, err := cdc.Connect(d.t, server, name).Conn(d.t.Context())
 	d.must(err)
 	d.t.Cleanup(func() { _ = conn.Close() }) // the test has ended
+	settings := "SET client_encoding = 'UTF8'; SET DateStyle = 'ISO'; SET IntervalStyle = 'iso_8601'"
+	if server.Scheme == "mysql" {
+		settings = "SET sql_mode = replace(replace(@@sql_mode, 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')"
+	}
+	_, err = conn.ExecContext(d.t.Context(), settings)
+	d.must(err)
 	return conn
 }
 
@@ -89,12 +123,12 @@ func (d *database) runOn(conn *sql.Conn, format string, args ...any) {
 	d.t.Helper()
 	statement := d.sql(format, args...)
 	d.script = append(d.script, statement)
-	_, err := conn.ExecContext(d.t.Context(), statement)
+	_, err := conn.ExecContext(d.t.Context(), strings.ReplaceAll(statement, "$long", longText))
 	d.must(err)
 }
 
 func (d *database) sql(format string, args ...any) string {
-	return strings.ReplaceAll(fmt.Sprintf(format, args...), "`", d.either(`"`, "`"))
+	return strings.NewReplacer("`", d.either(`"`, "`"), "$label", d.label).Replace(fmt.Sprintf(format, args...))
 }
 
 // changeSettings changes a setting of the applications' session, or the default for the connectors' next sessions. MySQL has no
@@ -103,68 +137,37 @@ func (d *database) changeSettings() bool {
 	if !d.isPostgres() {
 		d.run("SET %s", pick(d.rand, []string{
 			"time_zone = '+09:30'", "time_zone = '-08:00'", "NAMES latin1", "NAMES utf8mb4", "sql_mode = 'ANSI,STRICT_ALL_TABLES'",
-			"sql_mode = 'NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES'", "sql_mode = DEFAULT",
+			"sql_mode = 'NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES'", "sql_mode = 'STRICT_TRANS_TABLES'",
 		}))
 		return true
 	}
+	if setting := d.changeDefaults(d.session, d.name); !strings.HasPrefix(setting, "client_encoding") { // the statements are UTF-8
+		d.run("SET %s", setting)
+	}
+	return true
+}
+
+// changeDefaults changes a setting for the next sessions in a database of PostgreSQL, and returns it.
+func (d *database) changeDefaults(conn *sql.Conn, name string) string {
 	setting := pick(d.rand, []string{
 		"TimeZone = 'Asia/Kathmandu'", "TimeZone = 'America/Los_Angeles'", "DateStyle = 'SQL, DMY'", "DateStyle = 'German'",
 		"bytea_output = 'escape'", "extra_float_digits = -3", "client_encoding = 'LATIN1'",
 	})
-	if !strings.HasPrefix(setting, "client_encoding") { // the session's statements are UTF-8
-		d.run("SET %s", setting)
+	if d.isPostgres() {
+		d.runOn(conn, "ALTER DATABASE %s SET %s", name, setting)
 	}
-	d.run("ALTER DATABASE %s SET %s", pick(d.rand, []string{d.name, d.name + "_copy"}), setting)
-	return true
+	return setting
 }
 
-// difference describes how the copy differs from the source in the source's present columns, or returns "".
-func (d *database) difference() string {
-	if d.documents {
-		return d.documentDifference()
-	}
-	for _, t := range d.tables {
-		query := fmt.Sprintf("SELECT %s FROM `%s`", names(t.columns), t.name)
-		want, err := d.rows(d.source, query)
-		d.must(err)
-		got, err := d.rows(d.copy, query)
-		if err != nil {
-			return fmt.Sprintf("table %s: %v", t.name, err)
-		}
-		if !slices.Equal(got, want) {
-			return fmt.Sprintf("%s\nonly in the copy:\n%s\nonly in the source:\n%s", query, without(got, want), without(want, got))
-		}
-	}
-	return ""
-}
+var missingTable = regexp.MustCompile(`42P01|42S02|no such table`)
 
-func without(lines, others []string) string {
-	return strings.Join(slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(others, line) }), "\n")
-}
-
-// The copy's columns may have more digits after the point, and its JSON may have no spaces.
-var (
-	trailingZeros = regexp.MustCompile(`(\.\d*[1-9])0+$|\.0+$`)
-	jsonSpaces    = strings.NewReplacer(`": `, `":`, ", null", ",null")
-)
-
-// rows returns the rows of a query as text, sorted.
-func (d *database) rows(conn *sql.Conn, query string) (lines []string, err error) {
-	return d.formatRows(conn, query, func(_ int, value string) string {
-		return fmt.Sprintf("%q", trailingZeros.ReplaceAllString(jsonSpaces.Replace(value), "$1"))
-	})
-}
-
-// formatRows is like rows, with a function for the values that are not null.
-func (d *database) formatRows(conn *sql.Conn, query string, format func(column int, value string) string) (lines []string, err error) {
-	return d.formatQuery(conn, d.sql("%s", query), format)
-}
-
-// formatQuery is like formatRows, for a query in the dialect of its server.
-func (d *database) formatQuery(conn *sql.Conn, query string, format func(column int, value string) string) (lines []string, err error) {
+// query returns the rows of a query in the dialect of its server. A table that does not exist has none.
+func (d *database) query(conn *sql.Conn, query string) (all []row, err error) {
 	d.queries++ // pgx would reuse a statement that has the former types
 	rows, err := conn.QueryContext(d.t.Context(), fmt.Sprintf("%s /* %d */", query, d.queries))
-	if err != nil {
+	if err != nil && conn != d.source && missingTable.MatchString(err.Error()) {
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
@@ -180,36 +183,15 @@ func (d *database) formatQuery(conn *sql.Conn, query string, format func(column 
 		if err := rows.Scan(targets...); err != nil {
 			return nil, err
 		}
-		var line []string
+		r := row{}
 		for i, v := range values {
-			text := "NULL"
 			if v.Valid {
-				text = format(i, v.String)
+				r[columns[i]] = v.String
 			}
-			line = append(line, text)
 		}
-		lines = append(lines, strings.Join(line, " "))
+		all = append(all, r)
 	}
-	slices.Sort(lines)
-	return lines, rows.Err()
-}
-
-// copyHas reports whether a table's copy exists and has a row.
-func (d *database) copyHas(t *table, row int) bool {
-	if d.documents {
-		return d.collection(t.name).FindOne(d.t.Context(), bson.M{"_id.id": row}).Err() == nil
-	}
-	rows, _ := d.rows(d.copy, fmt.Sprintf("SELECT id FROM `%s` WHERE id = %d", t.name, row))
-	return len(rows) > 0
-}
-
-func (d *database) dropCopy(t *table) {
-	d.t.Helper()
-	if d.documents {
-		d.must(d.collection(t.name).Drop(d.t.Context()))
-		return
-	}
-	d.runOn(d.copy, "DROP TABLE `%s`", t.name)
+	return all, rows.Err()
 }
 
 func pick[T any](r *rand.Rand, list []T) T { return list[r.IntN(len(list))] }

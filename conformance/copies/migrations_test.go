@@ -6,62 +6,97 @@ import (
 	"strings"
 )
 
+// stop is a set of reasons for which a task may stop.
+type stop int
+
+const (
+	refusedSchema stop = 1 << iota // by the registry
+	otherShape                     // the copy has another key or type
+	anyStop       = refusedSchema | otherShape
+)
+
 // migration changes a table, and reports whether that was possible.
 type migration struct {
 	name     string
 	apply    func(*database, *table) bool
-	followed bool // the copy must follow it without help
+	stops    stop
 	captured bool // the JDBC source cannot see it
 }
 
 var migrations = []migration{
-	{name: "settings", apply: func(d *database, _ *table) bool { return d.changeSettings() }, followed: true},
-	{name: "add-table", apply: func(d *database, _ *table) bool { return d.addTable() }, followed: true},
-	{name: "add-column", apply: func(d *database, t *table) bool { return d.addColumn(t, d.newColumn(false)) }, followed: true},
-	{name: "add-default", apply: (*database).addColumnWithDefault, followed: true},
-	{name: "add-and-change-default", apply: (*database).addColumnAndChangeDefault, followed: true},
-	{name: "drop-column", apply: (*database).dropColumn, followed: true},
-	{name: "widen", apply: (*database).widenColumn, followed: true},
-	{name: "widen-key", apply: (*database).widenKey, followed: true},
-	{name: "allow-null", apply: (*database).allowNull, followed: true},
-	{name: "index", apply: (*database).changeIndexes, followed: true},
-	{name: "rename-column", apply: (*database).renameColumn},
+	{name: "settings", apply: func(d *database, _ *table) bool { return d.changeSettings() }},
+	{name: "add-table", apply: func(d *database, _ *table) bool { return d.addTable() }},
+	{name: "add-column", apply: func(d *database, t *table) bool { return d.addColumn(t, d.newColumn(false)) }},
+	{name: "add-default", apply: (*database).addColumnWithDefault},
+	{name: "add-and-change-default", apply: (*database).addColumnAndChangeDefault},
+	{name: "drop-column", apply: (*database).dropColumn},
+	{name: "widen", apply: (*database).widenColumn},
+	{name: "widen-key", apply: (*database).widenKey},
+	{name: "allow-null", apply: (*database).allowNull},
+	{name: "index", apply: (*database).changeIndexes},
+	{name: "rename-column", apply: (*database).renameColumn, stops: refusedSchema},
 	{name: "rename-table", apply: (*database).renameTable},
-	{name: "require", apply: (*database).requireColumn},
+	{name: "require", apply: (*database).requireColumn, stops: refusedSchema},
 	{name: "change-default", apply: (*database).changeDefault, captured: true},
-	{name: "computed-default", apply: (*database).addComputedColumn, captured: true},
+	{name: "computed-default", apply: (*database).addComputedColumn, stops: refusedSchema},
 	{name: "replace-column", apply: (*database).replaceColumn, captured: true},
-	{name: "int-to-text", apply: (*database).retypeColumn},
-	{name: "rewrite", apply: (*database).rewriteColumn, captured: true},
-	{name: "tenants", apply: (*database).changeTenants, captured: true},
+	{name: "tenants", apply: (*database).changeTenants, stops: anyStop, captured: true},
 	{name: "unique-key", apply: (*database).changeKeyKind, captured: true},
 	{name: "identity", apply: (*database).changeIdentity, captured: true},
-	{name: "swap", apply: (*database).swapTables, captured: true},
-	{name: "partition", apply: (*database).partitionTable, captured: true},
-	{name: "exchange", apply: (*database).exchangePartition, captured: true},
+	{name: "swap", apply: (*database).swapTables, stops: anyStop, captured: true},
+	{name: "replace-table", apply: (*database).replaceBySomeRows, captured: true},
 	{name: "truncate", apply: (*database).truncate, captured: true},
+
+	{name: "int-to-text", apply: (*database).retypeColumn, stops: anyStop},
+	{name: "euros-to-cents", apply: (*database).eurosToCents, stops: anyStop, captured: true},
+	{name: "cents-to-euros", apply: (*database).centsToEuros, stops: refusedSchema, captured: true},
+	{name: "change-values", apply: (*database).changeValues, stops: refusedSchema, captured: true},
+	{name: "add-time-zone", apply: (*database).addTimeZone, stops: anyStop, captured: true},
+	{name: "rename-label", apply: (*database).renameLabel, captured: true},
+	{name: "generated-column", apply: (*database).addGeneratedColumn, captured: true},
+	{name: "long-value", apply: (*database).keepLongValue, captured: true},
+	{name: "interval", apply: (*database).addInterval},
+	{name: "microseconds", apply: (*database).addMicroseconds},
+	{name: "zero-date", apply: (*database).addZeroDate, captured: true},
+
+	{name: "partition", apply: (*database).partitionTable, captured: true},
+	{name: "attach-partition", apply: (*database).attachPartition, captured: true},
+	{name: "detach-partition", apply: (*database).detachPartition, captured: true},
+	{name: "exchange-partition", apply: (*database).exchangePartition, captured: true},
+	{name: "drop-partition", apply: (*database).dropPartition, captured: true},
+	{name: "truncate-partition", apply: (*database).truncatePartition, captured: true},
+
+	{name: "cascade-delete", apply: cascade("DELETE FROM `%[1]s` WHERE id = %[3]d"), captured: true},
+	{name: "cascade-key", apply: cascade("UPDATE `%[1]s` SET id = -id WHERE id = %[3]d"), captured: true},
+	{name: "cascade-unique", apply: cascade("UPDATE `%[1]s` SET code = -code WHERE id = %[3]d"), captured: true},
+	{name: "cascade-in-table", apply: cascade("DELETE FROM `%[2]s` WHERE id = %[3]d"), captured: true},
 }
 
 // migrate makes a migration that the route can see, and returns its name. In PostgreSQL it may be in a subtransaction, and share its
 // transaction with a write.
 func (d *database) migrate() string {
-	inTransaction := d.isPostgres() && d.rand.IntN(3) == 0
+	inTransaction := d.isPostgres() && d.rand.IntN(4) == 0
 	if inTransaction {
 		d.run("BEGIN; SAVEPOINT migration")
 	}
-	for {
-		m, t := pick(d.rand, migrations), pick(d.rand, d.tables)
-		if !m.followed && d.unattended || m.captured && d.mode != capture || !m.apply(d, t) {
-			continue
+	name, t := "no migration", pick(d.rand, d.freeTables())
+	for _, i := range d.rand.Perm(len(migrations)) {
+		if m := migrations[i]; isChosen(m.name) && (m.stops == 0 || !d.unattended) && (!m.captured || d.mode == capture) && m.apply(d, t) {
+			d.allow(t, m.stops)
+			name = m.name
+			break
 		}
-		if t.mayNeedHelp = t.mayNeedHelp || !m.followed; inTransaction {
-			d.run("RELEASE migration")
-			d.insert(t)
-			d.run("COMMIT")
-		}
-		return m.name
 	}
+	if inTransaction {
+		d.run("RELEASE migration")
+		d.insert(t)
+		d.run("COMMIT")
+	}
+	return name
 }
+
+// allow lets tasks stop at a table. That stays with its name, since records of the past may still be on their way.
+func (d *database) allow(t *table, s stop) { d.stops[strings.ToLower(t.name)] |= s }
 
 func (d *database) alter(t *table, format string, args ...any) {
 	d.t.Helper()
@@ -92,7 +127,6 @@ func (d *database) addColumnAndChangeDefault(t *table) bool {
 		return false
 	}
 	c := &t.columns[len(t.columns)-1]
-	t.mayNeedHelp = t.mayNeedHelp || c.kind == "instant" && !d.isPostgres() // the literal is in the time zone of its session
 	if c.defaultValue = ""; d.rand.IntN(2) == 0 {
 		d.alter(t, "ALTER `%s` DROP DEFAULT", c.name)
 		return true
@@ -104,9 +138,9 @@ func (d *database) addColumnAndChangeDefault(t *table) bool {
 
 func (d *database) addComputedColumn(t *table) bool {
 	return d.addColumn(t, pick(d.rand, []column{
-		{d.newName("c"), "instant", true, "CURRENT_TIMESTAMP(3)"},
-		{d.newName("c"), "name", false, d.either("md5(random()::text)", "(md5(id))")},
-		{d.newName("c"), "int", true, d.either("pg_backend_pid()", "(1 + 2)")},
+		{name: d.newName("c"), kind: "instant", required: true, defaultValue: "CURRENT_TIMESTAMP(3)"},
+		{name: d.newName("c"), kind: "name", defaultValue: d.either("md5(random()::text)", "(md5(id))")},
+		{name: d.newName("c"), kind: "int", required: true, defaultValue: d.either("pg_backend_pid()", "(1 + 2)")},
 	}))
 }
 
@@ -150,7 +184,7 @@ func (d *database) replaceColumn(t *table) bool {
 }
 
 func (d *database) widenColumn(t *table) bool {
-	c := d.anyColumn(t, func(c column) bool { return d.carries(columnTypes[c.kind].wider) })
+	c := d.anyColumn(t, func(c column) bool { return columnTypes[c.kind].wider != "" })
 	if c == nil {
 		return false
 	}
@@ -160,32 +194,11 @@ func (d *database) widenColumn(t *table) bool {
 
 func (d *database) widenKey(t *table) bool {
 	c := &t.columns[0]
-	if c.kind == "bigint" || t.partitioned { // PostgreSQL cannot alter a partition key
+	if c.kind == "bigint" || t.partitioned || len(t.written()) < len(t.columns) { // PostgreSQL cannot alter a column that others depend on
 		return false
 	}
 	c.kind = "bigint"
-	t.mayNeedHelp = t.mayNeedHelp || d.partitions > 1 // rows move to other partitions, which a restarted sink cannot put in order
 	return d.modify(t, c, "TYPE bigint")
-}
-
-// retypeColumn makes text of a column of integers. The registry's default level refuses that.
-func (d *database) retypeColumn(t *table) bool {
-	c := d.anyColumn(t, func(c column) bool { return c.kind == "int" && c.defaultValue == "" })
-	if c == nil {
-		return false
-	}
-	c.kind = "name"
-	return d.modify(t, c, "TYPE "+d.typeName(*c))
-}
-
-// rewriteColumn changes a column's type and its values.
-func (d *database) rewriteColumn(t *table) bool {
-	c := d.anyColumn(t, func(c column) bool { return c.kind == "money" && c.defaultValue == "" })
-	if c == nil {
-		return false
-	}
-	c.kind = "bigint"
-	return d.modify(t, c, fmt.Sprintf("TYPE bigint USING `%s` * 100", c.name))
 }
 
 func (d *database) allowNull(t *table) bool {
@@ -224,7 +237,9 @@ func (d *database) renameColumn(t *table) bool {
 func (d *database) renameTable(t *table) bool {
 	name := d.newName("t")
 	d.alter(t, "RENAME TO `%s`", name)
+	earlier := d.stops[strings.ToLower(t.name)]
 	t.name = name
+	d.allow(t, earlier)
 	return true
 }
 
@@ -283,14 +298,17 @@ func (d *database) changeKeyKind(t *table) bool {
 
 // changeTenants widens the key and adds rows whose ids exist already, or undoes that.
 func (d *database) changeTenants(t *table) bool {
+	if d.topics == plainKeys {
+		return false
+	}
 	if t.has(tenant) {
 		d.run("DELETE FROM `%s` WHERE tenant <> 1", t.name)
 		d.replaceKey(t, false, id)
 		d.drop(t, tenant)
 		return true
 	}
-	others := names(t.columns)
-	d.addColumn(t, column{tenant, "int", true, "1"})
+	others := names(t.written())
+	d.addColumn(t, column{name: tenant, kind: "int", required: true, defaultValue: "1"})
 	d.replaceKey(t, false, t.key())
 	d.run("INSERT INTO `%[1]s` (tenant, %[2]s) SELECT 2, %[2]s FROM `%[1]s`", t.name, others)
 	return true
@@ -323,59 +341,43 @@ func (d *database) rename(pairs ...string) {
 	d.run("%s", d.either(strings.Join(statements, "; "), "RENAME TABLE "+strings.Join(statements, ", ")))
 }
 
-// swapTables exchanges the names of two tables, or replaces a table by one that has some of its rows.
+// swapTables exchanges the names of two tables.
 func (d *database) swapTables(t *table) bool {
-	other := pick(d.rand, d.tables)
+	other := pick(d.rand, d.freeTables())
 	if other == t {
-		d.replaceTable(t, false, "id % 3 <> 0")
-		return true
+		return false
 	}
 	spare := d.newName("spare")
 	d.rename(t.name, spare, other.name, t.name, spare, other.name)
-	t.name, other.name, other.mayNeedHelp = other.name, t.name, true
+	t.name, other.name = other.name, t.name
+	d.allow(other, anyStop)
 	return true
 }
 
-// replaceTable fills a new table that is not captured, and gives it the table's name, as tools for online schema changes do.
+func (d *database) replaceBySomeRows(t *table) bool {
+	d.replaceTable(t, false, "id % 3 <> 0")
+	return true
+}
+
+// replaceTable keeps the rows that meet a condition.
 func (d *database) replaceTable(t *table, partitioned bool, condition string) {
+	d.replaceTableWith(t, partitioned, func(shadow string) {
+		d.run("INSERT INTO `%[1]s` (%[2]s) SELECT %[2]s FROM `%[3]s` WHERE %[4]s", shadow, names(t.written()), t.name, condition)
+	})
+}
+
+// replaceTableWith fills a new table that is not captured, and gives it the table's name, as tools for online schema changes do.
+func (d *database) replaceTableWith(t *table, partitioned bool, fill func(shadow string)) {
 	shadow, old := d.newName("shadow"), d.newName("old")
-	*t = table{name: t.name, columns: t.columns, keyName: d.create(shadow, t, partitioned), partitioned: partitioned}
+	*t = table{name: t.name, columns: t.columns, partitioned: partitioned}
+	t.keyName = d.create(shadow, t, partitioned)
 	if partitioned && d.isPostgres() {
-		t.partition = d.newName("p")
-		d.run("CREATE TABLE `%s` PARTITION OF `%s` FOR VALUES FROM (MINVALUE) TO (20)", t.partition, shadow)
-		d.run("CREATE TABLE `%s` PARTITION OF `%s` FOR VALUES FROM (20) TO (MAXVALUE)", d.newName("p"), shadow)
+		d.run("CREATE TABLE `%s` PARTITION OF `%s` FOR VALUES FROM (MINVALUE) TO (%d)", t.partitions[0], shadow, t.bound)
+		d.run("CREATE TABLE `%s` PARTITION OF `%s` DEFAULT", d.newName("p"), shadow)
 	}
-	d.run("INSERT INTO `%[1]s` (%[2]s) SELECT %[2]s FROM `%[3]s` WHERE %[4]s", shadow, names(t.columns), t.name, condition)
+	fill(shadow)
 	d.rename(t.name, old, shadow, t.name)
 	d.run("DROP TABLE `%s`", old)
-}
-
-func (d *database) partitionTable(t *table) bool {
-	switch {
-	case t.partitioned:
-		return false
-	case d.isPostgres():
-		d.replaceTable(t, true, "true")
-	default:
-		t.partitioned = true
-		d.alter(t, "PARTITION BY HASH (id) PARTITIONS 2")
-	}
-	return true
-}
-
-// exchangePartition takes a partition out of its table, deletes rows there, and puts it back.
-func (d *database) exchangePartition(t *table) bool {
-	if !t.partitioned {
-		return false
-	}
-	if d.isPostgres() {
-		d.alter(t, "DETACH PARTITION `%s`", t.partition)
-		d.run("DELETE FROM `%s` WHERE id %% 3 <> 0", t.partition)
-		d.alter(t, "ATTACH PARTITION `%s` FOR VALUES FROM (MINVALUE) TO (20)", t.partition)
-		return true
-	}
-	d.alter(t, "TRUNCATE PARTITION p%d", d.rand.IntN(2))
-	return true
 }
 
 func (d *database) truncate(t *table) bool {

@@ -10,6 +10,7 @@ type column struct {
 	name, kind   string
 	required     bool
 	defaultValue string // in SQL, or ""
+	generated    string // STORED, VIRTUAL or ""
 }
 
 // The columns that are not chosen at random.
@@ -28,8 +29,9 @@ type table struct {
 	uniqueKey   bool   // a unique constraint stands in for the primary key
 	identity    string // the name of the index that is the replica identity, or ""
 	partitioned bool
-	partition   string // of PostgreSQL: the name of the partition that can be detached
-	mayNeedHelp bool   // after a migration that cannot always be followed
+	partitions  []string // those that can be removed
+	bound       int      // of the first partition
+	related     bool     // foreign keys tie it to others, so only cascades change it
 }
 
 // index is a unique index on one column and the key.
@@ -54,11 +56,28 @@ func (t *table) has(name string) bool {
 	return slices.ContainsFunc(t.columns, func(c column) bool { return c.name == name })
 }
 
+// kindOf returns "" for a column that the table lacks.
+func (t *table) kindOf(name string) string {
+	if i := slices.IndexFunc(t.columns, func(c column) bool { return c.name == name }); i >= 0 {
+		return t.columns[i].kind
+	}
+	return ""
+}
+
+// written returns the columns that a statement can set.
+func (t *table) written() []column {
+	return slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool { return c.generated != "" })
+}
+
+func (d *database) freeTables() []*table {
+	return slices.DeleteFunc(slices.Clone(d.tables), func(t *table) bool { return t.related })
+}
+
 // anyColumn returns a column of data that meets a condition, or nil.
 func (d *database) anyColumn(t *table, ok func(column) bool) *column {
 	var candidates []*column
 	for i, c := range t.columns {
-		if !slices.Contains([]string{id, tenant, updated}, c.name) && ok(c) {
+		if !slices.Contains([]string{id, tenant, updated}, c.name) && c.generated == "" && ok(c) {
 			candidates = append(candidates, &t.columns[i])
 		}
 	}
@@ -79,7 +98,7 @@ func (d *database) newName(prefix string) string {
 }
 
 func (d *database) newColumn(required bool) column {
-	return column{name: d.newName("c"), kind: pick(d.rand, d.kinds()), required: required}
+	return column{name: d.newName("c"), kind: pick(d.rand, commonKinds()), required: required}
 }
 
 func (d *database) typeName(c column) string {
@@ -87,6 +106,9 @@ func (d *database) typeName(c column) string {
 }
 
 func (d *database) definition(c column) string {
+	if c.generated != "" {
+		return fmt.Sprintf("`%s` bigint GENERATED ALWAYS AS (id * 2) %s", c.name, c.generated)
+	}
 	text := fmt.Sprintf("`%s` %s NULL", c.name, d.typeName(c))
 	if c.required {
 		text = fmt.Sprintf("`%s` %s NOT NULL", c.name, d.typeName(c))
@@ -105,7 +127,7 @@ func (d *database) create(name string, t *table, partitioned bool) string {
 	}
 	clause := ""
 	if partitioned {
-		clause = d.either(" PARTITION BY RANGE (id)", " PARTITION BY HASH (id) PARTITIONS 2")
+		clause = " " + d.partitionClause(t)
 	}
 	key := d.newName("k")
 	d.run("CREATE TABLE `%s` (%s, CONSTRAINT `%s` PRIMARY KEY (%s))%s", name, strings.Join(definitions, ", "), key, t.key(), clause)
@@ -113,17 +135,22 @@ func (d *database) create(name string, t *table, partitioned bool) string {
 }
 
 func (d *database) addTable() bool {
-	t := &table{name: d.newName("t"), columns: []column{{name: id, kind: "int", required: true}}}
+	t := d.createTable(d.newName("t"))
+	d.tables = append(d.tables, t)
+	d.insert(t)
+	return true
+}
+
+func (d *database) createTable(name string) *table {
+	t := &table{name: name, columns: []column{{name: id, kind: "int", required: true}}}
 	if d.hasTimestamps() {
-		t.columns = append(t.columns, column{updated, "instant", true, "CURRENT_TIMESTAMP(3)"})
+		t.columns = append(t.columns, column{name: updated, kind: "instant", required: true, defaultValue: "CURRENT_TIMESTAMP(3)"})
 	}
 	for range 2 + d.rand.IntN(4) {
 		t.columns = append(t.columns, d.newColumn(d.rand.IntN(3) == 0))
 	}
-	d.tables = append(d.tables, t)
 	t.keyName = d.create(t.name, t, false)
-	d.insert(t)
-	return true
+	return t
 }
 
 func (d *database) literal(c column) string {
@@ -134,20 +161,24 @@ func (d *database) literal(c column) string {
 }
 
 // insert adds a row, and returns its new id.
-func (d *database) insert(t *table) int { return d.insertInto(t.name, t) }
+func (d *database) insert(t *table) int { return d.insertInto(t.name, t, d.newID(t)) }
 
-func (d *database) insertInto(name string, t *table) int {
-	d.lastID++
-	newID := d.lastID
-	if t.columns[0].kind == "bigint" {
-		newID += 1 << 32
+func (d *database) insertAny() { d.insert(pick(d.rand, d.freeTables())) }
+
+func (d *database) newID(t *table) int {
+	if d.lastID++; t.columns[0].kind == "bigint" {
+		return d.lastID + 1<<32
 	}
+	return d.lastID
+}
+
+func (d *database) insertInto(name string, t *table, newID int) int {
 	var values []string
 	for _, c := range t.columns {
 		switch {
 		case c.name == id:
 			values = append(values, fmt.Sprint(newID))
-		case c.name == tenant, c.name == updated, c.defaultValue != "" && d.rand.IntN(3) == 0:
+		case c.name == tenant, c.name == updated, c.generated != "", c.defaultValue != "" && d.rand.IntN(3) == 0:
 			values = append(values, "DEFAULT")
 		default:
 			values = append(values, d.literal(c))
@@ -161,7 +192,7 @@ func (d *database) insertInto(name string, t *table) int {
 func (d *database) write() {
 	d.run("BEGIN")
 	for range 1 + d.rand.IntN(8) {
-		t := pick(d.rand, d.tables)
+		t := pick(d.rand, d.freeTables())
 		some := fmt.Sprintf("id %% 5 = %d", d.rand.IntN(5))
 		switch n, c := d.rand.IntN(8), d.anyColumn(t, all); {
 		case n == 0 && d.mode == capture:

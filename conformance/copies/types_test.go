@@ -1,17 +1,27 @@
 package copies
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 )
 
-// columnType is a type that all servers have.
+// longText replaces $long in statements. PostgreSQL cannot compress it, so it stores it apart from its row.
+var longText = func() (text string) {
+	for i := range byte(40) {
+		text += fmt.Sprintf("%x", sha256.Sum256([]byte{i}))
+	}
+	return text
+}()
+
+// columnType is a type of column.
 type columnType struct {
 	postgres, mysql string
 	literals        []string
 	wider           string // the name of a type that holds all its values, and more
 	large           bool   // MySQL allows neither a constant default nor a plain index
-	micros          bool   // the JDBC source has only milliseconds
+	rare            bool   // only its own migration adds such a column
 }
 
 var columnTypes = map[string]columnType{
@@ -39,18 +49,18 @@ var columnTypes = map[string]columnType{
 		literals: []string{"'2026-11-01 01:30:00.001'", "'2026-03-08 02:30:00'", "'1969-12-31 23:59:59.5'"},
 	},
 	"micros": {
-		postgres: "timestamp(6)", mysql: "datetime(6)", micros: true,
+		postgres: "timestamp(6)", mysql: "datetime(6)",
 		literals: []string{"'2026-11-01 01:30:00.000001'", "'1969-12-31 23:59:59.999999'"},
 	},
-	"instant": {postgres: "timestamptz(3)", mysql: "timestamp(3)", literals: []string{"'2026-11-01 01:30:00.25'", "'2026-03-04 23:00:00'"}},
+	"instant":  {postgres: "timestamptz(3)", mysql: "timestamp(3)", literals: []string{"'2026-11-01 01:30:00.25'", "'2026-03-04 23:00:00'"}},
+	"cents":    {mysql: "decimal(20,2)", literals: []string{"1.5", "-0.07"}, rare: true},
+	"long":     {postgres: "text", mysql: "text", literals: []string{"'$long'", "'short'"}, large: true, rare: true},
+	"mood":     {postgres: "mood", mysql: "enum('ok', '$label')", literals: []string{"'ok'", "'$label'"}, rare: true},
+	"zero":     {mysql: "date", literals: []string{"'0000-00-00'", "'2026-00-15'"}, rare: true},
+	"interval": {postgres: "interval", literals: []string{"'1 month'", "'1 year 2 days 00:00:00.000001'", "'-3 days'", "'36 hours'"}, rare: true},
 }
 
-// kinds returns the names of the types that a route can carry, sorted.
-func (r route) kinds() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(columnTypes)), func(kind string) bool { return !r.carries(kind) })
-}
-
-func (r route) carries(kind string) bool {
-	t, ok := columnTypes[kind]
-	return ok && (!t.micros || r.mode == capture)
+// commonKinds returns the names of the types that new columns choose from, sorted.
+func commonKinds() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(columnTypes)), func(kind string) bool { return columnTypes[kind].rare })
 }

@@ -2,78 +2,112 @@ package copies
 
 import (
 	"fmt"
-	"maps"
-	"net/http/httptest"
+	"slices"
 	"testing"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
-	"github.com/weirstream/weir/registry/registrytest"
 
 	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
 // TestConnectorsOfEarlierReleases upgrades a worker that has a backlog. Each change must be in the table's topic once, and a row must keep
-// the bytes of its key, which have the key's schema or its id.
+// the bytes of its key, its schema and its values. Repairs must then work on the older topics, and leave an archive its rows.
 func TestConnectorsOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	if !testkit.Full() {
 		t.Skip("it builds earlier releases; set TEST_FULL=1")
 	}
 	for i, release := range []string{"d5443dbe", "a50876c4", rig.LastRelease} {
-		t.Run(release, func(t *testing.T) { upgradeRoutes(t, rig.ReleasedBinary(t, release), uint64(1_000_000+100*i)) })
+		t.Run(release, func(t *testing.T) { upgradeRoutes(t, release, uint64(1_000_000+100*i)) })
 	}
 }
 
-func upgradeRoutes(t *testing.T, old string, firstSeed uint64) {
+func upgradeRoutes(t *testing.T, release string, firstSeed uint64) {
 	t.Helper()
+	old, count := rig.ReleasedBinary(t, release), newCounter(t)
+	routes := []route{{mode: capture, converter: converters[0], flattened: "source", schemaless: true}}
+	for _, converter := range converters {
+		routes = append(routes, route{mode: capture, converter: converter}, route{mode: "timestamp", converter: converter, flattened: "source"})
+	}
 	for kind, servers := range servers {
-		for i, converter := range converters {
-			for j, mode := range []string{capture, "timestamp"} {
-				t.Run(fmt.Sprint(kind, "/", mode, "/", i), func(t *testing.T) {
-					t.Parallel()
-					seed := firstSeed + uint64(2*i+j)
-					r := route{mode: mode, converter: converter, flattened: mode != capture, partitions: 3, unattended: true}
-					upgrade(newDatabase(t, servers[0], seed, r), seed, old)
-				})
-			}
+		for i, r := range routes {
+			t.Run(fmt.Sprint(kind, "/", r.mode, "/", i), func(t *testing.T) {
+				t.Parallel()
+				r.topics, r.partitions, r.unattended, r.manual = older, 3, true, true
+				d := newDatabase(t, servers[0], firstSeed+uint64(i), r, count)
+				s := upgrade(d, old, release == rig.LastRelease)
+				if release == rig.LastRelease && r.mode == capture && !r.schemaless {
+					s.repairBesideArchive()
+				}
+			})
 		}
 	}
 }
 
-func upgrade(d *database, seed uint64, old string) {
-	t := &table{name: "t1", columns: []column{{id, "int", true, ""}, {updated, "instant", true, "now"}, {"n", "int", true, "7"}}}
-	d.tables, d.lastID = []*table{t}, 100
+// upgrade has values whose form a new connector would choose otherwise, if the old binary is the last release.
+func upgrade(d *database, old string, isLast bool) *site {
+	t := &table{name: "t1", columns: []column{
+		{name: id, kind: "int"}, {name: "created", kind: "instant"}, {name: updated, kind: "instant"}, {name: "n", kind: "int"}, {name: "price", kind: "money"},
+	}}
+	d.tables = []*table{t}
 	d.run("CREATE TABLE t1 (id %[1]s, created %[2]s NOT NULL DEFAULT CURRENT_TIMESTAMP(3), updated %[2]s NOT NULL DEFAULT CURRENT_TIMESTAMP(3), "+
-		"n int NOT NULL DEFAULT 7, PRIMARY KEY (id, created))", d.either("serial", "int AUTO_INCREMENT"), d.either("timestamptz(3)", "timestamp(3)"))
-	d.run("INSERT INTO t1 (id) VALUES (1), (2)")
-	worker := rig.StartWorkerWithBinary(d.t, old, rig.StartWeir(d.t), "upgrade")
-	o := &operator{database: d, worker: cdc.WrapWorker(d.t, worker), registry: registrytest.New()}
-	registry := httptest.NewServer(o.registry)
-	defer registry.Close()
-	for name, c := range map[string]config{"source": d.sourceConfig(seed), "sink": d.sinkConfig()} {
-		maps.Copy(c, d.converterConfig(registry.URL))
-		o.worker.Create(name, c)
+		"n int NOT NULL DEFAULT 7, price decimal(8,2), PRIMARY KEY (id, created))", d.either("serial", "int AUTO_INCREMENT"), d.either("timestamptz(3)", "timestamp(3)"))
+	d.run("INSERT INTO t1 (id, price) VALUES (1, 19.99), (2, 19.99), (3, 19.99)")
+	s := startSite(d, d.server, old)
+	s.awaitRecords(t, 3)
+	d.update(t, "id = 3", "n = 8")
+	s.awaitRecords(t, 4)
+	if isLast && d.mode == capture && !d.schemaless {
+		s.addSink("archive", config{"delete.enabled": nil})
 	}
-	o.awaitEqual()
-	worker.Stop()
+	s.awaitEqual()
+	s.worker.Stop()
 	d.update(t, "id = 1", "n = 8")
-	worker.Program = ""
-	worker.Start()
-	o.awaitEqual()
+	s.worker.Program = ""
+	s.worker.Start()
+	s.awaitRecords(t, 5)
 	d.update(t, "id = 2", "n = 9")
-	o.awaitEqual()
+	s.awaitRecords(t, 6)
+	s.awaitEqual()
 
-	const rows, updates = 2 + 3, 2 // each comparison inserts a row
-	topic := "db.jdbc.t1"
-	if d.mode == capture {
-		topic = "db." + d.namespace() + ".t1"
-	}
-	records, keys := o.worker.Reader(topic).Next(rows+updates), map[string]bool{}
+	records, keys, forms := s.topicOf(t).records(), map[string]bool{}, map[string]bool{}
 	for _, r := range records {
-		keys[string(r.Key)] = true
+		c := s.decode(r)
+		keys[string(r.Key)], forms[fmt.Sprint(c.schema, c.fields["price"])] = true, true
 	}
-	if len(records) != rows+updates || len(keys) != rows {
-		d.t.Errorf("the topic has %d records with %d keys, want %d with %d: %v", len(records), len(keys), rows+updates, rows, keys)
+	if len(records) != 6 || len(keys) != 3 || isLast && len(forms) != 1 {
+		d.t.Errorf("the topic has %d records, want 6 with 3 keys and one form of values: %v\n%v", len(records), keys, forms)
 	}
+	return s
+}
+
+func (s *site) awaitRecords(t *table, n int) {
+	s.await(func() string {
+		if got := len(s.topicOf(t).records()); got < n {
+			return fmt.Sprintf("the topic has %d of %d records", got, n)
+		}
+		return ""
+	})
+}
+
+// repairBesideArchive removes rows by a delete and behind the log's back. The sink that was created without delete.enabled keeps them.
+func (s *site) repairBesideArchive() {
+	t, archive := s.tables[0], s.copies["archive"]
+	delete(s.copies, "archive")
+	s.run("DELETE FROM t1 WHERE id = 1")
+	s.run("CREATE TABLE shadow %s", s.either("(LIKE t1 INCLUDING ALL)", "LIKE t1"))
+	s.run("INSERT INTO shadow SELECT id, created, updated, 10, price FROM t1 WHERE id = 3")
+	s.rename(t.name, "former", "shadow", t.name)
+	s.note("repair of an older topic")
+	s.awaitEqual()
+	s.run("INSERT INTO t1 (id) VALUES (4)")
+	s.awaitEqual()
+	s.await(func() string {
+		rows, err := s.query(archive, "SELECT id, n FROM t1 ORDER BY id")
+		want := []string{"map[id:1 n:8]", "map[id:2 n:9]", "map[id:3 n:10]", "map[id:4 n:7]"}
+		if !slices.EqualFunc(rows, want, func(r row, text string) bool { return fmt.Sprint(r) == text }) {
+			return fmt.Sprintf("the archive has %v (%v), want %v", rows, err, want)
+		}
+		return ""
+	})
 }

@@ -59,7 +59,7 @@ func (s *Server) QueryValue(t *testing.T, query string) (text string) {
 	return text
 }
 
-// Backup shuts a PostgreSQL server down, copies its files with its replication slots, and starts it
+// Backup shuts a server down, copies its files with its replication slots or binlogs, and starts it
 // again. It returns the directory of the copy.
 func (s *Server) Backup(t *testing.T) string {
 	t.Helper()
@@ -71,7 +71,7 @@ func (s *Server) Backup(t *testing.T) string {
 	return backup
 }
 
-// Restore replaces the files of a PostgreSQL server with a copy of a backup, and starts it. It keeps
+// Restore replaces the files of a server with a copy of a backup, and starts it. PostgreSQL keeps
 // its system identifier and its timeline.
 func (s *Server) Restore(t *testing.T, backup string) {
 	t.Helper()
@@ -106,10 +106,14 @@ func (s *Server) Upgrade(t *testing.T) {
 	check(t, s.launch())
 }
 
-// shutDown stops a PostgreSQL server cleanly.
+// shutDown stops a server cleanly.
 func (s *Server) shutDown(t *testing.T) {
 	t.Helper()
-	check(t, s.cmd.Process.Signal(syscall.SIGINT))
+	signal := syscall.SIGINT
+	if s.Scheme == "mysql" {
+		signal = syscall.SIGTERM
+	}
+	check(t, s.cmd.Process.Signal(signal))
 	check(t, s.cmd.Wait())
 }
 
