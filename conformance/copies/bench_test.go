@@ -78,7 +78,7 @@ func (b *bench) whileStopped(connector string, do func()) {
 // task is a task in Connect's REST API.
 type task struct {
 	State, Trace string
-	Failure      struct{ Code, Table, Topic, Remedy, Repair string }
+	Failure      struct{ Code, Table, Topic, Position, Cause, Remedy, Repair string }
 }
 
 func (b *bench) task(connector string) task {

@@ -109,7 +109,7 @@ func (u *commandUser) needsRepair(status copycmd.Status) (needed bool) {
 	u.t.Helper()
 	for _, p := range status.Problems {
 		allowed := u.target.Server == nil || u.stops[strings.ToLower(p.Table[strings.LastIndexByte(p.Table, '.')+1:])]&otherShape != 0
-		if needed = needed || p.NeedsRepair; p.NeedsRepair && (!allowed || status.State != "failed") {
+		if needed = needed || p.NeedsRepair; p.NeedsRepair && (!allowed || status.State != "failing") {
 			u.t.Fatalf("table %s should need no help, but the status says: %+v", p.Table, status)
 		}
 	}

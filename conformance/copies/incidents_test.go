@@ -156,16 +156,16 @@ func (s *site) loseHistory(steps ...func()) {
 		stopped = s.task("source")
 		if now := s.content(); now != before {
 			s.t.Fatalf("the copy has changed unasked, from\n%s\nto\n%s", before, now)
-		} else if stopped.State != "FAILED" {
-			return "the source has not noticed that its history is lost"
+		} else if stopped.Failure.Code == "" {
+			return "the source has not stopped with a code, although its history is lost"
 		}
 		return ""
 	})
-	if f := stopped.Failure; f.Code == "" || !strings.Contains(f.Remedy, "snapshot.mode=when_needed") {
-		s.t.Fatalf("the stop lacks a code or the remedy: %+v", stopped)
+	if !strings.Contains(stopped.Failure.Remedy, "snapshot.mode=when_needed") {
+		s.t.Fatalf("the stop lacks the remedy: %+v", stopped)
 	}
 	s.count("stop: " + stopped.Failure.Code)
-	s.handled["source"+stopped.Trace] = true
+	s.handled[fmt.Sprint("source", stopped.Failure)] = true
 	c := maps.Clone(s.connectors["source"])
 	c["snapshot.mode"] = "when_needed"
 	s.configure("source", c)

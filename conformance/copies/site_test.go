@@ -116,12 +116,14 @@ func (s *site) followRemedies() (problem string) {
 	for _, name := range slices.Sorted(maps.Keys(s.connectors)) {
 		task := s.task(name)
 		if task.State != "RUNNING" {
-			problem = name + " does not run"
+			problem = name + " does not run: " + task.Trace
 		}
-		if task.State != "FAILED" || s.handled[name+task.Trace] { // the status may be older than the restart
+		// The status may be older than the restart. A task without a code that is retried must recover by itself.
+		stop := fmt.Sprint(name, task.Failure)
+		if task.State != "FAILED" || s.handled[stop] || task.Failure.Code == "" && strings.Contains(task.Trace, "Next retry") {
 			continue
 		}
-		s.handled[name+task.Trace] = true
+		s.handled[stop] = true
 		s.script = append(s.script, fmt.Sprintf("-- %s has stopped: %+v", name, task))
 		switch f := task.Failure; {
 		case f.Code == "":

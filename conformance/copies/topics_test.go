@@ -108,6 +108,9 @@ func (s *site) checkRepeats(t topic) {
 		c := s.decode(r)
 		delete(c.fields, operationField)
 		content := fmt.Sprint(c.schema, c.row(&table{}))
+		for _, name := range slices.Sorted(maps.Keys(c.fields)) { // without a schema, 7 may have become "7"
+			content += fmt.Sprintf(" %s:%T", name, c.fields[name].value)
+		}
 		if c.operation == "r" && last[string(r.Key)] == content {
 			s.t.Fatalf("a false alarm has sent a row again, at offset %d of %s-%d: %v", r.Offset, t.name, r.Partition, c.row(&table{}))
 		}

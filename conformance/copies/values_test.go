@@ -57,7 +57,7 @@ func without(lines, others []string) string {
 		}
 	}
 	text := strings.Join(lines[:min(len(lines), 6)], "\n")
-	return fmt.Sprintf("%s\n(%d in all)", strings.ReplaceAll(text, longText, "$long"), len(lines))
+	return fmt.Sprintf("%s\n(%d in all)", strings.NewReplacer(longText, "$long", strings.Repeat("é", 300), "é…").Replace(text), len(lines))
 }
 
 // neutral returns a value as it reads on every server.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,7 @@ import (
 
 // condition is one of a connector's status.
 type condition struct {
-	Code, Table, Column, Severity, Text, Remedy string
+	Code, Table, Severity, Text, Remedy string
 
 	connector string
 }
@@ -124,26 +123,10 @@ func (r *run) rebuild(table string, conditions []condition) {
 		if strings.Contains(c.Text, "trigger") && !r.target.isPostgres() {
 			r.target.run("DROP TRIGGER IF EXISTS stamp")
 		}
-		if c.Code == "value_changed" {
-			r.keepValues(table, &c)
-		}
 	}
 	r.await(r.sinkLag)
 	r.target.empty(table, remedies)
 	r.source.run(`INSERT INTO signals VALUES ('%d', 'execute-snapshot', '{"data-collections": ["%s.%s"]}')`, r.source.newID(), r.namespace(), table)
-}
-
-var namedSetting = regexp.MustCompile(`^Set ([a-z.]+)=(\w+)`)
-
-// keepValues sets the key that a remedy names, or replaces the values that no key keeps.
-func (r *run) keepValues(table string, c *condition) {
-	if setting := namedSetting.FindStringSubmatch(c.Remedy); setting != nil {
-		r.without("source", func() {
-			r.worker.Request(http.MethodPatch, "/connectors/source/config", map[string]string{setting[1]: setting[2]})
-		})
-	} else if strings.Contains(c.Remedy, "replace such values with null") {
-		r.source.run("UPDATE %s SET %s = NULL", table, c.Column)
-	}
 }
 
 // dismiss does that only where the remedy says so. The connector must withdraw the others itself.

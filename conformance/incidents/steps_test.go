@@ -80,7 +80,6 @@ func (r *run) truncate() {
 
 // truncatePartition is in neither server's log as a change of the whole table.
 func (r *run) truncatePartition() {
-	r.mayDiffer["events"] = true
 	r.behind(func() {
 		r.source.run("%s", r.source.either("TRUNCATE events_1", "ALTER TABLE events TRUNCATE PARTITION events_1"))
 	})
@@ -108,7 +107,6 @@ func (r *run) swapUniqueValues() {
 
 // cascade changes the key of a parent, and deletes another. A binlog lacks what that does to their children.
 func (r *run) cascade() {
-	r.mayDiffer["orders"] = !r.source.isPostgres() || r.mayDiffer["orders"]
 	r.behind(func() {
 		r.source.run("UPDATE customers SET id = %d WHERE id = %d", r.source.newID(), r.source.insert())
 		r.source.run("DELETE FROM customers WHERE id = %d", r.source.insert())
@@ -125,13 +123,12 @@ func (r *run) addPartitions() {
 	})
 }
 
-// writeLossyValue writes a value that the default format cannot hold. Another kind of server has no type to compare it with.
+// writeLossyValue writes a value that its field cannot hold. Another kind of server has no type to compare it with.
 func (r *run) writeLossyValue() {
 	if r.source.isPostgres() != r.target.isPostgres() {
 		r.source.write()
 		return
 	}
-	r.mayDiffer["prices"] = true
 	r.source.run("%s", r.source.either("SET intervalstyle = postgres", "SET sql_mode = ''"))
 	r.source.run("UPDATE prices SET valid = '%s' WHERE id = %d", r.source.either("1 month", "0000-00-00"), r.source.insert())
 }
@@ -152,9 +149,6 @@ func (r *run) expireRecords() {
 
 // loseLog drops the slot, or purges the binlog, before the source has read some changes.
 func (r *run) loseLog() {
-	for _, c := range columns {
-		r.mayDiffer[c.table] = true
-	}
 	r.without("source", func() {
 		r.source.write()
 		r.await(r.tryToLoseLog)
