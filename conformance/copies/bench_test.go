@@ -22,6 +22,7 @@ type bench struct {
 	client     *kgo.Client
 	admin      *kadm.Client
 	connectors map[string]config
+	explain    func() string // adds to the report of a timeout; it may be nil
 }
 
 // startBench runs the worker from a binary, or from today's for "". Topics get that many partitions.
@@ -100,6 +101,10 @@ func (b *bench) await(problem func() string) {
 		if time.Since(start) > *patience {
 			for name := range b.connectors {
 				text += "\n" + b.worker.Status(name)
+			}
+			if explain := b.explain; explain != nil {
+				b.explain = nil // it may time out too
+				text += "\n" + explain()
 			}
 			b.test.Fatal(text)
 		}

@@ -26,6 +26,7 @@ type database struct {
 	source    *sql.Conn // for comparisons
 	script    []string  // all that has happened
 	unchecked []string  // the steps since the last comparison
+	differing *table    // the last one that was not equal
 
 	tables  []*table
 	stops   map[string]stop // what the migrations allow, by the names of the tables in lower case

@@ -2,7 +2,6 @@ package copies
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -145,7 +144,7 @@ func (s *site) loseHistory(steps ...func()) {
 	for _, step := range steps {
 		step()
 	}
-	s.snapshotAgain = true
+	s.snapshotAgain = s.isPostgres()
 	s.worker.Start()
 	if s.whenNeeded {
 		s.awaitEqual()
@@ -166,12 +165,10 @@ func (s *site) loseHistory(steps ...func()) {
 	}
 	s.count("stop: " + stopped.Failure.Code)
 	s.handled[fmt.Sprint("source", stopped.Failure)] = true
-	c := maps.Clone(s.connectors["source"])
-	c["snapshot.mode"] = "when_needed"
-	s.configure("source", c)
+	s.whenNeeded = true
+	s.configure("source", s.sourceConfig())
 	s.request(http.MethodPost, "source/restart?includeTasks=true&onlyFailed=true", nil)
 	s.awaitEqual()
-	s.configure("source", s.sourceConfig())
 }
 
 // content returns the rows of the copy.
@@ -243,7 +240,7 @@ func (s *site) passWeek() {
 			for _, t := range s.freeTables() {
 				s.run("DELETE FROM `%s` WHERE id %% 2 = 0", t.name)
 			}
-			s.await(s.topicDifference)
+			s.awaitTopics()
 			s.age("delete.retention.ms", "1")
 		})
 	}

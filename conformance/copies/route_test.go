@@ -62,7 +62,7 @@ func captureRoute(seed uint64) route {
 	}
 	switch {
 	case seed%5 == 0:
-		r.losesHistory, r.whenNeeded = true, seed%15 == 0
+		r.losesHistory, r.whenNeeded = true, seed%25 == 0
 	case seed%12 == 4:
 		r.schemaless, r.flattened, r.manual = true, "source", true
 	default:

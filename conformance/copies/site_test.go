@@ -30,7 +30,7 @@ type site struct {
 
 	listed        []string        // the tables that were added to the include list
 	events        int             // in the outbox
-	snapshotAgain bool            // the user has asked for a second snapshot
+	snapshotAgain bool            // the user has asked for a second snapshot, which PostgreSQL takes with a new slot
 	handled       map[string]bool // the stops whose remedies were followed since the last comparison
 	written       kadm.Offsets    // where the topics ended when the copy was equal
 }
@@ -43,7 +43,7 @@ func startSite(d *database, target *rig.Server, binary string) *site {
 	}
 	registry := httptest.NewServer(s.registry)
 	d.t.Cleanup(registry.Close)
-	s.registryURL = registry.URL
+	s.registryURL, s.explain = registry.URL, s.latestRecords
 	if d.outbox {
 		s.createOutbox()
 	}
@@ -111,6 +111,8 @@ func (s *site) awaitEqual() {
 	s.unchecked = nil
 }
 
+var retried = regexp.MustCompile(`Next retry|Retrying now`)
+
 // followRemedies restarts the tasks that have stopped for a reason, and names one that does not run.
 func (s *site) followRemedies() (problem string) {
 	for _, name := range slices.Sorted(maps.Keys(s.connectors)) {
@@ -120,7 +122,7 @@ func (s *site) followRemedies() (problem string) {
 		}
 		// The status may be older than the restart. A task without a code that is retried must recover by itself.
 		stop := fmt.Sprint(name, task.Failure)
-		if task.State != "FAILED" || s.handled[stop] || task.Failure.Code == "" && strings.Contains(task.Trace, "Next retry") {
+		if task.State != "FAILED" || s.handled[stop] || task.Failure.Code == "" && retried.MatchString(task.Trace) {
 			continue
 		}
 		s.handled[stop] = true

@@ -69,6 +69,23 @@ func (b *bench) readTopic(name string) (t topic) {
 
 func (s *site) topicOf(t *table) topic { return s.readTopic(s.topicPrefix() + t.name) }
 
+// latestRecords lists the end of the topic whose table differs.
+func (s *site) latestRecords() string {
+	if s.differing == nil {
+		return ""
+	}
+	t := s.topicOf(s.differing)
+	all := t.records()
+	slices.SortStableFunc(all, func(a, b *kgo.Record) int { return a.Timestamp.Compare(b.Timestamp) })
+	text := "the last records of " + t.name
+	for _, r := range all[max(0, len(all)-60):] {
+		c := s.decode(r)
+		text += fmt.Sprintf("\n%d@%d %s key %q tombstone=%t %s %q", r.Partition, r.Offset, r.Timestamp.Format("15:04:05.000"),
+			r.Key[max(0, len(r.Key)-24):], r.Value == nil, c.operation, c.row(s.differing))
+	}
+	return shorten(text)
+}
+
 // topicDifference describes how a topic that should hold every row differs from its table, or returns "".
 func (s *site) topicDifference() string {
 	if !s.keepsRows() {
@@ -91,6 +108,14 @@ func (s *site) topicDifference() string {
 		}
 	}
 	return ""
+}
+
+// awaitTopics is [site.awaitEqual] for the topics alone.
+func (s *site) awaitTopics() {
+	s.await(func() string {
+		s.followRemedies()
+		return s.topicDifference()
+	})
 }
 
 // checkRepeats fails the test if a repair has sent a row that the topic already had. There are two reasons for that: the user has asked
@@ -170,8 +195,9 @@ func (s *site) age(configs ...string) {
 	for _, t := range s.freeTables() {
 		s.insert(t)
 	}
-	s.await(s.topicDifference)
+	s.awaitTopics()
 	for _, t := range s.tables {
+		s.differing = t
 		s.await(func() string { return notAged(before[t], s.topicOf(t), len(configs) > 0) })
 	}
 }

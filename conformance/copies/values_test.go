@@ -20,6 +20,7 @@ func (d *database) differenceOf(t *table, place string, got []row) string {
 	want, err := d.query(d.source, d.sql("SELECT * FROM `%s`", t.name))
 	d.must(err)
 	if got, want := d.lines(t, got), d.lines(t, want); !slices.Equal(got, want) {
+		d.differing = t
 		return fmt.Sprintf("table %s (%s)\nonly in the %s:\n%s\nonly in the source:\n%s",
 			t.name, names(t.columns), place, without(got, want), without(want, got))
 	}
@@ -57,7 +58,11 @@ func without(lines, others []string) string {
 		}
 	}
 	text := strings.Join(lines[:min(len(lines), 6)], "\n")
-	return fmt.Sprintf("%s\n(%d in all)", strings.NewReplacer(longText, "$long", strings.Repeat("é", 300), "é…").Replace(text), len(lines))
+	return fmt.Sprintf("%s\n(%d in all)", shorten(text), len(lines))
+}
+
+func shorten(text string) string {
+	return strings.NewReplacer(longText, "$long", strings.Repeat("é", 300), "é…").Replace(text)
 }
 
 // neutral returns a value as it reads on every server.
