@@ -132,8 +132,11 @@ func list(v any) []any {
 	return l
 }
 
-// jsonFields takes a schema of Kafka Connect, a JSON Schema, or none.
+// jsonFields takes a schema of Kafka Connect, a JSON Schema, or none. A null is no row: ExtractNewRecordState writes a delete so.
 func jsonFields(document, schema map[string]any) map[string]field {
+	if document == nil {
+		return nil
+	}
 	fields := map[string]field{}
 	for name, value := range document {
 		own := jsonProperty(schema, name)
