@@ -57,7 +57,7 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		if m.prefixOf(r.Topic) != prefix {
 			return "", sweep.Unknown(name, "the transforms choose the keyspace by the record")
 		}
-		return s.KeyOf(r), nil
+		return s.KeyOf(r), sweep.Failed(r.Key.IsNull())
 	}
 	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
 		n, err := s.deleteFunc(ctx, prefix, func(key string) (bool, error) {

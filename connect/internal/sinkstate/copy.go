@@ -59,6 +59,8 @@ type Sweep struct {
 	Mixed   bool               // the topic also has the rows of other tables or writers
 	Passed  bool               // the sink has got all rows that the source has sent again
 	Forced  bool               // the user has said that all rows of the target are the table's
+	// StateKeys returns the keys with a prefix in the [Store] of any sink.
+	StateKeys func(ctx context.Context, prefix string) ([]string, error)
 
 	maxKeys int64 // replaces the constant in tests
 }
@@ -79,6 +81,15 @@ func (s *Sweep) Unknown(target, reason string) *plugin.TaskError {
 
 // ErrTooEarly makes the worker repeat a sweep once it is [Sweep.Passed].
 var ErrTooEarly = errors.New("the target does not fit the records yet")
+
+// Failed returns ErrTooEarly for a record that fails and has yet to be written. That may stop the task, which must not delete its row
+// before. Once the error policy has skipped the record, its row counts as gone.
+func (s *Sweep) Failed(failed bool) error {
+	if failed && !s.Passed {
+		return ErrTooEarly
+	}
+	return nil
+}
 
 // Misfit returns the error for a target that does not fit the records, which may yet migrate it.
 func (s *Sweep) Misfit(target, reason string) error {

@@ -36,7 +36,7 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		if index != t.name {
 			return "", sweep.Unknown(t.name, "the transforms choose the index by the record")
 		}
-		return id, nil
+		return id, sweep.Failed(id == "" && !r.Value.IsNull())
 	}
 	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
 		return s.scan(ctx, t.name, inScope != nil, func(hits []hit) error {

@@ -60,19 +60,7 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 	if err != nil {
 		return 0, err
 	}
-	keyOf := func(r *plugin.Record) (string, error) {
-		s.mapper.Reset()
-		switch w, err := s.mapper.Map(r); {
-		case err != nil || w.Kind == mapping.Skip || w.Kind == mapping.Drop || w.Kind == mapping.Truncate:
-			return "", nil //nolint:nilerr // the record fails when it is written
-		case w.Namespace != name:
-			return "", sweep.Unknown(name.String(), "the transforms choose the collection by the record")
-		case w.ID.Type == 0:
-			return "", sweep.Unknown(name.String(), "the records do not have the _id of their documents")
-		default:
-			return string(document.AppendIdentity(nil, w.ID)), nil
-		}
-	}
+	keyOf := func(r *plugin.Record) (string, error) { return s.sweptIdentity(sweep, name, r) }
 	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
 		n, err := (&target{Collection: s.server.collection(name)}).deleteFunc(ctx, filter, isStale)
 		if deleted += n; err != nil {
@@ -81,6 +69,21 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		return nil
 	})
 	return deleted, err
+}
+
+// sweptIdentity returns the identity of the document that a record of a sweep keeps, or "".
+func (s *sink) sweptIdentity(sweep *sinkstate.Sweep, name mapping.Namespace, r *plugin.Record) (string, error) {
+	s.mapper.Reset()
+	switch w, err := s.mapper.Map(r); {
+	case err != nil || w.Kind == mapping.Skip || w.Kind == mapping.Drop || w.Kind == mapping.Truncate:
+		return "", sweep.Failed(err != nil)
+	case w.Namespace != name:
+		return "", sweep.Unknown(name.String(), "the transforms choose the collection by the record")
+	case w.ID.Type == 0:
+		return "", sweep.Unknown(name.String(), "the records do not have the _id of their documents")
+	default:
+		return string(document.AppendIdentity(nil, w.ID)), nil
+	}
 }
 
 // scopeFilter selects the documents in the scope of a sweep. A column of the key is in the _id.

@@ -23,9 +23,6 @@ import (
 // sourcesKey is followed by a table. The value is [tableSources] as JSON.
 const sourcesKey = "sources of "
 
-// tableKey is followed by a topic. The value is its table, if the name depends on the records.
-const tableKey = "table of "
-
 // tableSources says where the rows of a table come from.
 type tableSources struct {
 	Partitions map[string]int32 `json:"partitions"` // their number, by topic
@@ -226,24 +223,13 @@ func (s *sink) sourceOf(ctx context.Context, o *tableOrder, topic string, e *cha
 func (s *sink) saveSources(ctx context.Context, b *batch) error {
 	for _, o := range b.orders {
 		if o.unsaved {
-			if err := s.storeSources(ctx, o); err != nil {
+			if err := s.saveState(ctx, sourcesKey+database.QuotedName(o.name), o.tableSources); err != nil {
 				return err
 			}
 			o.unsaved = false
 		}
 	}
 	return nil
-}
-
-func (s *sink) storeSources(ctx context.Context, o *tableOrder) error {
-	for topic := range o.Partitions {
-		if len(s.names.SourceFields) > 0 {
-			if err := s.saveState(ctx, tableKey+topic, o.name); err != nil {
-				return err
-			}
-		}
-	}
-	return s.saveState(ctx, sourcesKey+database.QuotedName(o.name), o.tableSources)
 }
 
 // forgetOldRows notes that a new table has no rows of unknown sources. o is the batch's copy of its order, or nil.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
@@ -22,19 +23,19 @@ func (s *sink) isKeyed() bool {
 	return s.mode != insert && s.keys.mode != sinkkeys.KafkaKey && s.keys.mode != sinkkeys.NoKey
 }
 
-// keyedRow returns the row that a record writes or deletes, or nil. It is valid until the next call.
-func (s *sink) keyedRow(from *plugin.Record) (*record, changeevent.Event) {
+// keyedRow returns the row that a record writes or deletes, which is valid until the next call. It is nil if there is none, or the
+// record fails.
+func (s *sink) keyedRow(from *plugin.Record) (r *record, e changeevent.Event, failed bool) {
 	e, err := s.event(from)
-	if err != nil || e.Op == changeevent.Truncate || s.skipReason(&e) != "" || !s.isKeyed() {
-		return nil, e
+	if err == nil && e.Op != changeevent.Truncate && s.skipReason(&e) == "" && s.isKeyed() {
+		r, err = s.row(from, &e)
 	}
-	r, _ := s.row(from, &e) // such a record fails when it is written
-	return r, e
+	return r, e, err != nil
 }
 
 // KeyOf implements [sinkstate.Copy].
 func (s *sink) KeyOf(from *plugin.Record) string {
-	r, _ := s.keyedRow(from)
+	r, _, _ := s.keyedRow(from)
 	if r == nil {
 		return ""
 	}
@@ -84,7 +85,10 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, 
 		if err != nil {
 			return nil, nil, err
 		}
-		r, e := s.keyedRow(from)
+		r, e, failed := s.keyedRow(from)
+		if err := sweep.Failed(failed); err != nil {
+			return nil, nil, err
+		}
 		if r == nil || r.kind == remove { // that may have the key from before a migration
 			continue
 		}
@@ -96,32 +100,52 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, 
 		if t == nil || err != nil {
 			return nil, nil, err
 		}
-		columns := make([]string, len(r.key))
-		for i, field := range r.key {
-			if c := s.column(t, field); c != nil {
-				columns[i] = c.Name
-			}
-		}
-		if slices.Contains(columns, "") || !t.hidesKeys && !t.isUnique(columns) && !t.ownsKey(columns) {
-			return nil, nil, sweep.Misfit(conditionTable(name), "it has "+describeKey(t.primaryKey())+", but the records have "+describeKey(r.key))
-		}
-		return t, columns, nil
+		columns, err := s.sweptColumns(sweep, t, r)
+		return t, columns, err
 	}
 	name, err := s.tableOfEmpty(ctx, sweep)
-	if err != nil {
+	if err != nil || name.Name == "" {
 		return nil, nil, err
 	}
 	t, err := s.describe(ctx, name)
 	return t, nil, err
 }
 
-// tableOfEmpty returns the table of a sweep without rows.
-func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name database.Table, err error) {
+func (s *sink) sweptColumns(sweep *sinkstate.Sweep, t *table, r *record) ([]string, error) {
+	columns := make([]string, len(r.key))
+	for i, field := range r.key {
+		if c := s.column(t, field); c != nil {
+			columns[i] = c.Name
+		}
+	}
+	if slices.Contains(columns, "") || !t.hidesKeys && !t.isUnique(columns) && !t.ownsKey(columns) {
+		return nil, sweep.Misfit(conditionTable(t.Table), "it has "+describeKey(t.primaryKey())+", but the records have "+describeKey(r.key))
+	}
+	return columns, nil
+}
+
+// tableOfEmpty returns the table of a sweep without rows. If only a record can name it, it is the one that the topic has been written to,
+// or the zero value.
+func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name database.Table, _ error) {
 	if len(s.names.SourceFields) == 0 {
 		return s.tableOf(ctx, sweep.Deletions[0], &changeevent.Event{Op: changeevent.Tombstone})
 	}
-	if err = s.loadState(ctx, tableKey+sweep.Topic, &name); err == nil && name.Name == "" {
-		err = sweep.Unknown("its target", "table.name.format needs a record to name the table")
+	for name, o := range s.orders {
+		if o.Partitions[sweep.Topic] > 0 {
+			return name, nil
+		}
+	}
+	keys, err := sweep.StateKeys(ctx, sourcesKey)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		var sources tableSources
+		other := database.ParseTable(strings.TrimPrefix(keys[i], sourcesKey))
+		if err = s.loadState(ctx, keys[i], &sources); sources.Partitions[sweep.Topic] == 0 {
+			continue
+		}
+		if name.Name != "" && name != other {
+			return name, sweep.Unknown(conditionTable(name), "the topic has also been written to "+conditionTable(other))
+		}
+		name = other
 	}
 	return name, err
 }
@@ -215,9 +239,9 @@ func (w *sweeper) fillKeys(ctx context.Context, kept keyTable) error {
 
 // appendKey appends the parameters of a record's key, unless no row can have that.
 func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record) ([]any, error) {
-	r, _ := w.keyedRow(from)
+	r, _, failed := w.keyedRow(from)
 	if r == nil {
-		return values, nil
+		return values, w.Failed(failed)
 	}
 	all := values
 	for _, column := range columns {
@@ -234,10 +258,8 @@ func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record)
 		if exact := w.exactValue(w.table, r, i); exact != nil {
 			v, _, err = w.table.types[column].Convert(r.schemas[i], exact)
 		}
-		if err != nil && r.kind != remove && !w.Passed { // the column may be about to change its type
-			return nil, sinkstate.ErrTooEarly
-		} else if err != nil {
-			return values, nil //nolint:nilerr // the record has failed
+		if err != nil { // the column may be about to change its type
+			return values, w.Failed(r.kind != remove)
 		}
 		all = append(all, v)
 	}

@@ -1,7 +1,10 @@
 package sink
 
 import (
+	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +24,9 @@ func sweepOf(records ...*plugin.Record) *sinkstate.Sweep {
 }
 
 func (e *eventSink) sweep(s *sinkstate.Sweep) error {
+	s.StateKeys = func(_ context.Context, prefix string) ([]string, error) {
+		return slices.DeleteFunc(slices.Collect(maps.Keys(e.state.values)), func(key string) bool { return !strings.HasPrefix(key, prefix) }), nil
+	}
 	_, err := e.Sink.(sinkstate.Copy).Sweep(e.t.Context(), s)
 	return err
 }
@@ -47,6 +53,12 @@ func TestSweep(t *testing.T) {
 		"another topic":          {change: func(s *sinkstate.Sweep) { s.Others = []string{"db.b"} }, want: all, err: "also has those of db.b"},
 		"by the user's decision": {change: func(s *sinkstate.Sweep) { s.Mixed, s.Forced = true, true }, want: "2 x"},
 		"rows from before":       {ddl: "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT); INSERT INTO db_a VALUES (1, 'own')", want: all, err: "had rows before"},
+		"a row that is about to fail": {want: all, err: sinkstate.ErrTooEarly.Error(), change: func(s *sinkstate.Sweep) {
+			keyless := newChangeLog().add("a", 0, "r", 1, "x")
+			keyless.Key = plugin.Value{}
+			*s = *sweepOf(keyless)
+			s.Passed = false
+		}},
 		"records that fail": {want: all, err: "lost", change: func(s *sinkstate.Sweep) {
 			first := s.Records
 			s.Records = func(yield func(*plugin.Record, error) bool) {
@@ -60,6 +72,7 @@ func TestSweep(t *testing.T) {
 		l, e := newChangeLog(), newEventSink(t, c.ddl)
 		e.resume(l, "truncate.enabled=true", c.setting)
 		e.mustWrite(l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x"), l.add("a", 0, "c", 3, "y"))
+		e.resume(l, "truncate.enabled=true", c.setting)
 		s := sweepOf(l.add("a", 0, "r", 2, "x"), l.add("a", 0, "r", 9, "not yet written"))
 		if c.change != nil {
 			c.change(s)
