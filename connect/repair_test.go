@@ -53,7 +53,7 @@ func (c *capture) keys() (keys []string) {
 	for partition, end := range ends[repairtest.Topic] {
 		scanner := kafka.Scanner{Client: c.cl, Topic: repairtest.Topic, Partition: partition, Committed: true}
 		_ = scanner.Scan(c.t.Context(), 0, end.Offset, func(r *kgo.Record) bool { // the caller polls
-			keys = append(keys, map[bool]string{true: "-"}[r.Value == nil]+strings.Trim(string(r.Key), "Struct{id=}"))
+			keys = append(keys, map[bool]string{true: "-"}[r.Value == nil]+strings.Trim(strings.TrimPrefix(string(r.Key), "Struct{id="), "}"))
 			return true
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -141,8 +142,7 @@ func (m *Mark) Records() ([]*kgo.Record, error) {
 			return nil, fmt.Errorf("the scope of the repair of %s: %w", m.Table, err)
 		}
 		sum := fnv.New64a()
-		sum.Write(v.Scope.Schema)
-		sum.Write(v.Scope.Payload)
+		_, _ = sum.Write(slices.Concat(v.Scope.Schema, v.Scope.Payload)) // a hash takes all
 		k.Scope = strconv.FormatUint(sum.Sum64(), 16)
 	}
 	if m.Open() {

@@ -101,7 +101,7 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 // prepare is called before the first record that a table sends to a topic, and before its first one without a key.
 func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
 	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,8 +135,7 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		return f, origin, err
 	}
 	if origin = old; old.Log != f.log {
-		// If the table has had another log, or sends only some rows, copies may have keys that this log will never hear of.
-		first := slices.Max(f.ends) == 0 && (!written || t.isNew()) && topic.KeepsRows && !omitsRows(t.values, topic.From)
+		first := t.isFirst(topic, &f, written)
 		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
 	}
 	if origin.Shared = origin.Shared || origin.From != topic.From; origin != old {
@@ -145,6 +144,12 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		}
 	}
 	return f, origin, nil
+}
+
+// isFirst reports whether a log will have every key of a table. If the table has had another log, or sends only some rows, copies may
+// have keys that this one never hears of.
+func (t *tableTopics) isFirst(topic repair.Topic, f *topicFacts, written bool) bool {
+	return slices.Max(f.ends) == 0 && (!written || t.isNew()) && topic.KeepsRows && !omitsRows(t.values, topic.From)
 }
 
 // omitsRows reports whether Debezium's keys keep rows of a table out of its topic. Its copies may then have been filled from a dump.

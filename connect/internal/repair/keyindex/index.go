@@ -211,7 +211,7 @@ type run struct {
 
 // advance reads the next head, and reports whether there is one.
 func (r *run) advance() (bool, error) {
-	if _, err := io.ReadFull(r.rest, r.data[:]); err == io.EOF { //nolint:errorlint // a wrapped one is a file that is too short
+	if _, err := io.ReadFull(r.rest, r.data[:]); err == io.EOF { // a wrapped one is a file that is too short
 		return false, nil
 	} else if err != nil {
 		return false, err
@@ -226,7 +226,7 @@ type runHeap []*run
 func (h *runHeap) Len() int           { return len(*h) }
 func (h *runHeap) Less(i, j int) bool { return compareEntries((*h)[i].head, (*h)[j].head) < 0 }
 func (h *runHeap) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
-func (h *runHeap) Push(r any)         { *h = append(*h, r.(*run)) } //nolint:forcetypeassert // it holds nothing else
+func (h *runHeap) Push(r any)         { *h = append(*h, r.(*run)) } //nolint:errcheck // it holds nothing else
 
 func (h *runHeap) Pop() any {
 	last := (*h)[len(*h)-1]
