@@ -93,6 +93,7 @@ func (r *run) makePlan() error {
 		return err
 	}
 	r.log.Info("the repair sends all rows, since it cannot compare with the topic", slog.String("topic", p.topic.Name), slog.Any("reason", reason))
+	p.widened = p.widened || r.table.Scope != nil && r.table.Scope.Fold != nil // a sink compares by its own collation
 	if len(state.Ends) == 0 { // no copy has a row of the table
 		return nil
 	}

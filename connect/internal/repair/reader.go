@@ -72,11 +72,26 @@ func (r *reader) row(ctx context.Context, record *kgo.Record) (row, error) {
 	}
 	found.digest = (found.digest + r.headerDigest(record)) | 1
 	if r.scope != nil && len(r.scope.Fields) > 0 && isObject(v) {
-		if values, ok := recast(v, r.scope); ok {
+		if values, ok := recast(v, r.scope); ok && r.fold(values) {
 			found.scope = digestOf(r.scope, values)
 		}
 	}
 	return found, nil
+}
+
+// fold gives the strings among the values of the scope's fields their folded spelling, and reports whether it could.
+func (r *reader) fold(values any) bool {
+	fields, _ := values.(plugin.Struct)
+	for i, field := range fields {
+		if text, isText := field.(string); isText && r.table.Scope.Fold != nil {
+			folded, ok := r.table.Scope.Fold(text)
+			if !ok {
+				return false
+			}
+			fields[i] = folded
+		}
+	}
+	return true
 }
 
 // content returns the row in a value, or null if the value is a delete. It returns a value of unknown form as it is, which is safe: the

@@ -48,11 +48,14 @@ type Table struct {
 	Scope *Scope
 }
 
-// Scope selects the rows in which some fields have one of some values, such as the children of deleted parents. Values are compared
-// exactly, so a source must not use a scope for text whose collation takes different strings for equal.
+// Scope selects the rows in which some fields have one of some values, such as the children of deleted parents.
 type Scope struct {
 	Fields []plugin.Field  // with the names and the schemas that they have in a row
 	Values []plugin.Struct // each has a value for each field, which may be nil
+	// Fold returns one spelling for all strings that a collation takes for equal; Values have that spelling. If it cannot tell for some
+	// row of the topic, or there are marks, the whole table is repaired. It must follow from Fields, and be safe for concurrent use.
+	// With nil, strings are compared exactly.
+	Fold func(text string) (folded string, ok bool)
 }
 
 // Repair makes the topic of a table equal to the table. The source reads the table in chunks, in step with its stream, as for an

@@ -25,6 +25,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair"
 	"github.com/weirstream/weir/connect/internal/repair/keyindex"
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/schema/exact"
@@ -568,6 +569,40 @@ func TestACascadeReadsOnlyWhatIsNewInTheTopic(t *testing.T) {
 		}
 		w.wantTopic()
 	})
+}
+
+// foldingRepairs gives each repair the scope of the rows whose name is "a" in any case.
+type foldingRepairs struct{ sourcestate.Repairs }
+
+func (f foldingRepairs) Begin(t sourcestate.Table) sourcestate.Repair {
+	t.Scope = &sourcestate.Scope{
+		Fields: []plugin.Field{{Name: "name", Schema: &plugin.Schema{Kind: plugin.String}}}, Values: []plugin.Struct{{"a"}},
+		Fold: func(text string) (string, bool) { return strings.ToLower(text), text != "ä" },
+	}
+	return f.Repairs.Begin(t)
+}
+
+func TestAScopeOfTextIsFoldedOrWidened(t *testing.T) {
+	for _, c := range []struct {
+		other   string
+		trimmed bool
+	}{{"b", false}, {"ä", false}, {"b", true}} {
+		inWorld(t, "", func(t *testing.T, w *world) {
+			w.db.Write(1, &tableRow{Name: "a", Parent: 1})
+			w.db.Write(2, &tableRow{Name: "A", Parent: 1})
+			w.db.Write(3, &tableRow{Name: c.other, Parent: map[string]int32{"ä": 1}[c.other]})
+			w.db.Write(4, &tableRow{Name: "c"})
+			w.settle()
+			w.source.UseRepairs(foldingRepairs{w.task.tables})
+			w.trimmed = c.trimmed
+			w.db.Cascade(1)
+			w.settle()
+			w.wantCopy()
+			if len(w.marks) > 0 && strings.Contains(w.marks[1], "scope") {
+				t.Errorf("the mark has a scope: %s", w.marks[1])
+			}
+		})
+	}
 }
 
 func TestARepairFailsIfTheTopicCannotBeRead(t *testing.T) {
