@@ -396,3 +396,20 @@ func TestReplayedDeadLetterReplacesNoLaterRecord(t *testing.T) {
 	}
 	r.waitUntilEqual()
 }
+
+func TestSweepWaitsForARecordThatStopsTheTask(t *testing.T) {
+	t.Parallel()
+	r := newCopyRig(t, 1, nil)
+	r.set("a", `"1"`, "b", `"2"`)
+	r.start("value.converter=JsonConverter", "value.converter.schemas.enable=false")
+	r.table = map[string]string{"a": "1", "b": "2"}
+	r.waitUntilEqual()
+	r.kill()
+	r.table["b"] = "not JSON"
+	r.resend(false, func(key, _ string) bool { return key == "a" })
+	r.start("value.converter=JsonConverter", "value.converter.schemas.enable=false")
+	r.waitForStatus("c", "FAILED")
+	if r.with(func() { r.table = maps.Clone(r.rows) }); len(r.table) != 2 {
+		t.Errorf("got %v", r.table)
+	}
+}

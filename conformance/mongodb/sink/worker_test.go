@@ -70,3 +70,23 @@ func TestMovesAndSweeps(t *testing.T) {
 		},
 	})
 }
+
+func TestOneTaskTruncatesSeveralPartitions(t *testing.T) {
+	t.Parallel()
+	d, p := use(t, replicaSet, "change.data.capture.handler=com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler"), sinks.Start(t)
+	var records []*kgo.Record
+	var want []string
+	for id := range 20 {
+		r := &kgo.Record{Key: fmt.Appendf(nil, `{"id":%d}`, id), Value: fmt.Appendf(nil, `{"op":"c","after":{"id":%d},"source":{},"ts_ns":%d}`, id, id+1)}
+		if records = append(records, r); id == 15 {
+			r.Key, r.Value = nil, []byte(`{"op":"t","source":{},"ts_ns":16}`)
+		} else if id > 15 {
+			want = append(want, fmt.Sprintf(`{_id: {id: %d}}`, id))
+		}
+	}
+	p.CreateTopic("t", 3)
+	p.Produce("t", records...)
+	p.Create("t", d.config())
+	p.AwaitCommitted("t", "t")
+	d.expect(want...)
+}

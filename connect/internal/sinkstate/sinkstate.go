@@ -55,10 +55,12 @@ type RetentionUser interface {
 
 // LogUser is a sink that reads from its topics. The worker calls UseLogs once, before the task reads any record.
 type LogUser interface {
-	UseLogs(Logs)
+	// UseLogs takes a function that may be called during a write or a sweep. alone says that no other task writes, so that the records
+	// of each target come in the order in which they were sent.
+	UseLogs(logs func() Logs, alone bool)
 }
 
-// Logs may be used during a write or a sweep.
+// Logs reads the topics of a sink.
 type Logs interface {
 	// Partitions returns how many a topic has.
 	Partitions(ctx context.Context, topic string) (int, error)

@@ -173,7 +173,7 @@ func (s *Sink) open(ctx context.Context) error {
 	s.deduplicator, _ = sink.(sinkstate.Deduplicator)
 	s.overwriter, _ = sink.(sinkstate.Overwriter)
 	if user, ok := sink.(sinkstate.LogUser); ok {
-		user.UseLogs(logReader{s})
+		user.UseLogs(func() sinkstate.Logs { return s.reader() }, s.Tasks <= 1)
 	}
 	if user, ok := sink.(sinkstate.LineageUser); ok {
 		user.UseLineage(s.describeLineage)

@@ -4,18 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"hash/fnv"
 	"maps"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkorder"
-	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -132,7 +128,7 @@ func (s *Sink) endAlone(ctx context.Context) error {
 			if a.ends == nil {
 				a.ends = map[string][]int64{}
 			}
-			maps.Copy(a.ends, s.listEnds(ctx, []string{topic}))
+			maps.Copy(a.ends, s.reader().Ends(ctx, topic))
 		}
 		if owned, ends := s.ownedOf(topic), a.ends[topic]; len(owned) > 0 && (ends == nil || len(owned) < len(ends) || !s.hasWritten(ctx, owned, ends)) {
 			return nil
@@ -146,7 +142,7 @@ func (s *Sink) endAlone(ctx context.Context) error {
 
 // hasOtherMembers reports whether task 0 may still lack partitions, which may be those of a topic that it has not met.
 func (s *Sink) hasOtherMembers(ctx context.Context) bool {
-	limited, cancel := context.WithTimeout(ctx, listTimeout)
+	limited, cancel := context.WithTimeout(ctx, assignmentCheckTimeout)
 	defer cancel()
 	if kafka.WantsConsumerProtocol(s.cl) {
 		groups, err := kadm.NewClient(s.cl).DescribeConsumerGroups(limited, s.Group)
@@ -166,9 +162,6 @@ func (s *Sink) isResuming() bool {
 }
 
 // checkMoves has task 0 read alone if the keys of a newly assigned topic may be in two partitions, and notes that in its state.
-//
-// A topic may have got more partitions before several tasks first read it. No metadata says so, but the oldest records of its first
-// partitions then have keys that belong elsewhere now, where their newer records are.
 func (s *Sink) checkMoves(ctx context.Context, topic string, partitions int, state *topicState) error {
 	if !s.sharesTopics() || partitions <= state.Checked {
 		return nil
@@ -180,59 +173,8 @@ func (s *Sink) checkMoves(ctx context.Context, topic string, partitions int, sta
 		state.Checked = partitions
 		return s.requestAlone(ctx, moveTime)
 	}
-	if state.Checked = partitions; s.hasMovedKeys(ctx, topic, partitions) {
+	if state.Checked = partitions; s.reader().HasMovedKeys(ctx, topic, partitions) {
 		return s.requestAlone(ctx, 0)
 	}
 	return nil
-}
-
-// hasMovedKeys also returns true if it cannot read a partition.
-func (s *Sink) hasMovedKeys(ctx context.Context, topic string, partitions int) bool {
-	cl, err := s.anchors.client()
-	if err != nil {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, assignmentCheckTimeout)
-	defer cancel()
-	ends, _ := kadm.NewClient(cl).ListEndOffsets(ctx, topic) // a missing one fails below
-	for partition := range int32(partitions - 1) {
-		k, scanner := newKeySample(partitions), kafka.Scanner{Client: cl, Topic: topic, Partition: partition}
-		err := scanner.Scan(ctx, 0, listedOffset(ends, plugin.Place{Topic: topic, Partition: partition}, 1), k.add)
-		if err != nil || len(k.fitting) == 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// sampledKeys is how many keys of a partition are checked.
-const sampledKeys = 1000
-
-// keySample checks the first keys of a partition.
-type keySample struct {
-	partitions int
-	left       int
-	fitting    []kgo.TopicPartitioner // those that would put all keys so far into the partition
-}
-
-// newKeySample begins with the default partitioners of the Java client, librdkafka and Sarama.
-func newKeySample(partitions int) *keySample {
-	fnv1a := func(key []byte) uint32 {
-		h := fnv.New32a()
-		_, _ = h.Write(key) // it cannot fail
-		return h.Sum32()
-	}
-	k := &keySample{partitions: partitions, left: sampledKeys}
-	for _, hasher := range []kgo.PartitionerHasher{nil, kgo.SaramaHasher(crc32.ChecksumIEEE), kgo.SaramaCompatHasher(fnv1a)} {
-		k.fitting = append(k.fitting, kgo.StickyKeyPartitioner(hasher).ForTopic(""))
-	}
-	return k
-}
-
-// add reports whether more records are needed.
-func (k *keySample) add(r *kgo.Record) bool {
-	if k.left--; len(r.Key) > 0 {
-		k.fitting = slices.DeleteFunc(k.fitting, func(p kgo.TopicPartitioner) bool { return p.Partition(r, k.partitions) != int(r.Partition) })
-	}
-	return k.left > 0 && len(k.fitting) > 0
 }

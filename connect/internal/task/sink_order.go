@@ -6,20 +6,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkorder"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 const (
 	// waitCheckInterval is how often a task looks into the partitions for which others wait.
 	waitCheckInterval = time.Second
-	// listTimeout keeps a partition without a leader from delaying other targets for long.
-	listTimeout = 2 * time.Second
 	// longWait is when a wait appears in the task's status.
 	longWait = 10 * time.Second
 )
@@ -162,7 +158,7 @@ func (s *Sink) takeListed(ctx context.Context, b *sinkBatch) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	if s.order.Listed(s.listEnds(ctx, topics)) {
+	if s.order.Listed(s.reader().Ends(ctx, topics...)) {
 		s.cl.ForceMetadataRefresh()
 		if err := s.goAlone(ctx, moveTime); err != nil {
 			return err
@@ -184,25 +180,6 @@ func (s *Sink) batchLimit() int {
 // take adds records from the merger to a batch that has not been decoded.
 func (s *Sink) take(b *sinkBatch) { s.order.Take(s.batchLimit()-len(b.items), b.add) }
 
-// listEnds returns the high watermarks of topics by partition. Where it cannot, they are [sinkorder.Unlisted] or missing.
-func (s *Sink) listEnds(ctx context.Context, topics []string) map[string][]int64 {
-	limited, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	// The client's cache would hide new partitions. After an error, the other partitions must not wait for the failed ones.
-	described, _ := kafka.DescribeTopics(limited, s.cl, topics)
-	listed, _ := kadm.NewClient(s.cl).ListEndOffsets(limited, topics...)
-	ends := map[string][]int64{}
-	for _, topic := range topics {
-		ends[topic] = nil
-	}
-	for _, t := range described {
-		for i := range int32(len(t.Partitions)) {
-			ends[*t.Topic] = append(ends[*t.Topic], listedOffset(listed, plugin.Place{Topic: *t.Topic, Partition: i}, sinkorder.Unlisted))
-		}
-	}
-	return ends
-}
-
 // checkWaits ends the waits for records that will not come, and reports one that lasts.
 func (s *Sink) checkWaits(ctx context.Context) {
 	o, now := s.order, time.Now()
@@ -216,7 +193,7 @@ func (s *Sink) checkWaits(ctx context.Context) {
 		switch {
 		case !isOld:
 			began = now
-		case w.Owned && (w.End == sinkorder.Unlisted || s.isEmpty(ctx, w.Place, w.Next, w.End)):
+		case w.Owned && (w.End == sinkorder.Unlisted || s.reader().IsEmpty(ctx, w.Place, w.Next, w.End)):
 			o.Skip(w)
 		}
 		if since[w] = began; now.Sub(began) >= longWait {
@@ -248,26 +225,6 @@ func waitCause(w sinkorder.Wait) stall.Cause {
 		Text: text + fmt.Sprintf("cannot be read beyond offset %d", w.Next), Partial: true,
 		Advice: "A producer probably has an open transaction there. The task continues when that ends.",
 	}
-}
-
-// isEmpty reports whether a partition is known to have no committed record in [from, to), now or later.
-func (s *Sink) isEmpty(ctx context.Context, tp plugin.Place, from, to int64) bool {
-	if from >= to {
-		return true
-	}
-	cl, err := s.anchors.client()
-	if err != nil {
-		return false
-	}
-	limited, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	stable, _ := kadm.NewClient(cl).ListCommittedOffsets(limited, tp.Topic)
-	if listedOffset(stable, tp, -1) < to {
-		return false
-	}
-	scanner := kafka.Scanner{Client: cl, Topic: tp.Topic, Partition: tp.Partition, Committed: true, MaxBytes: 64 << 10}
-	first, err := scanner.First(limited, from, to, func(*kgo.Record) bool { return true })
-	return err == nil && first == to
 }
 
 // lastHeld returns the last record of a partition that was fetched and has not been written, or nil. b is the batch whose turn it is.

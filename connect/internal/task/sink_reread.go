@@ -4,127 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
-	"slices"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
 )
 
-// logReader implements [sinkstate.Logs].
-type logReader struct{ task *Sink }
-
-// Partitions implements [sinkstate.Logs].
-func (l logReader) Partitions(ctx context.Context, topic string) (int, error) {
-	described, err := kafka.DescribeTopics(ctx, l.task.cl, []string{topic})
-	if len(described) == 0 {
-		return 0, err
-	}
-	return len(described[0].Partitions), kerr.ErrorForCode(described[0].ErrorCode)
+func (s *Sink) reader() reread.Logs {
+	return reread.Logs{Consumer: s.client(), Fetcher: s.anchors.client}
 }
 
-// Timestamp implements [sinkstate.Logs].
-func (l logReader) Timestamp(ctx context.Context, p plugin.Place, offset int64) (at time.Time, _ error) {
-	cl, err := l.task.anchors.client()
-	if err != nil {
-		return at, err
-	}
-	scanner := kafka.Scanner{Client: cl, Topic: p.Topic, Partition: p.Partition, MaxBytes: 1}
-	err = scanner.Scan(ctx, offset, offset+1, func(r *kgo.Record) bool {
-		at = r.Timestamp
-		return false
-	})
-	return at, err
-}
-
-// errExpired means that a log no longer has the start of a range.
-var errExpired = errors.New("the records have expired")
-
-// rereader decodes ranges of logs beside the poll loop.
-type rereader struct {
-	task     *Sink
-	client   *kgo.Client
-	pipeline Pipeline
-}
-
-func (s *Sink) newRereader() (r *rereader, err error) {
-	r = &rereader{task: s}
-	if r.client, err = s.anchors.client(); err == nil {
-		r.pipeline, err = s.NewPipeline()
-	}
-	return r, err
-}
-
-// scan decodes the committed records of a span that wanted accepts, until visit returns false. It leaves out those that fail or are dropped.
-func (r *rereader) scan(ctx context.Context, span plugin.Span, wanted func(*kgo.Record) bool, visit func(*plugin.Record) bool) error {
-	defer r.pipeline.stopRechecks()
-	var outage error
+// rereader returns a reader with converters and transforms of its own. A record that they reject ends the reading with onFailure, or is
+// left out if that is nil.
+func (s *Sink) rereader(topic string, onFailure error) (reread.Reader, error) {
+	pipeline, err := s.NewPipeline()
 	var storage plugin.Record
-	quiet := stall.WithReporter(ctx, func(stall.Cause) {}) // about dropped records
-	scanner, log := kafka.Scanner{Client: r.client, Topic: span.Topic, Partition: span.Partition, Committed: true}, r.task.logOf(span.Topic)
-	err := scanner.Scan(ctx, span.From, span.Next, func(from *kgo.Record) bool {
-		if wanted != nil && !wanted(from) {
-			return true
+	return reread.Reader{Logs: s.reader(), Topic: topic, Log: s.logOf(topic), Decode: func(ctx context.Context, from *kgo.Record) (*plugin.Record, error) {
+		pipeline.dropped = streak{passed: true} // the poll loop reports dropped records
+		switch r, failed := pipeline.decode(ctx, from, &storage); {
+		case failed == nil:
+			return r, nil
+		case errors.Is(failed.err, unavailable.Err):
+			return nil, failed.err
 		}
-		record, failed := r.pipeline.decode(quiet, from, &storage)
-		if failed != nil && errors.Is(failed.err, unavailable.Err) {
-			outage = failed.err
-		}
-		if record == nil {
-			return outage == nil
-		}
-		record.Origin = plugin.Origin{Place: span.Place, Offset: from.Offset, Log: log, SourceTopic: span.Topic}
-		return visit(record)
-	})
-	return errors.Join(err, outage, ctx.Err()) // a converter may have failed because of the last
-}
-
-// readSpans returns the records of all partitions of a topic, and an upper bound of their number. They end with errExpired if retention
-// has taken some. Compaction replaces a record by a later one, so such a topic is read to its end.
-func (s *Sink) readSpans(ctx context.Context, spans []plugin.Span, compacted bool) (_ iter.Seq2[*plugin.Record, error], count int64, _ error) {
-	r, err := s.newRereader()
-	if err != nil {
-		return nil, 0, err
-	}
-	adm, topic := kadm.NewClient(r.task.cl), spans[0].Topic // that client knows all partitions
-	checkStarts := func() error {
-		starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
-		if err == nil && slices.ContainsFunc(spans, func(span plugin.Span) bool { return listedOffset(starts, span.Place, 0) > span.From }) {
-			return errExpired
-		}
-		return err
-	}
-	ends, err := kafka.Check(adm.ListCommittedOffsets(ctx, topic))
-	for i := range spans {
-		if compacted {
-			spans[i].Next = max(spans[i].Next, listedOffset(ends, spans[i].Place, 0))
-		}
-		count += spans[i].Next - spans[i].From
-	}
-	return func(yield func(*plugin.Record, error) bool) {
-		more, err := true, error(nil)
-		for i := 0; i < len(spans) && more && err == nil; i++ {
-			err = r.scan(ctx, spans[i], nil, func(record *plugin.Record) bool {
-				more = yield(record, nil)
-				return more
-			})
-		}
-		if err == nil && more {
-			err = checkStarts()
-		}
-		if err != nil && more {
-			yield(nil, err)
-		}
-	}, count, errors.Join(err, checkStarts())
+		return nil, onFailure
+	}}, err
 }
 
 // dropOutdatedReplays skips the replayed dead letters whose rows have later records, which they would overwrite or bring back.
@@ -133,90 +42,33 @@ func (s *Sink) dropOutdatedReplays(ctx context.Context, items []item) error {
 	if !isCopy || s.RetryGroup == "" {
 		return nil
 	}
-	byTopic := map[string][]replay{}
+	byTopic, itemOf := map[string][]*reread.Replay{}, map[*reread.Replay]*item{}
 	for i := range items {
 		if r := items[i].record; r != nil && r.Origin.Replay {
-			if first, row := s.original(items[i].from), target.KeyOf(r); row != "" && first.Key != nil {
-				byTopic[first.Topic] = append(byTopic[first.Topic], replay{&items[i], first, row})
+			if p := (&reread.Replay{First: s.original(items[i].from), Row: target.KeyOf(r)}); p.Row != "" && p.First.Key != nil {
+				byTopic[p.First.Topic], itemOf[p] = append(byTopic[p.First.Topic], p), &items[i]
 			}
 		}
 	}
 	for topic, replays := range byTopic {
-		if err := s.dropOutdated(ctx, target, topic, replays); err != nil {
+		r, err := s.rereader(topic, nil)
+		if err == nil {
+			done := stall.Watch(ctx, "the search for later records of replayed dead letters")
+			err = r.FindOutdated(ctx, replays, target.KeyOf)
+			done()
+		}
+		if err != nil {
 			return fmt.Errorf("look for later records of replayed dead letters in %s: %w", topic, err)
 		}
 	}
+	for p, it := range itemOf {
+		if p.Outdated {
+			it.record = nil
+			s.Logger.Warn("skipped a replayed dead letter because its key has a later record", slog.String("topic", p.First.Topic),
+				slog.Int("partition", int(p.First.Partition)), slog.Int64("offset", p.First.Offset))
+		}
+	}
 	return nil
-}
-
-// replay is a replayed dead letter.
-type replay struct {
-	*item
-
-	first *kgo.Record // as it was in its topic
-	row   string
-}
-
-func (p *replay) precedes(o plugin.Origin, r *plugin.Record) bool {
-	if o.Partition == p.first.Partition {
-		return o.Offset > p.first.Offset
-	}
-	return r.Time.After(p.first.Timestamp)
-}
-
-func (s *Sink) dropOutdated(ctx context.Context, target sinkstate.Copy, topic string, replays []replay) error {
-	defer stall.Watch(ctx, "the search for later records of replayed dead letters")()
-	r, err := s.newRereader()
-	if err != nil {
-		return err
-	}
-	spans, err := r.spansAfter(ctx, topic, replays)
-	byKey := map[string][]replay{}
-	for _, p := range replays {
-		byKey[string(p.first.Key)] = append(byKey[string(p.first.Key)], p)
-	}
-	var candidates []replay
-	wanted := func(from *kgo.Record) bool {
-		candidates = byKey[string(from.Key)]
-		return candidates != nil
-	}
-	for i := 0; i < len(spans) && err == nil; i++ {
-		err = r.scan(ctx, spans[i], wanted, func(later *plugin.Record) bool {
-			for _, p := range candidates {
-				if p.record != nil && p.precedes(later.Origin, later) && target.KeyOf(later) == p.row {
-					p.record = nil
-					s.Logger.Warn("skipped a replayed dead letter because its key has a later record", slog.String("topic", topic),
-						slog.Int("partition", int(p.first.Partition)), slog.Int64("offset", p.first.Offset))
-				}
-			}
-			return true
-		})
-	}
-	return err
-}
-
-// spansAfter returns the parts of a topic that may have later records than some dead letters. A deleted topic has none.
-func (r *rereader) spansAfter(ctx context.Context, topic string, replays []replay) (spans []plugin.Span, _ error) {
-	if _, isRead := r.task.order.targets[topic]; !isRead {
-		if found, err := kafka.Lineages(ctx, r.client, []string{topic}); err != nil || len(found) == 0 {
-			return nil, err
-		}
-	}
-	oldest := slices.MinFunc(replays, func(a, b replay) int { return a.first.Timestamp.Compare(b.first.Timestamp) })
-	adm := kadm.NewClient(r.client)
-	starts, startErr := kafka.Check(adm.ListOffsetsAfterMilli(ctx, max(oldest.first.Timestamp.UnixMilli(), 0), topic))
-	ends, endErr := kafka.Check(adm.ListCommittedOffsets(ctx, topic))
-	for partition, end := range ends[topic] {
-		span := plugin.Span{Place: plugin.Place{Topic: topic, Partition: partition}, Next: end.Offset}
-		span.From = listedOffset(starts, span.Place, end.Offset)
-		for _, p := range replays {
-			if p.first.Partition == partition {
-				span.From = min(span.From, p.first.Offset+1)
-			}
-		}
-		spans = append(spans, span)
-	}
-	return spans, errors.Join(startErr, endErr)
 }
 
 // tryDeletion passes a delete event of a topic and its tombstone through the transforms. It returns the topic that they are routed to,

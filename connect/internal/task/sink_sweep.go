@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/internal/marks"
+	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -65,6 +65,17 @@ type sweepState struct {
 }
 
 func (st *sweepState) isDone(m *marks.Entry) bool { return m.Offset < st.Next && sum(m.End) <= st.End }
+
+// finish notes the sweep of a mark.
+func (st *sweepState) finish(m *marks.Entry, partitions []plugin.Place, next func(plugin.Place) int64) {
+	if m.Offset != wholeTopic {
+		st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
+	}
+	st.Missed, st.At = false, make([]int64, len(partitions))
+	for i, tp := range partitions {
+		st.At[i] = next(tp)
+	}
+}
 
 func sum(offsets []int64) (total int64) {
 	for _, o := range offsets {
@@ -161,20 +172,7 @@ func (s *Sink) mayMissTombstones(ctx context.Context, tp plugin.Place, next int6
 	if err != nil {
 		return false, err
 	}
-	cl, err := s.anchors.client()
-	if err != nil {
-		return false, err
-	}
-	if starts, err := kafka.Check(kadm.NewClient(cl).ListStartOffsets(ctx, tp.Topic)); err != nil || !isWhole(starts[tp.Topic]) {
-		return false, err
-	}
-	young, _ := kadm.NewClient(cl).ListOffsetsAfterMilli(ctx, time.Now().Add(-retention).UnixMilli(), tp.Topic)
-	to := listedOffset(young, tp, -1)
-	if to <= next {
-		return to < 0, ctx.Err() // a sweep too many deletes nothing
-	}
-	first, err := kafka.FirstGap(ctx, cl, tp.Topic, tp.Partition, next, to)
-	return first < to, err
+	return s.reader().HasOldGap(ctx, tp, next, retention)
 }
 
 // refreshMarks goes on without the marks if nobody may read them, since ACLs from before them must not stop a sink.
@@ -260,7 +258,7 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 		if !s.hasWritten(ctx, owned, m.Start) || st.tooEarly && !s.hasWritten(ctx, owned, m.End) {
 			return false, nil
 		}
-		if s.Number > 0 || !s.order.Alone || len(m.End) > len(owned) || len(s.listEnds(ctx, []string{topic})[topic]) != len(owned) {
+		if !s.hasWholeTopic(ctx, &m, owned) {
 			return true, nil
 		}
 		err := s.sweep(ctx, &m, owned, m.Offset != wholeTopic && m.Offset < st.Repeated)
@@ -269,18 +267,18 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 		} else if err != nil {
 			return false, err
 		}
-		if st.Missed = false; m.Offset != wholeTopic {
-			st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
-		}
-		st.At = make([]int64, len(owned))
-		for i, tp := range owned {
-			st.At[i] = s.nextOffset(tp)
-		}
+		st.finish(&m, owned, s.nextOffset)
 		if err := s.saveSweeps(ctx, topic, st); err != nil {
 			return false, err
 		}
 	}
 	return false, nil
+}
+
+// hasWholeTopic reports whether no other task writes the topic of a mark.
+func (s *Sink) hasWholeTopic(ctx context.Context, m *marks.Entry, owned []plugin.Place) bool {
+	partitions, err := s.reader().Partitions(ctx, m.Topic)
+	return s.Number == 0 && s.order.Alone && err == nil && max(partitions, len(m.End)) == len(owned)
 }
 
 // wholeTopic is the offset of the mark that stands for a topic that holds every row.
@@ -328,7 +326,9 @@ func (s *Sink) ownedOf(topic string) (partitions []plugin.Place) {
 
 // hasWritten reports whether the sink has got the records of some partitions up to the offsets of their topic.
 func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offsets []int64) bool {
-	return !slices.ContainsFunc(partitions, func(tp plugin.Place) bool { return !s.isEmpty(ctx, tp, s.nextOffset(tp), offsetOf(offsets, tp)) })
+	return !slices.ContainsFunc(partitions, func(tp plugin.Place) bool {
+		return !s.reader().IsEmpty(ctx, tp, s.nextOffset(tp), offsetOf(offsets, tp))
+	})
 }
 
 // sweep has the sink delete the rows that a mark shows to be gone.
@@ -346,7 +346,7 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 	}
 	unknown, isUnknown := errors.AsType[*plugin.TaskError](err)
 	switch {
-	case errors.Is(err, errExpired):
+	case errors.Is(err, reread.ErrExpired):
 		return s.reportUnswept(ctx, m.Topic, repeated)
 	case isUnknown && unknown.Code == sinkstate.StaleRowsUnknown && m.Offset == wholeTopic: // perhaps no row is stale
 		s.raise(plugin.TaskCondition{Code: conditions.RecordsExpired, Table: m.Topic, Text: "Tombstones of topic " + m.Topic +
@@ -377,8 +377,10 @@ func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *mar
 	for i, tp := range partitions {
 		spans[i] = plugin.Span{Place: tp, From: offsetOf(m.Start, tp), Next: max(offsetOf(m.End, tp), s.nextOffset(tp))}
 	}
-	var err error
-	sweep.Records, sweep.Count, err = s.readSpans(ctx, spans, s.OnlyCompacts(ctx, m.Topic))
+	r, err := s.rereader(m.Topic, sweep.Failed(true))
+	if err == nil {
+		sweep.Records, sweep.Count, err = r.Spans(ctx, spans, s.OnlyCompacts(ctx, m.Topic))
+	}
 	return err
 }
 

@@ -37,7 +37,7 @@ func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
 }
 
 // UseLogs implements [sinkstate.LogUser].
-func (s *sink) UseLogs(logs sinkstate.Logs) { s.logs = logs }
+func (s *sink) UseLogs(logs func() sinkstate.Logs, _ bool) { s.logs = logs }
 
 // compareAcross reports whether a document's version is from another partition of an action's topic, and whether the action is newer.
 func (s *sink) compareAcross(ctx context.Context, a *action, current int64) (known, newer bool, _ error) {
@@ -57,7 +57,7 @@ func (s *sink) compareAcross(ctx context.Context, a *action, current int64) (kno
 	if last, has := topic.read[number]; has && offset <= last.offset && !a.record.Time.Before(last.time) {
 		return true, true, nil
 	}
-	at, err := s.logs.Timestamp(ctx, topic.places[number], offset)
+	at, err := s.logs().Timestamp(ctx, topic.places[number], offset)
 	if last, has := topic.read[number]; err == nil && (!has || offset > last.offset) {
 		topic.read[number] = readRecord{offset, at}
 	}
@@ -66,7 +66,7 @@ func (s *sink) compareAcross(ctx context.Context, a *action, current int64) (kno
 
 // numbersOf returns the partitions of a topic by the numbers of their wanted logs.
 func (s *sink) numbersOf(ctx context.Context, topic string, wanted func(numberedLog) bool) (map[int64]plugin.Place, error) {
-	count, err := s.logs.Partitions(ctx, topic)
+	count, err := s.logs().Partitions(ctx, topic)
 	if err != nil {
 		return nil, fmt.Errorf("describe topic %s: %w", topic, err)
 	}

@@ -37,10 +37,10 @@ type sink struct {
 	cluster         cluster
 	log             *slog.Logger
 	numbers         numbering
-	logs            sinkstate.Logs       // nil outside of a worker
-	siblings        map[string]*siblings // by log
-	targets         map[string]*target   // by topic
-	idLog, idSuffix string               // cache of originID
+	logs            func() sinkstate.Logs // nil outside of a worker
+	siblings        map[string]*siblings  // by log
+	targets         map[string]*target    // by topic
+	idLog, idSuffix string                // cache of originID
 	conditions      conditions.Set
 	claims          sinkstate.Claims  // of indexes, by their topics
 	state           sinkstate.Store   // nil outside of a worker

@@ -47,6 +47,7 @@ type sink struct {
 	targets       map[mapping.Namespace]*target
 	raised        map[finding]bool // in this batch
 	transactional bool             // the server has transactions
+	alone         bool             // no other task writes, and the worker merges the partitions
 	skipsFailures bool             // errors.tolerance
 	allowsRepeats bool
 
@@ -153,19 +154,8 @@ func (s *sink) writeBatch(ctx context.Context, records []*plugin.Record, spans [
 		return err
 	}
 	b := batch{sink: s, atomic: atomic, splittable: len(records) > 1, stretches: s.stretchesOf(records)}
-	if err := b.checkRepeatable(); err != nil {
+	if err := b.prepare(ctx, spans); err != nil {
 		return err
-	}
-	if err := b.storeRoutes(ctx); err != nil {
-		return err
-	}
-	if err := b.storeIDTypes(ctx); err != nil {
-		return err
-	}
-	if len(s.writes) == 1 && s.writes[0].Kind == mapping.Truncate {
-		if err := b.truncate(ctx, &s.writes[0], spans); err != nil {
-			return err
-		}
 	}
 	if err := b.followMigrations(ctx); err != nil {
 		return err
@@ -174,6 +164,20 @@ func (s *sink) writeBatch(ctx context.Context, records []*plugin.Record, spans [
 		return errSplit
 	}
 	return err
+}
+
+// prepare does what precedes the transaction of a batch.
+func (b *batch) prepare(ctx context.Context, spans []plugin.Span) error {
+	if err := b.checkRepeatable(); err != nil {
+		return err
+	}
+	if err := b.storeRoutes(ctx); err != nil {
+		return err
+	}
+	if err := b.storeIDTypes(ctx); err != nil || len(b.writes) != 1 || b.writes[0].Kind != mapping.Truncate {
+		return err
+	}
+	return b.truncate(ctx, &b.writes[0], spans)
 }
 
 func (s *sink) mapRecords(records []*plugin.Record) error {

@@ -33,6 +33,9 @@ func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
 	return target, !rules.Inserts
 }
 
+// UseLogs implements [sinkstate.LogUser].
+func (s *sink) UseLogs(_ func() sinkstate.Logs, alone bool) { s.alone = alone }
+
 // KeyOf implements [sinkstate.Copy]. A write of some fields neither replaces its document, nor is made obsolete by a later one of others.
 func (s *sink) KeyOf(r *plugin.Record) string {
 	s.mapper.Reset()

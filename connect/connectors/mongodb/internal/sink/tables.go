@@ -219,15 +219,31 @@ func (b *batch) writers(ctx context.Context, w *write) (topics, partitions int, 
 	return len(names), partitions, err
 }
 
-// truncate deletes all documents, in pieces that fit in a transaction, and leaves nothing of w to write. With records from other
-// partitions in the collection, it could delete later rows, or those of another table.
+// hasOnlyOlderRows reports whether all documents of a collection are from the table of a write, and precede it. Even a task that is alone
+// may find a partition that earlier tasks have written further.
+func (b *batch) hasOnlyOlderRows(ctx context.Context, w *write) (bool, error) {
+	topics, partitions, err := b.writers(ctx, w)
+	if err != nil || partitions <= 1 || topics > 1 || !b.alone {
+		return partitions <= 1, err
+	}
+	stored, err := b.all(ctx)
+	for p, at := range stored {
+		if p.Topic == w.record.Origin.Topic && at.Progress.Sent > w.record.Time.UnixMilli() {
+			return false, err
+		}
+	}
+	return true, err
+}
+
+// truncate deletes all documents, in pieces that fit in a transaction, and leaves nothing of w to write. It must not delete later rows,
+// or those of another table.
 func (b *batch) truncate(ctx context.Context, w *write, spans []plugin.Span) error {
 	const piece = 1000
 	w.Kind = mapping.Skip
-	switch _, partitions, err := b.writers(ctx, w); {
+	switch exact, err := b.hasOnlyOlderRows(ctx, w); {
 	case err != nil:
 		return err
-	case partitions > 1:
+	case !exact:
 		return b.skipRemoval(ctx, w, truncationSkipped, "keeps rows that the source has truncated, because its records come from several "+
 			"partitions, whose order is unknown", true)
 	}

@@ -1,0 +1,144 @@
+package reread
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// ErrExpired means that a log no longer has the start of a range.
+var ErrExpired = errors.New("the records have expired")
+
+// Reader decodes the records of one topic.
+type Reader struct {
+	Logs
+
+	Topic, Log string
+	// Decode applies the converters and transforms. It returns nil for a record that is left out. An error ends the reading.
+	Decode func(ctx context.Context, from *kgo.Record) (*plugin.Record, error)
+}
+
+// scan decodes the committed records of a span that wanted accepts, until visit returns false.
+func (r Reader) scan(ctx context.Context, span plugin.Span, wanted func(*kgo.Record) bool, visit func(*plugin.Record) bool) error {
+	cl, err := r.Fetcher()
+	if err != nil {
+		return err
+	}
+	var failure error
+	scanner := kafka.Scanner{Client: cl, Topic: r.Topic, Partition: span.Partition, Committed: true}
+	err = scanner.Scan(ctx, span.From, span.Next, func(from *kgo.Record) bool {
+		var record *plugin.Record
+		if wanted == nil || wanted(from) {
+			record, failure = r.Decode(ctx, from)
+		}
+		if record == nil {
+			return failure == nil
+		}
+		record.Origin = plugin.Origin{Place: span.Place, Offset: from.Offset, Log: r.Log, SourceTopic: r.Topic}
+		return visit(record)
+	})
+	return errors.Join(err, failure, ctx.Err()) // a converter may have failed because of the last
+}
+
+// Spans returns the records of some spans, and an upper bound of their number. They end with [ErrExpired] if retention has taken some.
+// Compaction replaces a record by a later one, so such a topic is read to its end.
+func (r Reader) Spans(ctx context.Context, spans []plugin.Span, compacted bool) (_ iter.Seq2[*plugin.Record, error], count int64, _ error) {
+	ends, err := kafka.Check(kadm.NewClient(r.Consumer).ListCommittedOffsets(ctx, r.Topic))
+	for i := range spans {
+		if compacted {
+			spans[i].Next = max(spans[i].Next, listed(ends, spans[i].Place, 0))
+		}
+		count += spans[i].Next - spans[i].From
+	}
+	return func(yield func(*plugin.Record, error) bool) {
+		more, err := true, error(nil)
+		for i := 0; i < len(spans) && more && err == nil; i++ {
+			err = r.scan(ctx, spans[i], nil, func(record *plugin.Record) bool {
+				more = yield(record, nil)
+				return more
+			})
+		}
+		if !more {
+			return
+		}
+		if err = cmp.Or(err, r.checkStarts(ctx, spans)); err != nil {
+			yield(nil, err)
+		}
+	}, count, cmp.Or(err, r.checkStarts(ctx, spans))
+}
+
+func (r Reader) checkStarts(ctx context.Context, spans []plugin.Span) error {
+	starts, err := kafka.Check(kadm.NewClient(r.Consumer).ListStartOffsets(ctx, r.Topic))
+	if slices.ContainsFunc(spans, func(span plugin.Span) bool { return listed(starts, span.Place, 0) > span.From }) {
+		return ErrExpired
+	}
+	return err
+}
+
+// Replay is a replayed dead letter.
+type Replay struct {
+	First    *kgo.Record // as it was in its topic
+	Row      string      // that it writes
+	Outdated bool        // the topic has a later record of that row
+}
+
+func (p *Replay) precedes(r *plugin.Record) bool {
+	if r.Origin.Partition == p.First.Partition {
+		return r.Origin.Offset > p.First.Offset
+	}
+	return r.Time.After(p.First.Timestamp)
+}
+
+// FindOutdated sets Outdated. It decodes only the records that have the key of a replay, and passes them to rowOf.
+func (r Reader) FindOutdated(ctx context.Context, replays []*Replay, rowOf func(*plugin.Record) string) error {
+	byKey := map[string][]*Replay{}
+	for _, p := range replays {
+		byKey[string(p.First.Key)] = append(byKey[string(p.First.Key)], p)
+	}
+	var candidates []*Replay
+	wanted := func(from *kgo.Record) bool {
+		candidates = byKey[string(from.Key)]
+		return candidates != nil
+	}
+	spans, err := r.spansAfter(ctx, replays)
+	for i := 0; i < len(spans) && err == nil; i++ {
+		err = r.scan(ctx, spans[i], wanted, func(later *plugin.Record) bool {
+			for _, p := range candidates {
+				p.Outdated = p.Outdated || p.precedes(later) && rowOf(later) == p.Row
+			}
+			return true
+		})
+	}
+	return err
+}
+
+// spansAfter returns the parts of the topic that may have later records than some replays. A deleted topic has none.
+func (r Reader) spansAfter(ctx context.Context, replays []*Replay) (spans []plugin.Span, _ error) {
+	if _, err := r.Partitions(ctx, r.Topic); errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, nil
+	}
+	oldest := slices.MinFunc(replays, func(a, b *Replay) int { return a.First.Timestamp.Compare(b.First.Timestamp) })
+	adm := kadm.NewClient(r.Consumer)
+	starts, startErr := kafka.Check(adm.ListOffsetsAfterMilli(ctx, max(oldest.First.Timestamp.UnixMilli(), 0), r.Topic))
+	ends, endErr := kafka.Check(adm.ListCommittedOffsets(ctx, r.Topic))
+	for partition, end := range ends[r.Topic] {
+		span := plugin.Span{Place: plugin.Place{Topic: r.Topic, Partition: partition}, Next: end.Offset}
+		span.From = listed(starts, span.Place, end.Offset)
+		for _, p := range replays {
+			if p.First.Partition == partition {
+				span.From = min(span.From, p.First.Offset+1)
+			}
+		}
+		spans = append(spans, span)
+	}
+	return spans, errors.Join(startErr, endErr)
+}
