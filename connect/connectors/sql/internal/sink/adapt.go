@@ -9,25 +9,26 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // adapt applies the changes that depend on the table's columns: it omits unchanged values and converts logical types.
 // If it returns another row, the caller writes that row next.
-func (s *sink) adapt(t *table, r *record) (next *record, err error) {
+func (bd *binder) adapt(t *dbtable.Table, r *record) (next *record, err error) {
 	var unchanged []int
 	for i, data := range r.values {
 		if data == nil {
 			continue
 		}
-		if s.placeholder.Matches(r.schemas[i], data) && !slices.Contains(r.key, r.names[i]) {
+		if bd.placeholder.Matches(r.schemas[i], data) && !slices.Contains(r.key, r.names[i]) {
 			unchanged = append(unchanged, i)
-		} else if r.values[i], err = s.convert(t, r.names[i], r.schemas[i], data); err != nil {
+		} else if r.values[i], err = bd.convert(t, r.names[i], r.schemas[i], data); err != nil {
 			return nil, recordError{fmt.Errorf("table %s, field %s: %w", t.Table, r.names[i], err)}
 		}
 	}
-	if s.preferExact(t, r); len(unchanged) > 0 {
-		next = s.omit(t, r, unchanged)
+	if bd.preferExact(t, r); len(unchanged) > 0 {
+		next = bd.omit(t, r, unchanged)
 	}
 	return next, nil
 }
@@ -38,25 +39,25 @@ func (m *mapping) isLogical(s *plugin.Schema) bool {
 }
 
 // convert returns the logical value of a field, if its column can store it.
-func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (any, error) {
-	if schema != s.epochTime && !s.isLogical(schema) {
+func (bd *binder) convert(t *dbtable.Table, name string, schema *plugin.Schema, data any) (any, error) {
+	if schema != bd.epochTime && !bd.isLogical(schema) {
 		return data, nil
 	}
-	kind := s.column(t, name).Kind
-	if s.events == nil && schema.Kind == plugin.Object && (strings.Contains(kind, "json") || strings.HasSuffix(kind, "text")) {
+	kind := bd.catalog.Column(t, name).Kind
+	if bd.events == nil && schema.Kind == plugin.Object && (strings.Contains(kind, "json") || strings.HasSuffix(kind, "text")) {
 		return data, nil // such a column holds the struct as it is
 	}
 	if schema == nil && changeevent.IsBinary(kind) {
-		return s.decodeBytes(t, name, data)
+		return bd.decodeBytes(t, name, data)
 	}
-	if schema == s.epochTime && changeevent.IsTemporal(kind) {
-		return s.sinceEpoch(data), nil
+	if schema == bd.epochTime && changeevent.IsTemporal(kind) {
+		return bd.sinceEpoch(data), nil
 	}
-	if schema == s.epochTime || changeevent.IsTimeAsNumber(schema, kind) {
-		s.warnOnce(t, name, "the field is a date or time but the column is not, so it gets the number; a new column would store a time")
+	if schema == bd.epochTime || changeevent.IsTimeAsNumber(schema, kind) {
+		bd.report.WarnOnce(t.Table, name, "the field is a date or time but the column is not, so it gets the number; a new column would store a time")
 		return data, nil
 	}
-	return s.types.Convert(schema, data, kind)
+	return bd.types.Convert(schema, data, kind)
 }
 
 // sinceEpoch converts a field in timestamp.fields.list. Non-integer values are left for the column to parse or reject.
@@ -76,15 +77,15 @@ func (m *mapping) sinceEpoch(data any) any {
 
 // decodeBytes decodes a field without a schema for a binary column. The column has a condition for as long as all of its values could be
 // hexadecimal.
-func (s *sink) decodeBytes(t *table, name string, data any) (any, error) {
+func (bd *binder) decodeBytes(t *dbtable.Table, name string, data any) (any, error) {
 	decoded, err := changeevent.Bytes(data)
 	switch text, _ := data.(string); {
-	case err != nil || t.isBase64[name] || !changeevent.IsBase64(text):
+	case err != nil || t.IsBase64[name] || !changeevent.IsBase64(text):
 	case changeevent.IsHex(text):
-		s.raise(codes.EncodingUnclear, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
+		bd.report.Raise(codes.EncodingUnclear, t.Table, name, "gets text without a schema that is read as base64, but could also be hexadecimal")
 	default:
-		t.isBase64[name] = true
-		s.resolve(codes.EncodingUnclear, t.Table, name)
+		t.IsBase64[name] = true
+		bd.report.Resolve(codes.EncodingUnclear, t.Table, name)
 	}
 	return decoded, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 )
 
@@ -20,17 +21,17 @@ import (
 const aheadMargin = time.Minute
 
 // findAhead reads the newest position with an input of each table.
-func (s *sink) findAhead(ctx context.Context) error {
+func (le *ledger) findAhead(ctx context.Context) error {
 	type newest struct {
 		target string
 		at     roworder.Position
 	}
-	rows, err := s.db.QueryContext(ctx, "SELECT target, max(sent), max(created) FROM "+positionsTable+" WHERE connector = "+s.db.Placeholder(1)+
-		" AND input <> '' GROUP BY target", s.connector)
+	rows, err := le.db.QueryContext(ctx, "SELECT target, max(sent), max(created) FROM "+positionsTable+" WHERE connector = "+le.db.Placeholder(1)+
+		" AND input <> '' GROUP BY target", le.connector)
 	all, err := database.Collect(rows, err, func(r *sql.Rows, n *newest) error { return r.Scan(&n.target, &n.at.Sent, &n.at.Created) })
-	s.ahead = map[database.Table]roworder.Position{}
+	le.ahead = map[database.Table]roworder.Position{}
 	for _, n := range all {
-		s.ahead[database.ParseTable(n.target)] = n.at
+		le.ahead[database.ParseTable(n.target)] = n.at
 	}
 	return err
 }
@@ -52,24 +53,24 @@ func (p *rowPosition) overtakes(change *placedRow) bool {
 }
 
 // isOvertaken reports whether a change is not to be stored, given the last one of its row. It adds an obsolete one to b.overtaken.
-func (s *sink) isOvertaken(b *batch, o *tableOrder, row *placedRow, last *rowPosition) bool {
-	if s.mode == insert || !last.overtakes(row) {
+func (le *ledger) isOvertaken(b *batch, o *tableOrder, row *placedRow, last *rowPosition) bool {
+	if le.mode == dbtable.Insert || !last.overtakes(row) {
 		return false
 	}
-	if last.complements(&row.rowPosition, s.wholeShape(o.name)) {
+	if last.complements(&row.rowPosition, le.wholeShape(o.name)) {
 		return true
 	}
 	if b.overtaken[row.index] = true; last.partial != 0 {
-		s.raise(codes.RowsUncertain, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
+		le.report.Raise(codes.RowsUncertain, o.name, "", "may have outdated rows, because a change that omits a long value has overtaken an older one")
 	}
 	return true
 }
 
 // endAhead plans to remove the inputs of a table's positions, once the batch has passed them.
-func (s *sink) endAhead(b *batch, o *tableOrder) {
-	if o.isBehind() && s.positions != nil && o.latest.Sent > o.ahead.Sent+aheadMargin.Milliseconds() {
-		text := "UPDATE " + positionsTable + " SET input = ''" + strings.TrimPrefix(s.fromTarget(), " FROM "+positionsTable) + " AND input <> ''"
-		b.positions = append(b.positions, single(s.positions.table, update, text, s.connector, o.target()))
+func (le *ledger) endAhead(b *batch, o *tableOrder) {
+	if o.isBehind() && le.positions != nil && o.latest.Sent > o.ahead.Sent+aheadMargin.Milliseconds() {
+		text := "UPDATE " + positionsTable + " SET input = ''" + strings.TrimPrefix(le.fromTarget(), " FROM "+positionsTable) + " AND input <> ''"
+		b.positions = append(b.positions, dbtable.Single(le.positions.Table, dbtable.Update, text, le.connector, o.target()))
 		o.ahead, o.unpruned = roworder.Position{}, pruneInterval
 	}
 }
@@ -81,35 +82,35 @@ func (p *rowPosition) complements(change *rowPosition, whole int64) bool {
 	return p.shape != 0 && p.shape != whole && change.shape != 0 && p.shape != change.shape && topicOf(p.input) != topicOf(change.input)
 }
 
-func (s *sink) wholeShape(name database.Table) (hash int64) {
-	if t := s.tables[name]; t != nil {
-		for i := range t.columns {
-			hash += roworder.ShapeOf([]string{t.columns[i].Name})
+func (le *ledger) wholeShape(name database.Table) (hash int64) {
+	if t := le.catalog.Tables[name]; t != nil {
+		for i := range t.Columns {
+			hash += roworder.ShapeOf([]string{t.Columns[i].Name})
 		}
 	}
 	return hash
 }
 
 // hasPassedKey reports whether the other half of a change of key, or a later change of that key, may have been applied.
-func (s *sink) hasPassedKey(ctx context.Context, t *table, r *record, key []any) (bool, error) {
+func (le *ledger) hasPassedKey(ctx context.Context, t *dbtable.Table, r *record, key []any) (bool, error) {
 	p := &r.placed
 	if !p.store || !p.order.isBehind() {
 		return false, nil
 	}
 	var text []byte
 	for i, value := range key {
-		text = roworder.AppendKeyPart(text, t.types[s.column(t, r.key[i]).Name], value)
+		text = roworder.AppendKeyPart(text, t.Types[le.catalog.Column(t, r.key[i]).Name], value)
 	}
-	known, err := s.readPositions(ctx, p.order, "row_id = "+s.db.Placeholder(3), roworder.RowID(text))
+	known, err := le.readPositions(ctx, p.order, "row_id = "+le.db.Placeholder(3), roworder.RowID(text))
 	return slices.ContainsFunc(known, func(row rowPosition) bool { return row.input != "" && !row.at.Before(p.at) }), err
 }
 
 // storedPositions returns by ID the stored positions that may be newer than the rows of a batch.
-func (s *sink) storedPositions(ctx context.Context, o *tableOrder) (map[string]rowPosition, error) {
+func (le *ledger) storedPositions(ctx context.Context, o *tableOrder) (map[string]rowPosition, error) {
 	const maxIDs = 500 // in one query
 	var ids []any
 	for _, row := range o.rows {
-		if o.isBehind() && s.mode != insert && (row.at.Sent <= o.ahead.Sent || row.at.Created != 0 && row.at.Created <= o.ahead.Created) {
+		if o.isBehind() && le.mode != dbtable.Insert && (row.at.Sent <= o.ahead.Sent || row.at.Created != 0 && row.at.Created <= o.ahead.Created) {
 			ids = append(ids, row.id)
 		}
 	}
@@ -117,9 +118,9 @@ func (s *sink) storedPositions(ctx context.Context, o *tableOrder) (map[string]r
 	for chunk := range slices.Chunk(ids, maxIDs) {
 		placeholders := make([]string, len(chunk))
 		for i := range chunk {
-			placeholders[i] = s.db.Placeholder(3 + i)
+			placeholders[i] = le.db.Placeholder(3 + i)
 		}
-		found, err := s.readPositions(ctx, o, "row_id IN ("+strings.Join(placeholders, ", ")+")", chunk...)
+		found, err := le.readPositions(ctx, o, "row_id IN ("+strings.Join(placeholders, ", ")+")", chunk...)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -23,18 +24,20 @@ import (
 // With auto.evolve, a column follows a source that has widened or dropped it. That happens only when a record with a schema would
 // otherwise fail, or when a copy (see fieldtypes.go) would store another value. SQLite cannot alter a column.
 
-func (s *sink) mayAlter(t *table) bool { return (s.evolve || t.owned) && s.db.Kind != database.SQLite }
+func (s *setup) mayAlter(t *dbtable.Table) bool {
+	return (s.evolve || t.Owned) && s.db.Kind != database.SQLite
+}
 
 // rejectValue widens a column that rejects a value, or else returns the error of the record.
-func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, cause error) error {
+func (df *definer) rejectValue(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param, cause error) error {
 	cause = fmt.Errorf("table %s: %w", t.Table, cause)
-	if r.schemas[p.field] == nil {
+	if r.schemas[p.Field] == nil {
 		return recordError{cause}
 	}
-	if err := s.widen(ctx, t, r, p); err != nil {
+	if err := df.widen(ctx, t, r, p); err != nil {
 		return err
 	}
-	if s.fitsNewColumn(r, p.field) || changeevent.IsTimeAsNumber(r.schemas[p.field], p.column.Declared) {
+	if df.fitsNewColumn(r, p.Field) || changeevent.IsTimeAsNumber(r.schemas[p.Field], p.Column.Declared) {
 		return migrationError{recordError{rebuildError(t.Table, cause)}}
 	}
 	return recordError{cause}
@@ -42,83 +45,83 @@ func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, c
 
 // roundValue widens a column that would round a value, if it is a copy or the sink has made it. Otherwise the record fails, unless the
 // user accepts that, or no type of the database would do better.
-func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) error {
-	schema, refused := r.schemas[p.field], false
-	if first, _ := r.firstType(p.field); schema != nil && schema != p.rounds && (t.owned || first.Created || r.isCopy(p.field)) {
-		err := s.widen(ctx, t, r, p)
+func (df *definer) roundValue(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
+	schema, refused := r.schemas[p.Field], false
+	if first, _ := r.firstType(p.Field); schema != nil && schema != p.Rounds && (t.Owned || first.Created || r.isCopy(p.Field)) {
+		err := df.widen(ctx, t, r, p)
 		if refused = errors.As(err, new(refusedAlterError)); refused {
-			s.warnOnce(t, p.column.Name, err.Error())
+			df.report.WarnOnce(t.Table, p.Column.Name, err.Error())
 		} else if err != nil {
 			return err
 		}
 	}
-	f, isDouble := r.values[p.field].(float64)
+	f, isDouble := r.values[p.Field].(float64)
 	switch {
-	case isDouble && float64(float32(f)) == f && !p.column.RoundsByDesign(): // a real has fewer digits only as text
+	case isDouble && float64(float32(f)) == f && !p.Column.RoundsByDesign(): // a real has fewer digits only as text
 		return nil
-	case schema != nil && schema == p.rounds, p.column.IsFinest(), p.column.RoundsByDesign() && r.captured:
-	case schema != nil && !refused && r.isCopy(p.field) && s.fitsNewColumn(r, p.field) && (!s.rounds || r.exact == nil):
+	case schema != nil && schema == p.Rounds, p.Column.IsFinest(), p.Column.RoundsByDesign() && r.captured:
+	case schema != nil && !refused && r.isCopy(p.Field) && df.fitsNewColumn(r, p.Field) && (!df.rounds || r.exact == nil):
 		return wouldAlter(t, p)
-	case !s.rounds:
+	case !df.rounds:
 		return lossError(t, p, "round the value; give it a wider type")
 	}
-	p.rounds = schema
-	s.raise(codes.ValuesRounded, t.Table, p.column.Name, "has less precision than the values, and rounds them")
+	p.Rounds = schema
+	df.report.Raise(codes.ValuesRounded, t.Table, p.Column.Name, "has less precision than the values, and rounds them")
 	return nil
 }
 
-func lossError(t *table, p *param, what string) error {
-	return recordError{fmt.Errorf("table %s: column %s (%s) would %s, or set %s=true", t.Table, p.column.Name, p.column.Declared, what, sinkkeys.Round)}
+func lossError(t *dbtable.Table, p *dbtable.Param, what string) error {
+	return recordError{fmt.Errorf("table %s: column %s (%s) would %s, or set %s=true", t.Table, p.Column.Name, p.Column.Declared, what, sinkkeys.Round)}
 }
 
-func wouldAlter(t *table, p *param) error {
-	return needsRebuild(t.Table, fmt.Errorf("table %s: column %s (%s) would round or alter a value", t.Table, p.column.Name, p.column.Declared))
+func wouldAlter(t *dbtable.Table, p *dbtable.Param) error {
+	return needsRebuild(t.Table, fmt.Errorf("table %s: column %s (%s) would round or alter a value", t.Table, p.Column.Name, p.Column.Declared))
 }
 
 // respellValue handles text that a column of another type would store in a form of its own. A field that has become text needs a text
 // column. Other text is how many sources send decimals, times and UUIDs, so only for integers is that suspect.
-func (s *sink) respellValue(ctx context.Context, t *table, r *record, p *param) error {
-	schema := r.schemas[p.field]
-	becameText := schema.Kind == plugin.String && !changeevent.IsDebeziumType(schema) && r.retyped(p.field)
-	if becameText || r.captured && p.column.IsInteger() {
-		if err := s.widen(ctx, t, r, p); err != nil {
+func (df *definer) respellValue(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
+	schema := r.schemas[p.Field]
+	becameText := schema.Kind == plugin.String && !changeevent.IsDebeziumType(schema) && r.retyped(p.Field)
+	if becameText || r.captured && p.Column.IsInteger() {
+		if err := df.widen(ctx, t, r, p); err != nil {
 			return err
 		}
-		if s.fitsNewColumn(r, p.field) {
+		if df.fitsNewColumn(r, p.Field) {
 			return wouldAlter(t, p)
 		}
 	}
-	p.respells = schema
+	p.Respells = schema
 	return nil
 }
 
 // keepPrefix handles text such as 007 for a column of numbers.
-func (s *sink) keepPrefix(ctx context.Context, t *table, r *record, p *param) error {
-	if schema := r.schemas[p.field]; schema != nil && schema != p.respells {
-		if err := s.respellValue(ctx, t, r, p); err != nil {
+func (df *definer) keepPrefix(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
+	if schema := r.schemas[p.Field]; schema != nil && schema != p.Respells {
+		if err := df.respellValue(ctx, t, r, p); err != nil {
 			return err
 		}
 	}
-	if !s.rounds {
+	if !df.rounds {
 		return lossError(t, p, "store text such as 007 as 7; give it a text type")
 	}
-	s.raise(codes.ValuesRounded, t.Table, p.column.Name, "stores text such as 007 as a number")
+	df.report.Raise(codes.ValuesRounded, t.Table, p.Column.Name, "stores text such as 007 as a number")
 	return nil
 }
 
 // shortenValue widens a copy's column of 32-bit floats for a double. The value reads the same in either, so the task goes on without.
-func (s *sink) shortenValue(ctx context.Context, t *table, r *record, p *param) error {
-	if r.isCopy(p.field) {
-		if err := s.widen(ctx, t, r, p); err != nil && !errors.As(err, new(refusedAlterError)) {
+func (df *definer) shortenValue(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
+	if r.isCopy(p.Field) {
+		if err := df.widen(ctx, t, r, p); err != nil && !errors.As(err, new(refusedAlterError)) {
 			return err
 		}
 	}
-	p.shortens = r.schemas[p.field]
+	p.Shortens = r.schemas[p.Field]
 	return nil
 }
 
 // fitsNewColumn reports whether a new table would store the value of a field unchanged.
-func (s *sink) fitsNewColumn(r *record, i int) bool {
+func (s *setup) fitsNewColumn(r *record, i int) bool {
 	fresh, err := s.newColumn(r, i)
 	if err != nil {
 		return false
@@ -127,75 +130,75 @@ func (s *sink) fitsNewColumn(r *record, i int) bool {
 	return err == nil && !rounded
 }
 
-// widen gives the column of a field a type that holds the value and all values of the present type. It returns errAltered if it has.
-func (s *sink) widen(ctx context.Context, t *table, r *record, p *param) error {
-	schema, data := r.schemas[p.field], r.values[p.field]
+// widen gives the column of a field a type that holds the value and all values of the present type. It returns [dbtable.ErrAltered] if it has.
+func (df *definer) widen(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
+	schema, data := r.schemas[p.Field], r.values[p.Field]
 	_, isNumber := changeevent.Integer(data)
 	// A time that is stored as a number outgrows its column when its unit changes, and the old rows would keep the old unit.
-	if !s.mayAlter(t) || isNumber && changeevent.IsTimeAsNumber(schema, p.column.Declared) {
+	if !df.mayAlter(t) || isNumber && changeevent.IsTimeAsNumber(schema, p.Column.Declared) {
 		return nil
 	}
-	fresh, err := s.newColumn(r, p.field)
+	fresh, err := df.newColumn(r, p.Field)
 	if err != nil {
 		return nil //nolint:nilerr // the field has no type to compare
 	}
-	wider := p.column.Widened(fresh, schema, data, r.isCopy(p.field))
+	wider := p.Column.Widened(fresh, schema, data, r.isCopy(p.Field))
 	if wider == "" {
 		return nil
 	}
-	return s.alterColumn(ctx, t, p.column.Name, "TYPE "+wider, func(definition string) string {
-		return wider + strings.TrimPrefix(definition, p.column.Declared)
+	return df.alterColumn(ctx, t, p.Column.Name, "TYPE "+wider, func(definition string) string {
+		return wider + strings.TrimPrefix(definition, p.Column.Declared)
 	})
 }
 
 // missingLabelError is the error of a change with a value that an enum of PostgreSQL lacks.
 type missingLabelError struct {
-	change *change
+	change *dbtable.Change
 	param  int
 }
 
 func (e missingLabelError) Error() string {
-	return fmt.Sprintf("the type of column %s lacks a label", e.change.params[e.param].column.Name)
+	return fmt.Sprintf("the type of column %s lacks a label", e.change.Params[e.param].Column.Name)
 }
 
 var parameterNumber = regexp.MustCompile(`\$(\d+)`)
 
 // missingLabel returns a [missingLabelError] if that is the cause of a change's error and the sink may add labels, and else the error
 // of the record with its column. It returns nil for other causes.
-func (s *sink) missingLabel(err error, c *change) error {
+func (df *definer) missingLabel(err error, c *dbtable.Change) error {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || c == nil || e.Routine != "enum_in" {
 		return nil
 	}
 	n, _ := strconv.Atoi(strings.TrimPrefix(parameterNumber.FindString(e.Where), "$"))
-	if n < 1 || n > len(c.params) {
+	if n < 1 || n > len(c.Params) {
 		return nil
 	}
-	p := c.params[n-1]
-	if p.isEnum && s.mayAlter(c.table) {
+	p := c.Params[n-1]
+	if p.IsEnum && df.mayAlter(c.Table) {
 		return missingLabelError{c, n - 1}
 	}
-	return plugin.BadRecord(-1, rebuildError(c.table.Table, fmt.Errorf("%s %s: column %s: %w", c.kind, c.table.Table, p.column.Name, err)))
+	return plugin.BadRecord(-1, rebuildError(c.Table.Table, fmt.Errorf("%s %s: column %s: %w", c.Kind, c.Table.Table, p.Column.Name, err)))
 }
 
-// addLabels adds the values of a change to the end of an enum. It returns errAltered if it has.
-func (s *sink) addLabels(ctx context.Context, e missingLabelError) error {
-	column := e.change.params[e.param].column
+// addLabels adds the values of a change to the end of an enum. It returns [dbtable.ErrAltered] if it has.
+func (df *definer) addLabels(ctx context.Context, e missingLabelError) error {
+	column := e.change.Params[e.param].Column
 	var statements []string
-	for row := range e.change.rows {
-		label, isText := e.change.valuesOf(row, 1)[e.param].(string)
-		literal, err := database.TextLiteral(s.db.Kind, column.Declared, label)
+	for row := range e.change.Rows {
+		label, isText := e.change.ValuesOf(row, 1)[e.param].(string)
+		literal, err := database.TextLiteral(df.db.Kind, column.Declared, label)
 		statement := "ALTER TYPE " + column.Declared + " ADD VALUE IF NOT EXISTS " + literal
 		if isText && err == nil && !slices.Contains(statements, statement) {
 			statements = append(statements, statement)
 		}
 	}
-	return s.alter(ctx, e.change.table, column.Name, statements...)
+	return df.alter(ctx, e.change.Table, column.Name, statements...)
 }
 
 // requiredColumnError is the error of a change whose source has dropped a column that needs a value, or has made it nullable.
 type requiredColumnError struct {
-	table  *table
+	table  *dbtable.Table
 	column string
 }
 
@@ -206,73 +209,73 @@ func (e requiredColumnError) Error() string {
 var lacksValue = regexp.MustCompile(`^(?:Field|Column) '(.*)' (?:doesn't have a default value|cannot be null)$`)
 
 // nullColumn returns the column whose NOT NULL constraint a change has violated, or nil.
-func (s *sink) nullColumn(err error, c *change) *database.Column {
+func (df *definer) nullColumn(err error, c *dbtable.Change) *database.Column {
 	const notNullViolation = "23502"
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == notNullViolation {
 		// The error names the partition. One from another table has the context of a trigger or a foreign key.
-		if e.TableName == s.storedName(c.table.Name) || !c.table.hidesKeys && e.Where == "" {
-			return database.Find(c.table.columns, e.ColumnName)
+		if e.TableName == df.catalog.StoredName(c.Table.Name) || !c.Table.HidesKeys && e.Where == "" {
+			return database.Find(c.Table.Columns, e.ColumnName)
 		}
 	} else if e, ok := errors.AsType[*mysql.MySQLError](err); ok && lacksValue.MatchString(e.Message) {
-		return database.Find(c.table.columns, lacksValue.FindStringSubmatch(e.Message)[1])
+		return database.Find(c.Table.Columns, lacksValue.FindStringSubmatch(e.Message)[1])
 	}
 	return nil
 }
 
 // requiredColumn returns a [requiredColumnError] if that is the cause of a change's error, and the sink may make the column nullable.
 // A null in a field that was always optional fails its record unless it is from change capture: the constraint may be meant to reject it.
-func (s *sink) requiredColumn(err error, c *change) error {
-	if c == nil || !c.whole || !s.mayAlter(c.table) {
+func (df *definer) requiredColumn(err error, c *dbtable.Change) error {
+	if c == nil || !c.Whole || !df.mayAlter(c.Table) {
 		return nil
 	}
-	column := s.nullColumn(err, c)
+	column := df.nullColumn(err, c)
 	if column == nil || column.Nullable || column.Key > 0 {
 		return nil
 	}
-	switch i := slices.IndexFunc(c.params, func(p param) bool { return p.column.Name == column.Name }); {
-	case i < 0, c.params[i].hadNull && c.params[i].followsNull:
-		return requiredColumnError{c.table, column.Name}
-	case c.params[i].hadNull:
-		return s.classify(rebuildError(c.table.Table, fmt.Errorf("column %s of table %s is NOT NULL: %w", column.Name, c.table.Table, err)), c)
+	switch i := slices.IndexFunc(c.Params, func(p dbtable.Param) bool { return p.Column.Name == column.Name }); {
+	case i < 0, c.Params[i].HadNull && c.Params[i].FollowsNull:
+		return requiredColumnError{c.Table, column.Name}
+	case c.Params[i].HadNull:
+		return df.classify(rebuildError(c.Table.Table, fmt.Errorf("column %s of table %s is NOT NULL: %w", column.Name, c.Table.Table, err)), c)
 	}
 	return nil
 }
 
-// allowNull makes a column nullable. It returns errAltered if it has.
-func (s *sink) allowNull(ctx context.Context, t *table, column string) error {
-	return s.alterColumn(ctx, t, column, "DROP NOT NULL", func(definition string) string {
+// allowNull makes a column nullable. It returns [dbtable.ErrAltered] if it has.
+func (df *definer) allowNull(ctx context.Context, t *dbtable.Table, column string) error {
+	return df.alterColumn(ctx, t, column, "DROP NOT NULL", func(definition string) string {
 		return strings.Replace(definition, " NOT NULL", " NULL", 1)
 	})
 }
 
 // alterColumn changes a column with an action of PostgreSQL. MySQL needs its whole definition again, which edit gets without the name.
-func (s *sink) alterColumn(ctx context.Context, t *table, column, action string, edit func(definition string) string) error {
-	if err := s.verify(ctx, s.db, []*table{t}); err != nil { // a stale description could undo someone else's change
+func (df *definer) alterColumn(ctx context.Context, t *dbtable.Table, column, action string, edit func(definition string) string) error {
+	if err := df.catalog.Verify(ctx, df.db, []*dbtable.Table{t}); err != nil { // a stale description could undo someone else's change
 		return err
 	}
-	quoted := s.db.Quote(column)
+	quoted := df.db.Quote(column)
 	clause := "ALTER COLUMN " + quoted + " " + action
-	if s.db.Kind.IsMySQL() {
-		definition := columnDefinition(t, quoted)
-		if !strings.HasPrefix(definition, t.types[column].Declared) {
+	if df.db.Kind.IsMySQL() {
+		definition := dbtable.ColumnDefinition(t, quoted)
+		if !strings.HasPrefix(definition, t.Types[column].Declared) {
 			return fmt.Errorf("the records no longer fit column %s of table %s, whose definition cannot be read; alter it by hand", column, t.Table)
 		}
 		clause = "MODIFY " + quoted + " " + edit(definition)
 	}
-	return s.alter(ctx, t, column, "ALTER TABLE "+database.Quoted(s.db, t.Table)+" "+clause)
+	return df.alter(ctx, t, column, "ALTER TABLE "+database.Quoted(df.db, t.Table)+" "+clause)
 }
 
-// alter runs statements that change a column, and returns errAltered if they succeed. Their failure is never the record's.
-func (s *sink) alter(ctx context.Context, t *table, column string, statements ...string) error {
-	if cause := s.execDDL(ctx, "ALTER", t.Table, statements...); cause != nil {
+// alter runs statements that change a column, and returns [dbtable.ErrAltered] if they succeed. Their failure is never the record's.
+func (df *definer) alter(ctx context.Context, t *dbtable.Table, column string, statements ...string) error {
+	if cause := df.execDDL(ctx, "ALTER", t.Table, statements...); cause != nil {
 		err := rebuildError(t.Table, fmt.Errorf("table %s: column %s cannot follow the records: %s", t.Table, column, cause.Error()))
 		if dberror.IsRefusal(cause) {
 			err = refusedAlterError{err}
 		}
 		return migrationError{err}
 	}
-	delete(s.tables, t.Table)
-	return errAltered
+	delete(df.catalog.Tables, t.Table)
+	return dbtable.ErrAltered
 }
 
 // refusedAlterError is the error of an ALTER that would fail again.
@@ -280,3 +283,14 @@ type refusedAlterError struct{ error }
 
 // Unwrap returns the underlying error.
 func (e refusedAlterError) Unwrap() error { return e.error }
+
+// alterFor alters a table if that removes the cause of an error, and otherwise returns the error.
+func (df *definer) alterFor(ctx context.Context, err error) error {
+	if required, ok := errors.AsType[requiredColumnError](err); ok {
+		return df.allowNull(ctx, required.table, required.column)
+	}
+	if missing, ok := errors.AsType[missingLabelError](err); ok {
+		return df.addLabels(ctx, missing)
+	}
+	return err
+}

@@ -5,20 +5,20 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // batch holds the changes of one transaction, in record order.
 type batch struct {
-	changes []*change
-	tables  []*table // the descriptions that the values were checked against
+	changes []*dbtable.Change
+	tables  []*dbtable.Table // the descriptions that the values were checked against
 	omitted map[tableColumn]*omissions
 
 	run      run  // that the last record belongs to
@@ -31,7 +31,7 @@ type batch struct {
 	overtaken               map[int]bool // the records that earlier attempts have found to be obsolete
 	orders                  map[database.Table]*tableOrder
 	unmixed                 map[*tableOrder]bool   // a truncation removes their rows of unknown sources
-	positions               []*change              // of [positionsTable]
+	positions               []*dbtable.Change      // of [positionsTable]
 	resolved                []plugin.TaskCondition // by its truncations; they return if it fails
 	rejected                []database.Table       // those with a captured change that has failed before it was written
 	began                   time.Time
@@ -61,54 +61,52 @@ type migrationError struct{ error }
 // Unwrap returns the underlying error.
 func (e migrationError) Unwrap() error { return e.error }
 
-var errAltered = errors.New("a table is being altered repeatedly while the sink writes to it; the task resumes when that stops")
-
 // maxAttempts bounds how often a batch is planned again because a table was altered, which the sink does for one column at a time.
 const maxAttempts = 32
 
 // write writes records in one transaction, and calls beforeCommit inside it. The outcome, success or failure, is
 // accepted only after verifying that the tables still match their cached descriptions.
 func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit func(*sql.Tx) error) error {
-	if err := s.forgetWaiting(ctx); err != nil {
+	if err := s.waiter.forgetWaiting(ctx); err != nil {
 		return err
 	}
 	overtaken, waits, reinserts := map[int]bool{}, false, false
-	defer s.releaseValues()
+	defer s.binder.releaseValues()
 	for range maxAttempts {
 		b := batch{waits: waits, reinserts: reinserts, overtaken: overtaken, unmixed: map[*tableOrder]bool{}, began: time.Now()}
 		err := s.plan(ctx, &b, records)
 		if err == nil {
-			err = s.orderRows(ctx, &b)
+			err = s.ledger.orderRows(ctx, &b)
 		}
-		if err = cmp.Or(s.saveTypes(ctx), s.saveSeen(ctx), s.saveSources(ctx, &b), err); err == nil {
-			err = s.commit(ctx, &b, beforeCommit)
+		if err = cmp.Or(s.definer.saveTypes(ctx), s.tracker.saveSeen(ctx), s.ledger.saveSources(ctx, &b), err); err == nil {
+			err = s.writer.commit(ctx, &b, beforeCommit)
 		}
-		err = s.alterFor(ctx, err)
-		s.endSeen(errors.Is(err, errAltered) || plugin.BadRecords(err) != nil)
+		err = s.definer.alterFor(ctx, err)
+		s.tracker.endSeen(errors.Is(err, dbtable.ErrAltered) || plugin.BadRecords(err) != nil)
 		if err == nil {
-			s.commitOrders(&b)
+			s.ledger.commitOrders(&b)
 			s.warnOfReinsertion(&b)
-			s.checkOmissions(ctx, &b)
-			s.noteEmptied(ctx, b.tables)
+			s.binder.checkOmissions(ctx, &b)
+			s.waiter.noteEmptied(ctx, b.tables)
 			return nil
 		}
 		for _, c := range b.resolved {
-			s.conditions.Raise(c)
+			s.report.Conditions.Raise(c)
 		}
-		if errors.Is(err, errAltered) {
+		if errors.Is(err, dbtable.ErrAltered) {
 			continue
 		}
-		switch stale := s.verify(ctx, s.db, b.tables); {
-		case errors.Is(stale, errAltered):
+		switch stale := s.catalog.Verify(ctx, s.db, b.tables); {
+		case errors.Is(stale, dbtable.ErrAltered):
 		case stale == nil && s.findOtherWay(&b, len(records), err):
 			waits, reinserts = b.waits, b.reinserts
 		case stale != nil && plugin.BadRecords(err) != nil:
 			return stale
 		default:
-			return s.reportRejected(&b, len(records), s.explainConstraint(&b, len(records), err))
+			return s.guard.reportRejected(&b, len(records), s.guard.explainConstraint(&b, len(records), err))
 		}
 	}
-	return errAltered
+	return dbtable.ErrAltered
 }
 
 // findOtherWay reports whether a batch that has violated a constraint can be written in another way, which it notes in the batch.
@@ -117,28 +115,14 @@ func (s *sink) findOtherWay(b *batch, records int, err error) bool {
 		b.reinserts = true
 		return true
 	}
-	b.waits = s.mayWait(b, records, err)
+	b.waits = s.waiter.mayWait(b, records, err)
 	return b.waits
 }
 
 func (s *sink) warnOfReinsertion(b *batch) {
 	if b.reinserts && len(b.tables) > 0 {
-		s.warnOnce(b.tables[0], "", "a constraint forbids updating only the key of a row, so that was inserted again, without the columns that are not copied")
+		s.report.WarnOnce(b.tables[0].Table, "", "a constraint forbids updating only the key of a row, so that was inserted again, without the columns that are not copied")
 	}
-}
-
-// releaseValues lets the next batch reuse the memory for parameters.
-func (s *sink) releaseValues() { clear(s.firstValues.Reset()) }
-
-// alterFor alters a table if that removes the cause of an error, and otherwise returns the error.
-func (s *sink) alterFor(ctx context.Context, err error) error {
-	if required, ok := errors.AsType[requiredColumnError](err); ok {
-		return s.allowNull(ctx, required.table, required.column)
-	}
-	if missing, ok := errors.AsType[missingLabelError](err); ok {
-		return s.addLabels(ctx, missing)
-	}
-	return err
 }
 
 // plan turns records into changes, and creates the tables and columns that they need.
@@ -148,7 +132,7 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 	for i := range records {
 		b.index = i
 		name, row, err := s.planRecord(ctx, b, records[i:])
-		truncates = truncates || row != nil && row.kind == truncate
+		truncates = truncates || row != nil && row.kind == dbtable.Truncate
 		if failure, ok := errors.AsType[*plugin.TaskError](err); ok {
 			failure.Topic = records[i].Origin.SourceTopic
 		}
@@ -174,7 +158,7 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 func (s *sink) planRecord(ctx context.Context, b *batch, records []*plugin.Record) (database.Table, *record, error) {
 	from := records[0]
 	if s.continueRun(&b.run, from) {
-		return b.run.table, &s.current, s.addRow(ctx, b.run.change, &s.current)
+		return b.run.table, &s.current, s.binder.addRow(ctx, b.run.change, &s.current)
 	}
 	b.run = run{}
 	name, row, err := s.read(ctx, b, from)
@@ -195,21 +179,21 @@ func (s *sink) isCapturedChange(name database.Table, row *record) bool {
 // add appends a row to a batch that will get at most remaining more rows. Only consecutive rows share a change. Rows
 // are not reordered or dropped here, since constraints, collations and triggers can make the order significant.
 func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record, remaining int) error {
-	if err := s.trackTypes(ctx, name, r); err != nil {
+	if err := s.definer.trackTypes(ctx, name, r); err != nil {
 		return err
 	}
-	t, err := s.ensureTable(ctx, name, r)
+	t, err := s.definer.ensureTable(ctx, name, r)
 	if t != nil && !slices.Contains(b.tables, t) {
 		b.tables = append(b.tables, t)
 	}
 	if t != nil && err == nil {
-		b.captured, err = b.captured || r.captured, s.checkEffects(ctx, t, r, b.began)
+		b.captured, err = b.captured || r.captured, s.guard.checkEffects(ctx, t, r, b.began)
 	}
 	switch {
-	case err == nil && r.kind == truncate:
-		return s.addTruncation(ctx, b, t, r)
+	case err == nil && r.kind == dbtable.Truncate:
+		return s.truncater.addTruncation(ctx, b, t, r)
 	case t == nil && err == nil && r.placed.store: // a deletion, which older records must not undo
-		s.addEarlyDeletion(b, r)
+		s.ledger.addEarlyDeletion(b, r)
 		return nil
 	case t == nil || err != nil:
 		return err
@@ -217,27 +201,27 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	return s.addToTable(ctx, b, t, r, remaining)
 }
 
-func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, remaining int) error {
+func (s *sink) addToTable(ctx context.Context, b *batch, t *dbtable.Table, r *record, remaining int) error {
 	if r.mismatchedKey != "" {
-		s.warnOnce(t, r.mismatchedKey, "the key and the value differ in this field, and it is taken from the value, so a tombstone does not find the row")
+		s.report.WarnOnce(t.Table, r.mismatchedKey, "the key and the value differ in this field, and it is taken from the value, so a tombstone does not find the row")
 	}
-	if r.read && !t.gotSnapshot {
-		t.gotSnapshot = true
-		s.resolveAwaited(t.Table)
+	if r.read && !t.GotSnapshot {
+		t.GotSnapshot = true
+		s.report.ResolveAwaited(t.Table)
 	}
-	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
+	if err := s.definer.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
 		return err
 	}
-	if o := r.placed.order; r.placed.store && r.kind != remove && len(o.Partitions) > 1 && o.isBehind() {
+	if o := r.placed.order; r.placed.store && r.kind != dbtable.Remove && len(o.Partitions) > 1 && o.isBehind() {
 		r.shape = roworder.ShapeOf(r.names) // before unchanged values are left out
 	}
 	r.setsKey = r.placed.store && r.placed.order.isBehind()
-	missing, err := s.adapt(t, r)
+	missing, err := s.binder.adapt(t, r)
 	if err == nil {
-		err = s.addKeyChange(ctx, b, t, r)
+		err = s.guard.addKeyChange(ctx, b, t, r)
 	}
 	if err == nil {
-		err = s.appendRow(ctx, b, t, r, remaining)
+		err = s.binder.appendRow(ctx, b, t, r, remaining)
 	}
 	if err != nil {
 		return err
@@ -245,113 +229,34 @@ func (s *sink) addToTable(ctx context.Context, b *batch, t *table, r *record, re
 	return s.completeRow(ctx, b, t, r, missing, remaining)
 }
 
-// completeRow follows the addition of a row to a batch. missing is the result of [sink.adapt].
-func (s *sink) completeRow(ctx context.Context, b *batch, t *table, r, missing *record, remaining int) error {
-	switch merged, err := s.mergeIntoWaiting(ctx, b, t, r); {
+// completeRow follows the addition of a row to a batch. missing is the result of [binder.adapt].
+func (s *sink) completeRow(ctx context.Context, b *batch, t *dbtable.Table, r, missing *record, remaining int) error {
+	switch merged, err := s.waiter.mergeIntoWaiting(ctx, b, t, r); {
 	case merged || err != nil:
 		return err
 	case missing != nil:
-		return s.appendRow(ctx, b, t, missing, remaining)
+		return s.binder.appendRow(ctx, b, t, missing, remaining)
 	case b.waits && !r.partial:
-		return s.postponeRow(ctx, b, t, r)
-	case len(r.omitted) > 0 && r.kind == upsert:
-		s.addOmissions(b, r)
+		return s.waiter.postponeRow(ctx, b, t, r)
+	case len(r.omitted) > 0 && r.kind == dbtable.Upsert:
+		s.binder.addOmissions(b, r)
 	}
 	return nil
 }
 
-func (s *sink) appendRow(ctx context.Context, b *batch, t *table, r *record, remaining int) error {
-	st, err := s.statementFor(t, r)
-	if err != nil || st.text == "" {
+// evolveForDelete adds the columns that the old row of a delete event has, since the source's other rows have them too.
+func (s *sink) evolveForDelete(ctx context.Context, name database.Table, from *plugin.Record, e changeevent.Event) error {
+	t, err := s.catalog.LookUp(ctx, name)
+	if t == nil || t.Deleted == e.Row.Schema {
 		return err
 	}
-	if n := len(b.changes); n > 0 && b.changes[n-1].statement == st {
-		err = s.addRow(ctx, b.changes[n-1], r)
-	} else {
-		c := &change{statement: st}
-		if n == 0 { // most batches are one change
-			c.values = s.firstValues.Take(remaining * len(st.params))[:0]
-		}
-		if err = s.addRow(ctx, c, r); err == nil {
-			b.changes = append(b.changes, c)
-		}
-	}
-	if err == nil && r.placed.store && r.kind != truncate {
-		s.addPosition(b, b.changes[len(b.changes)-1], r)
-	}
-	return err
-}
-
-// commit executes a batch in one transaction.
-func (s *sink) commit(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) error) error {
-	// The sink may have added a column after it planned some rows, and a table without transactions
-	// cannot undo a write. Other tables are verified under the locks that the write takes.
-	early := slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return s.tables[t.Table] == t && t.engine == "" })
-	if err := s.verify(ctx, s.db, early); err != nil {
+	deletion := s.current
+	defer func() { s.current = deletion }()
+	s.current, e.Op = record{}, changeevent.Write
+	if r, invalid := s.row(from, &e); invalid == nil && len(s.definer.missing(t, r)) > 0 { // the deletion needs only its key
+		_, err = s.definer.ensureTable(ctx, name, r)
 		return err
 	}
-	err := s.transact(ctx, b, beforeCommit, true)
-	if errors.Is(err, errBulk) {
-		s.log.Debug("a bulk write failed, repeating the batch row by row") // without the error, which may quote values
-		return s.transact(ctx, b, beforeCommit, false)
-	}
-	return err
-}
-
-func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) error, bulk bool) error {
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	tx, err := s.db.BeginWrite(ctx, conn, s.asReplica)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // no-op after a commit
-	open := &transaction{tx, conn, map[string]*sql.Stmt{}, bulk}
-	c, err := s.db.run(ctx, open, b.changes)
-	if err == nil && len(b.positions) > 0 {
-		c, err = s.db.run(ctx, open, b.positions)
-	}
-	switch {
-	case errors.Is(err, errBulk):
-		return err
-	case err != nil:
-		return cmp.Or(s.requiredColumn(err, c), s.missingLabel(err, c), s.classify(err, c))
-	}
-	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {
-		return err
-	}
-	if err := beforeCommit(tx); err != nil {
-		return err
-	}
-	err = tx.Commit()
-	if err != nil && len(b.changes) > 0 { // deferred constraints and triggers run now
-		return s.classify(fmt.Errorf("commit: %w", err), nil)
-	}
-	return err
-}
-
-// classify separates record errors from system errors. c is nil if the failed change is unknown. The error does not
-// identify the record: the worker bisects the batch, so a record fails only if it also fails on its own.
-func (s *sink) classify(err error, c *change) error {
-	if c != nil {
-		err = fmt.Errorf("%s %s: %w", c.kind, c.table.Table, err)
-	}
-	switch {
-	case dberror.IsRecordError(err) && c != nil && c.kind == ensure:
-		return plugin.BadRecord(-1, fmt.Errorf("%w; %s", err, unchangedAdvice))
-	case dberror.IsRecordError(err):
-		return plugin.BadRecord(-1, err)
-	case c == nil:
-		return err
-	case c.kind == stage:
-		return fmt.Errorf("%w; the sink's user needs the privilege TEMPORARY on the database in PostgreSQL, or CREATE TEMPORARY TABLES in MySQL", err)
-	}
-	privileges := map[string]string{
-		insert: "INSERT", upsert: "SELECT, INSERT, UPDATE", update: "SELECT, UPDATE", remove: "SELECT, DELETE", truncate: "DELETE",
-		ensure: "SELECT, INSERT",
-	}
-	return s.db.Explain(err, privileges[c.kind], c.table.Table)
+	t.Deleted = e.Row.Schema
+	return nil
 }

@@ -6,36 +6,31 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 )
 
-// caveat is a condition of a column that is raised at the first text to which it applies.
-type caveat struct {
-	applies         func(text string) bool
-	code, predicate string
-}
-
 // caveatFor returns the caveat of a field's column, or nil.
-func (s *sink) caveatFor(r *record, i int, c *coerce.Column, keyed bool) *caveat {
+func (bd *binder) caveatFor(r *record, i int, c *coerce.Column, keyed bool) *dbtable.Caveat {
 	kind, _, _ := strings.Cut(c.Declared, "(")
 	switch {
-	case keyed && r.kind != insert && c.Collation != "":
-		return &caveat{c.Conflates, codes.KeyCollation, "has the collation " + c.Collation + ", so keys that differ only in case, " +
+	case keyed && r.kind != dbtable.Insert && c.Collation != "":
+		return &dbtable.Caveat{Applies: c.Conflates, Code: codes.KeyCollation, Predicate: "has the collation " + c.Collation + ", so keys that differ only in case, " +
 			"accents or trailing spaces share a row"}
-	case r.schemas[i] == nil && s.events == nil && changeevent.IsBinary(strings.ToLower(kind)):
-		return &caveat{changeevent.IsBase64, codes.EncodingUnclear, "takes bytes, and gets the characters of text that may be their base64 form"}
-	case r.schemas[i] == nil && (r.captured || s.events != nil) && isText(strings.ToLower(kind)):
-		return &caveat{
-			changeevent.SeemsEncoded, codes.EncodingUnclear,
-			"gets text without a schema that looks like the base64 form of a decimal or of bytes",
+	case r.schemas[i] == nil && bd.events == nil && changeevent.IsBinary(strings.ToLower(kind)):
+		return &dbtable.Caveat{Applies: changeevent.IsBase64, Code: codes.EncodingUnclear, Predicate: "takes bytes, and gets the characters of text that may be their base64 form"}
+	case r.schemas[i] == nil && (r.captured || bd.events != nil) && isText(strings.ToLower(kind)):
+		return &dbtable.Caveat{
+			Applies: changeevent.SeemsEncoded, Code: codes.EncodingUnclear,
+			Predicate: "gets text without a schema that looks like the base64 form of a decimal or of bytes",
 		}
 	}
 	return nil
 }
 
-func (s *sink) checkCaveat(t *table, p *param, data any) {
-	if text, isText := data.(string); isText && p.caveat.applies(text) {
-		s.raise(p.caveat.code, t.Table, p.column.Name, p.caveat.predicate)
-		p.caveat = nil
+func (bd *binder) checkCaveat(t *dbtable.Table, p *dbtable.Param, data any) {
+	if text, isText := data.(string); isText && p.Caveat.Applies(text) {
+		bd.report.Raise(p.Caveat.Code, t.Table, p.Column.Name, p.Caveat.Predicate)
+		p.Caveat = nil
 	}
 }
 

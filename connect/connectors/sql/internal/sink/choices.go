@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/offsets"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 )
 
@@ -42,119 +42,112 @@ const (
 
 // loadChoices reads the offsets before the choices. Another task stores the choices before it writes offsets, so this task never sees
 // those offsets without also seeing the choices. The plain topics are stored last, since they show that the connector has run.
-func (s *sink) loadChoices(ctx context.Context) error {
-	written, err := s.writtenTopics(ctx)
+func (nm *namer) loadChoices(ctx context.Context) error {
+	written, err := nm.writtenTopics(ctx)
 	if err != nil {
 		return err
 	}
-	stored, err := s.state.Get(ctx, plainKey)
+	stored, err := nm.state.Get(ctx, plainKey)
 	switch {
 	case err != nil:
 	case stored == "":
 		var byUser string
-		if byUser, err = s.state.Get(ctx, sinkstate.UserOffsets); byUser != "" {
+		if byUser, err = nm.state.Get(ctx, sinkstate.UserOffsets); byUser != "" {
 			written = nil
 		}
-	case len(written) == 0 && s.exactlyOnce: // without rows in weir_offsets, it resumes from the group's offsets
-		written, err = s.state.GroupTopics(ctx)
+	case len(written) == 0 && nm.exactlyOnce: // without rows in weir_offsets, it resumes from the group's offsets
+		written, err = nm.state.GroupTopics(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if s.choices.keepMissing, err = s.chooseOnce(ctx, keepMissingKey, written); err != nil {
+	if nm.choices.keepMissing, err = nm.chooseOnce(ctx, keepMissingKey, written); err != nil {
 		return err
 	}
-	if s.choices.merge, err = s.chooseOnce(ctx, mergeKey, written); err != nil {
+	if nm.choices.merge, err = nm.chooseOnce(ctx, mergeKey, written); err != nil {
 		return err
 	}
 	if stored != "" && len(written) > 0 { // without any offsets the connector starts over
-		return json.Unmarshal([]byte(stored), &s.choices.plain)
+		return json.Unmarshal([]byte(stored), &nm.choices.plain)
 	}
-	s.choices.plain = plainTopics{s.names.Format, written}
-	return s.saveState(ctx, plainKey, s.choices.plain)
+	nm.choices.plain = plainTopics{nm.names.Format, written}
+	return nm.saveState(ctx, plainKey, nm.choices.plain)
 }
 
 // writtenTopics returns the topics that have offsets.
-func (s *sink) writtenTopics(ctx context.Context) ([]string, error) {
-	if !s.exactlyOnce {
-		return s.state.GroupTopics(ctx)
+func (nm *namer) writtenTopics(ctx context.Context) ([]string, error) {
+	if !nm.exactlyOnce {
+		return nm.state.GroupTopics(ctx)
 	}
-	rows, err := s.db.QueryContext(ctx, "SELECT DISTINCT topic FROM "+offsetsTable+" WHERE connector = "+s.db.Placeholder(1), s.connector)
-	topics, err := database.Collect(rows, err, func(r *sql.Rows, topic *string) error { return r.Scan(topic) })
-	return topics, s.db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable})
+	return offsets.Topics(ctx, nm.db, nm.connector)
 }
 
 // chooseOnce returns the stored list of a key. If there is none, it stores the written topics.
-func (s *sink) chooseOnce(ctx context.Context, key string, written []string) (topics []string, err error) {
-	if err := s.loadState(ctx, key, &topics); err != nil || topics != nil {
+func (nm *namer) chooseOnce(ctx context.Context, key string, written []string) (topics []string, err error) {
+	if err := nm.loadState(ctx, key, &topics); err != nil || topics != nil {
 		return topics, err
 	}
-	return written, s.saveState(ctx, key, append([]string{}, written...))
+	return written, nm.saveState(ctx, key, append([]string{}, written...))
 }
 
 // isPlainTopic reports whether a topic is among the [plainTopics]. A topic that the connector does not subscribe to was named by a
 // transform, so the original is unknown, and may be any of them.
-func (s *sink) isPlainTopic(topic string) bool {
-	plain := &s.choices.plain
-	if len(plain.Topics) == 0 || plain.Format != s.names.Format {
+func (nm *namer) isPlainTopic(topic string) bool {
+	plain := &nm.choices.plain
+	if len(plain.Topics) == 0 || plain.Format != nm.names.Format {
 		return false
 	}
-	return slices.Contains(plain.Topics, topic) || s.claims.Subscribed == nil || !s.claims.Subscribed.MatchString(topic)
+	return slices.Contains(plain.Topics, topic) || nm.claims.Subscribed == nil || !nm.claims.Subscribed.MatchString(topic)
 }
 
 // mayMerge reports whether a topic may share a table: it is listed, or two topics with its table's name are.
-func (s *sink) mayMerge(topic string) bool {
+func (nm *namer) mayMerge(topic string) bool {
 	table := topic[max(strings.LastIndexByte(topic, '.'), 0):]
-	alike := slices.DeleteFunc(slices.Clone(s.choices.merge), func(other string) bool { return !strings.HasSuffix(other, table) })
+	alike := slices.DeleteFunc(slices.Clone(nm.choices.merge), func(other string) bool { return !strings.HasSuffix(other, table) })
 	return len(alike) > 1 || slices.Contains(alike, topic)
 }
 
 // resolveTable returns the table for a topic: the configured one, or the one with the plain name.
-func (s *sink) resolveTable(ctx context.Context, topic string, configured database.Table, envelope bool) (database.Table, error) {
-	plain := s.names.PlainTable(topic)
-	if plain == configured || !s.names.Renames() || len(s.names.SourceFields) > 0 || !s.isPlainTopic(topic) {
+func (nm *namer) resolveTable(ctx context.Context, topic string, configured database.Table, envelope bool) (database.Table, error) {
+	plain := nm.names.PlainTable(topic)
+	if plain == configured || !nm.names.Renames() || len(nm.names.SourceFields) > 0 || !nm.isPlainTopic(topic) {
 		return configured, nil
 	}
-	keep, err := s.keepsPlainTable(ctx, plain, configured, envelope)
+	keep, err := nm.keepsPlainTable(ctx, plain, configured, envelope)
 	if err != nil {
 		return configured, fmt.Errorf("check whether the connector wrote the table %s: %w", plain, err)
 	}
 	if !keep {
 		return configured, nil
 	}
-	s.log.Info("the connector's state names another table than its configuration; to switch, stop the connector and rename the table",
+	nm.log.Info("the connector's state names another table than its configuration; to switch, stop the connector and rename the table",
 		slog.String("table", plain.String()), slog.String("configured", configured.String()))
 	return plain, nil
 }
 
 // keepsPlainTable chooses by the tables that exist at a topic's first record, and stores the choice, so that tables created later do
 // not change it. Only a user who renames the table does.
-func (s *sink) keepsPlainTable(ctx context.Context, plain, configured database.Table, envelope bool) (keep bool, err error) {
+func (nm *namer) keepsPlainTable(ctx context.Context, plain, configured database.Table, envelope bool) (keep bool, err error) {
 	key := plainTableKey + database.QuotedName(plain)
-	stored, err := s.state.Get(ctx, key)
+	stored, err := nm.state.Get(ctx, key)
 	if err != nil || stored == "false" {
 		return false, err
 	}
-	hasPlain, err := s.exists(ctx, plain)
+	hasPlain, err := nm.catalog.Exists(ctx, plain)
 	if err != nil {
 		return false, err
 	}
-	hasConfigured, err := s.exists(ctx, configured)
+	hasConfigured, err := nm.catalog.Exists(ctx, configured)
 	switch {
 	case err != nil:
 		return false, err
 	case stored == "true" && (hasPlain || !hasConfigured): // a dropped table is re-created
 		return true, nil
 	case envelope: // no envelope was ever written under a plain name
-	case s.exactlyOnce:
+	case nm.exactlyOnce:
 		keep = hasPlain
 	default: // the offsets may be from Debezium's own sink, which wrote the configured table
 		keep = hasPlain && (!hasConfigured || strings.EqualFold(plain.String(), configured.String()))
 	}
-	return keep, s.saveState(ctx, key, keep)
-}
-
-func (s *sink) exists(ctx context.Context, t database.Table) (bool, error) {
-	columns, err := s.db.Columns(ctx, s.db, s.storedTable(t))
-	return len(columns) > 0, err
+	return keep, nm.saveState(ctx, key, keep)
 }

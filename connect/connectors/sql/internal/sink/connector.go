@@ -7,6 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/offsets"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -32,7 +34,7 @@ func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return problems
 	}
 	ctx = database.ForCheck(ctx)
-	db, err := open(ctx, c)
+	db, err := dbtable.Open(ctx, c)
 	if err != nil {
 		return append(problems, database.SinkProblem(err))
 	}
@@ -43,7 +45,7 @@ func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
 		}
 	}
 	if c.Flag("exactly.once") {
-		if err := createOffsets(ctx, db); err != nil {
+		if err := offsets.Create(ctx, db); err != nil {
 			return append(problems, plugin.Problem{Key: "exactly.once", Text: err.Error()})
 		}
 	}

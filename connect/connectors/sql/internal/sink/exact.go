@@ -6,19 +6,20 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 )
 
 // preferExact replaces the fields that have lost a part of their values by what the record's header has.
-func (s *sink) preferExact(t *table, r *record) {
+func (bd *binder) preferExact(t *dbtable.Table, r *record) {
 	for name := range r.exact {
-		i, c := slices.Index(r.names, name), s.column(t, name)
+		i, c := slices.Index(r.names, name), bd.catalog.Column(t, name)
 		if i < 0 || c == nil || c.Generated {
 			continue
 		}
-		if data := s.exactValue(t, r, i); data != nil {
+		if data := bd.exactValue(t, r, i); data != nil {
 			r.values[i] = data
 		} else {
-			s.raise(codes.ValuesRounded, t.Table, c.Name, "cannot hold the values of the source, and gets the approximations that the fields have")
+			bd.report.Raise(codes.ValuesRounded, t.Table, c.Name, "cannot hold the values of the source, and gets the approximations that the fields have")
 		}
 	}
 }
@@ -27,7 +28,7 @@ func (s *sink) preferExact(t *table, r *record) {
 //
 // A column for dates and times follows or rejects the value like any other. Other columns get the field if they cannot hold more,
 // since they have the type that the source's settings ask for, such as a double for a decimal.
-func (s *sink) exactValue(t *table, r *record, i int) any {
+func (bd *binder) exactValue(t *dbtable.Table, r *record, i int) any {
 	text, found := r.exact[r.names[i]]
 	if !found {
 		return nil
@@ -36,11 +37,11 @@ func (s *sink) exactValue(t *table, r *record, i int) any {
 	if at, err := time.Parse(time.RFC3339Nano, text); err == nil && !isString(r.values[i]) {
 		data = at
 	}
-	c := s.column(t, r.names[i])
-	column := t.types[c.Name]
+	c := bd.catalog.Column(t, r.names[i])
+	column := t.Types[c.Name]
 	param, rounded, err := column.Convert(r.schemas[i], data)
 	takesNumber := changeevent.IsTimeAsNumber(r.schemas[i], c.Kind) || column.IsInteger() && isString(param) // SQLite would store the text
-	if err == nil && !rounded && !takesNumber || changeevent.IsTemporal(c.Kind) && (err == nil || column.HasDates() && !s.rounds) {
+	if err == nil && !rounded && !takesNumber || changeevent.IsTemporal(c.Kind) && (err == nil || column.HasDates() && !bd.rounds) {
 		return data
 	}
 	return nil

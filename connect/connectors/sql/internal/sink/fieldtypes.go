@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -43,17 +44,17 @@ type firstTypes struct {
 }
 
 // trackTypes sets r.first, and adds the new fields of a row to it. Deletions are left out, since a key has types of its own.
-func (s *sink) trackTypes(ctx context.Context, name database.Table, r *record) error {
-	if !s.evolve || r.kind == remove || r.kind == truncate {
+func (df *definer) trackTypes(ctx context.Context, name database.Table, r *record) error {
+	if !df.evolve || r.kind == dbtable.Remove || r.kind == dbtable.Truncate {
 		return nil
 	}
 	key := tableTopic{name, r.topic}
-	if r.first = s.firsts[key]; r.first == nil {
+	if r.first = df.firsts[key]; r.first == nil {
 		first := &firstTypes{fields: map[string]fieldType{}}
-		if err := s.loadState(ctx, key.stateKey(typesKey), &first.fields); err != nil {
+		if err := df.loadState(ctx, key.stateKey(typesKey), &first.fields); err != nil {
 			return err
 		}
-		r.first, s.firsts[key] = first, first
+		r.first, df.firsts[key] = first, first
 	}
 	if slices.Equal(r.first.schemas, r.schemas) && slices.Equal(r.first.names, r.names) {
 		return nil
@@ -69,18 +70,18 @@ func (s *sink) trackTypes(ctx context.Context, name database.Table, r *record) e
 }
 
 // saveTypes stores the types that a batch has added. It is called before the batch is written.
-func (s *sink) saveTypes(ctx context.Context) error {
-	for key, first := range s.firsts {
+func (df *definer) saveTypes(ctx context.Context) error {
+	for key, first := range df.firsts {
 		if !first.unsaved {
 			continue
 		}
-		if err := s.saveState(ctx, key.stateKey(typesKey), first.fields); err != nil {
+		if err := df.saveState(ctx, key.stateKey(typesKey), first.fields); err != nil {
 			return err
 		}
 		first.unsaved = false
 	}
-	if len(s.firsts) >= maxCached {
-		clear(s.firsts)
+	if len(df.firsts) >= maxCached {
+		clear(df.firsts)
 	}
 	return nil
 }

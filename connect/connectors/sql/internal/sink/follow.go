@@ -4,69 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // A captured record has the definition of its table at its time. The connector's state has the last one of each source table, so a newer
 // record with another definition shows a migration, which the copy follows (migrate.go). The source then sends the rows that it has changed.
-
-// historyKey is followed by a table. The value is a [history.Table] as JSON.
-const historyKey = "history of "
-
-// tableHistory is the history of a table, and the last record that has agreed with it.
-type tableHistory struct {
-	history.Table
-
-	source     []byte
-	row, key   *plugin.Schema
-	names      []string
-	keyColumns []string
-}
-
-func (s *sink) historyOf(ctx context.Context, name database.Table) (*tableHistory, error) {
-	if h := s.histories[name]; h != nil {
-		return h, nil
-	}
-	h := &tableHistory{Table: history.Table{Sources: map[string]*history.Source{}}}
-	if err := s.loadState(ctx, historyKey+database.QuotedName(name), &h.Table); err != nil {
-		return nil, err
-	}
-	if h.Settings != s.shaping {
-		h.Settings = s.shaping
-		clear(h.Sources)
-	}
-	if len(s.histories) >= maxCached {
-		clear(s.histories)
-	}
-	s.histories[name] = h
-	return h, nil
-}
-
-// hashShaping returns [history.Table.Settings].
-func hashShaping(c plugin.Config) string {
-	shapes := regexp.MustCompile(`^(transforms|predicates|pk\.|primary\.key\.|fields?\.|timestamp\.|(key|value)\.converter(\.schemas\.enable)?$)`)
-	values := c.All()
-	maps.DeleteFunc(values, func(key, _ string) bool { return !shapes.MatchString(key) })
-	return strconv.FormatUint(uint64(crc32.ChecksumIEEE(fmt.Append(nil, values))), 16)
-}
-
-func (s *sink) saveHistory(ctx context.Context, name database.Table, h *tableHistory) error {
-	err := s.saveState(ctx, historyKey+database.QuotedName(name), h.Table)
-	if h.keyColumns = nil; err != nil {
-		delete(s.histories, name)
-	}
-	return err
-}
 
 // sighting is a record whose shape is not known to be the current one.
 type sighting struct {
@@ -78,25 +26,34 @@ type sighting struct {
 	replay bool // of a dead letter
 }
 
+// follower finds the migrations of captured tables, and applies them.
+type follower struct {
+	*setup
+	historian *historian
+	definer   *definer
+	binder    *binder
+	guard     *guard
+}
+
 // follow compares a row with the history of its source table. It reports whether the record is to be skipped.
-func (s *sink) follow(ctx context.Context, b *batch, name database.Table, from *plugin.Record, e *changeevent.Event, r *record) (bool, error) {
-	if !s.byKey || r.kind == truncate || !r.captured && (r.kind != remove || s.events == nil) {
+func (fo *follower) follow(ctx context.Context, b *batch, name database.Table, from *plugin.Record, e *changeevent.Event, r *record) (bool, error) {
+	if !fo.byKey || r.kind == dbtable.Truncate || !r.captured && (r.kind != dbtable.Remove || fo.events == nil) {
 		return false, nil
 	}
-	h, err := s.historyOf(ctx, name)
+	h, err := fo.historian.historyOf(ctx, name)
 	if err != nil {
 		return false, err
 	}
-	s.route = e.AppendSource(s.route[:0], from)
-	if from.Key.Schema == h.key && slices.Equal(r.key, h.keyColumns) && (r.kind == remove && len(s.route) == 0 ||
-		string(s.route) == string(h.source) && (r.kind == remove || e.Row.Schema == h.row && slices.Equal(r.names, h.names))) {
+	fo.route = e.AppendSource(fo.route[:0], from)
+	if from.Key.Schema == h.key && slices.Equal(r.key, h.keyColumns) && (r.kind == dbtable.Remove && len(fo.route) == 0 ||
+		string(fo.route) == string(h.source) && (r.kind == dbtable.Remove || e.Row.Schema == h.row && slices.Equal(r.names, h.names))) {
 		return false, nil
 	}
-	seen := &sighting{record: r, table: name, source: string(s.route), shape: s.shapeOf(from, e, r), at: stampOf(from, e), replay: from.Origin.Replay}
-	if r.kind == remove {
-		return s.followDeletion(ctx, b, h, seen)
+	seen := &sighting{record: r, table: name, source: string(fo.route), shape: fo.shapeOf(from, e, r), at: stampOf(from, e), replay: from.Origin.Replay}
+	if r.kind == dbtable.Remove {
+		return fo.followDeletion(ctx, b, h, seen)
 	}
-	skips, err := s.followRow(ctx, b, h, seen)
+	skips, err := fo.followRow(ctx, b, h, seen)
 	if known := h.Sources[seen.source]; err == nil && known != nil && known.Equal(seen.shape) {
 		h.source, h.row, h.key = append(h.source[:0], seen.source...), e.Row.Schema, from.Key.Schema
 		h.names, h.keyColumns = append(h.names[:0], r.names...), seen.shape.Key.Names
@@ -104,24 +61,24 @@ func (s *sink) follow(ctx context.Context, b *batch, name database.Table, from *
 	return skips, err
 }
 
-func (s *sink) followRow(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (skips bool, err error) {
+func (fo *follower) followRow(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (skips bool, err error) {
 	known := h.Sources[seen.source]
 	if known != nil && known.Equal(seen.shape) && seen.at != known.Since {
 		return false, nil
 	}
-	t, err := s.lookUp(ctx, seen.table)
+	t, err := fo.catalog.LookUp(ctx, seen.table)
 	switch {
 	case err != nil:
 		return false, err
 	case known == nil, t == nil && !known.IsNewer(seen.at): // a new table is written from older records
 		h.Sources[seen.source] = &history.Source{Shape: seen.shape, Since: seen.at}
-		return false, s.saveHistory(ctx, seen.table, h)
+		return false, fo.historian.saveHistory(ctx, seen.table, h)
 	case known.Equal(seen.shape): // the database may have been restored to before the migration
-		return false, s.migrate(ctx, b, h, seen, &known.Last)
+		return false, fo.migrate(ctx, b, h, seen, &known.Last)
 	case known.IsNewer(seen.at) && !seen.replay:
-		return false, s.advance(ctx, b, h, seen, known)
+		return false, fo.advance(ctx, b, h, seen, known)
 	}
-	if t == nil || !s.mirrors(t) {
+	if t == nil || !fo.mirrors(t) {
 		return false, nil
 	}
 	for _, f := range seen.shape.Fields {
@@ -130,12 +87,12 @@ func (s *sink) followRow(ctx context.Context, b *batch, h *tableHistory, seen *s
 		}
 	}
 	// The row has no place under the new key, and the source sends it again.
-	return known.HadKey(seen.shape.Key) && s.checkKey(t, seen.record) != nil, nil
+	return known.HadKey(seen.shape.Key) && fo.definer.checkKey(t, seen.record) != nil, nil
 }
 
 // followDeletion tells the first deletion with a new key from one with a former key. The source sends those for all rows, and then the
 // rows again. In a table with several sources, a former key could match the rows of another, so it stops the task.
-func (s *sink) followDeletion(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (skips bool, err error) {
+func (fo *follower) followDeletion(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (skips bool, err error) {
 	for source := range h.Sources {
 		if seen.source == "" && len(h.Sources) == 1 { // a tombstone
 			seen.source = source
@@ -144,32 +101,32 @@ func (s *sink) followDeletion(ctx context.Context, b *batch, h *tableHistory, se
 	switch known, key := h.Sources[seen.source], seen.shape.Key; {
 	case known == nil:
 	case known.Key.Equal(key) && seen.at == known.Since:
-		return false, s.migrate(ctx, b, h, seen, &known.Last)
+		return false, fo.migrate(ctx, b, h, seen, &known.Last)
 	case known.Key.Equal(key):
 	case known.HadKey(key) && len(h.Sources) == 1:
-		t, err := s.lookUp(ctx, seen.table)
-		seen.hasFormerKey = t != nil && t.isUnique(s.keyColumns(t, known.Key.Names))
-		return seen.hasFormerKey && !s.mayHaveKey(t, seen.record), err
+		t, err := fo.catalog.LookUp(ctx, seen.table)
+		seen.hasFormerKey = t != nil && t.IsUnique(fo.catalog.KeyColumns(t, known.Key.Names))
+		return seen.hasFormerKey && !fo.mayHaveKey(t, seen.record), err
 	case known.IsNewer(seen.at) && !seen.replay && !known.HadKey(key):
 		seen.shape = known.WithKey(seen.shape)
-		return false, s.advance(ctx, b, h, seen, known)
+		return false, fo.advance(ctx, b, h, seen, known)
 	}
 	return false, nil
 }
 
 // mayHaveKey reports whether the columns of a former key can still hold its values.
-func (s *sink) mayHaveKey(t *table, r *record) bool {
+func (fo *follower) mayHaveKey(t *dbtable.Table, r *record) bool {
 	for i, name := range r.names {
-		c := s.column(t, name)
+		c := fo.catalog.Column(t, name)
 		if c == nil {
 			return false
 		}
-		column := t.types[c.Name]
-		data, err := s.convert(t, name, r.schemas[i], r.values[i])
+		column := t.Types[c.Name]
+		data, err := fo.binder.convert(t, name, r.schemas[i], r.values[i])
 		if err == nil {
 			_, _, err = column.Convert(r.schemas[i], data)
 		}
-		fresh, _ := s.newColumn(r, i)
+		fresh, _ := fo.newColumn(r, i)
 		if err != nil || column.DropsPrefix(data) || column.Unchecked() && column.Family() != fresh.Family() {
 			return false
 		}
@@ -178,31 +135,31 @@ func (s *sink) mayHaveKey(t *table, r *record) bool {
 }
 
 // advance follows a migration, and then stores the new shape.
-func (s *sink) advance(ctx context.Context, b *batch, h *tableHistory, seen *sighting, known *history.Source) error {
+func (fo *follower) advance(ctx context.Context, b *batch, h *tableHistory, seen *sighting, known *history.Source) error {
 	next := known.Migrated(seen.shape, seen.at)
 	if b.index > 0 && !next.Last.IsEmpty() { // planned again, they would be older than the new shape
 		return errMigrates
 	}
-	if err := s.migrate(ctx, b, h, seen, &next.Last); err != nil {
+	if err := fo.migrate(ctx, b, h, seen, &next.Last); err != nil {
 		return err
 	}
 	h.Sources[seen.source] = next
-	return s.saveHistory(ctx, seen.table, h)
+	return fo.historian.saveHistory(ctx, seen.table, h)
 }
 
 var errMigrates = migrationError{errors.New("the records before a migration are written first")}
 
-func (s *sink) shapeOf(from *plugin.Record, e *changeevent.Event, r *record) history.Shape {
+func (fo *follower) shapeOf(from *plugin.Record, e *changeevent.Event, r *record) history.Shape {
 	shape := history.Shape{Key: history.Key{Names: slices.Clone(r.key), Schema: describeKeySchema(from.Key.Schema)}}
 	for i, name := range r.names {
-		if r.schemas[i] == nil || r.kind != remove && e.Row.Schema == nil {
+		if r.schemas[i] == nil || r.kind != dbtable.Remove && e.Row.Schema == nil {
 			continue
 		}
 		f := history.Field{Name: name}
 		for schema := r.schemas[i]; schema != nil; schema = schema.Elem {
 			f.Type += fmt.Sprint(schema.Kind, " ", schema.Name, ";")
 		}
-		if fresh, err := s.newColumn(r, i); err == nil {
+		if fresh, err := fo.newColumn(r, i); err == nil {
 			f.Family = fresh.Family()
 		}
 		shape.Fields = append(shape.Fields, f)
@@ -230,10 +187,4 @@ func stampOf(from *plugin.Record, e *changeevent.Event) history.Stamp {
 }
 
 // mirrors reports whether a table is to equal its source, so that it may lose what the source no longer has. An archive keeps that.
-func (s *sink) mirrors(t *table) bool { return s.deletes && (s.evolve || t.owned) }
-
-// clearsDropped reports whether a captured row clears the columns that its source has dropped.
-func (s *sink) clearsDropped(name database.Table) bool {
-	h := s.histories[name]
-	return s.deletes && s.missingFields != sinkkeys.KeepMissing && (s.evolve || s.adopts && h != nil && h.Created)
-}
+func (s *setup) mirrors(t *dbtable.Table) bool { return s.deletes && (s.evolve || t.Owned) }

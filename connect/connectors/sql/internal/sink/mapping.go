@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/newcolumn"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
@@ -55,7 +56,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: newcolumn.EpochTime, Optional: true},
 	}
 	if m.mode == "multi" {
-		m.mode = insert
+		m.mode = dbtable.Insert
 	}
 	m.chooseDeletes(c, debezium)
 	if sinkkeys.Enum(c, "timestamp.precision.mode") == "nanoseconds" {
@@ -80,7 +81,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 
 // chooseDeletes lets a table that is written by key lose the rows that its source has lost, unless the configuration says otherwise.
 func (m *mapping) chooseDeletes(c plugin.Config, debezium bool) {
-	m.byKey = m.mode != insert && m.keys.mode != sinkkeys.KafkaKey
+	m.byKey = m.mode != dbtable.Insert && m.keys.mode != sinkkeys.KafkaKey
 	m.anyDeletes, m.truncates = c.Flag("delete.enabled"), c.Flag("truncate.enabled")
 	identifiesRow := m.keys.mode == sinkkeys.RecordKey || debezium && m.keys.mode == sinkkeys.RecordValue && len(m.keys.fields) > 0
 	m.deletes = m.anyDeletes || !c.Has("delete.enabled") && m.byKey && identifiesRow
@@ -93,7 +94,7 @@ func compileAnchored(expression string) (*regexp.Regexp, error) {
 
 // conflicts returns the problems caused by incompatible settings.
 func (m *mapping) conflicts() (problems []plugin.Problem) {
-	if m.mode != insert && m.keys.mode == sinkkeys.NoKey {
+	if m.mode != dbtable.Insert && m.keys.mode == sinkkeys.NoKey {
 		problems = append(problems, plugin.Problem{
 			Key: "pk.mode", Text: "insert.mode=" + m.mode + " needs a primary key; set pk.mode to record_key, record_value or kafka",
 		})

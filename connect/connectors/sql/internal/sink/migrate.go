@@ -11,7 +11,9 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/report"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/reshape"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
@@ -19,30 +21,30 @@ import (
 
 // migration changes a copy as its source has changed. It discards only values and rows that the source cannot have any more.
 type migration struct {
-	sink   *sink
-	table  *table
-	row    *record // the first with the new definition
-	change reshape.Table
+	follower *follower
+	table    *dbtable.Table
+	row      *record // the first with the new definition
+	change   reshape.Table
 }
 
 // migrate applies a migration to a table that mirrors one source table. Others stay as they are, and stop the task if a record does not fit.
-func (s *sink) migrate(ctx context.Context, b *batch, h *tableHistory, seen *sighting, steps *history.Migration) error {
+func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen *sighting, steps *history.Migration) error {
 	if steps.IsEmpty() || len(h.Sources) > 1 {
 		return nil
 	}
 	if b.index > 0 {
 		return errMigrates
 	}
-	t, err := s.describe(ctx, seen.table)
-	if t == nil || t.hidesKeys || !s.mirrors(t) {
+	t, err := fo.catalog.Describe(ctx, seen.table)
+	if t == nil || t.HidesKeys || !fo.mirrors(t) {
 		return err
 	}
-	if err := s.checkEffects(ctx, t, seen.record, b.began); err != nil {
+	if err := fo.guard.checkEffects(ctx, t, seen.record, b.began); err != nil {
 		return err
 	}
-	m := &migration{s, t, seen.record, reshape.Table{DB: s.db.DB, Name: t.Table, AsReplica: s.asReplica, Log: s.log}}
+	m := &migration{fo, t, seen.record, reshape.Table{DB: fo.db.DB, Name: t.Table, AsReplica: fo.asReplica, Log: fo.log}}
 	err = m.apply(ctx, steps)
-	if delete(s.tables, t.Table); dberror.IsRefusal(err) || dberror.IsRecordError(err) || errors.Is(err, reshape.ErrConstraints) {
+	if delete(fo.catalog.Tables, t.Table); dberror.IsRefusal(err) || dberror.IsRecordError(err) || errors.Is(err, reshape.ErrConstraints) {
 		return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
 	}
 	return err
@@ -66,7 +68,7 @@ func (m *migration) apply(ctx context.Context, steps *history.Migration) error {
 // each takes a step for the columns of some fields. It passes the field's index in the row, or -1.
 func (m *migration) each(ctx context.Context, fields []string, step func(context.Context, *database.Column, int) error) error {
 	for _, name := range fields {
-		if c := m.sink.column(m.table, name); c != nil && !c.Generated {
+		if c := m.follower.catalog.Column(m.table, name); c != nil && !c.Generated {
 			if err := step(ctx, c, slices.Index(m.row.names, name)); err != nil {
 				return err
 			}
@@ -79,23 +81,23 @@ func (m *migration) each(ctx context.Context, fields []string, step func(context
 }
 
 func (m *migration) reload(ctx context.Context) (err error) {
-	if m.table, err = m.sink.describe(ctx, m.table.Table); m.table == nil && err == nil {
-		return errAltered
+	if m.table, err = m.follower.catalog.Describe(ctx, m.table.Table); m.table == nil && err == nil {
+		return dbtable.ErrAltered
 	}
 	return err
 }
 
 func (m *migration) retype(ctx context.Context, c *database.Column, i int) error {
-	fresh, err := m.sink.newColumn(m.row, i)
-	if err != nil || fresh.Family() == m.table.types[c.Name].Family() {
+	fresh, err := m.follower.newColumn(m.row, i)
+	if err != nil || fresh.Family() == m.table.Types[c.Name].Family() {
 		return err
 	}
-	m.sink.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
+	m.follower.definer.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
 	return m.setType(ctx, c, i)
 }
 
 func (m *migration) setType(ctx context.Context, c *database.Column, i int) error {
-	declared, err := m.sink.declaredType(ctx, m.table.Table, m.row, i)
+	declared, err := m.follower.definer.declaredType(ctx, m.table.Table, m.row, i)
 	if err != nil {
 		return err
 	}
@@ -107,7 +109,7 @@ func (m *migration) refill(ctx context.Context, c *database.Column, i int) error
 	if fill.Value(m.row.schemas[i]) == nil {
 		return nil
 	}
-	literal, err := m.sink.defaultLiteral(m.row, i)
+	literal, err := m.follower.definer.defaultLiteral(m.row, i)
 	if err != nil {
 		return err
 	}
@@ -115,12 +117,12 @@ func (m *migration) refill(ctx context.Context, c *database.Column, i int) error
 }
 
 func (m *migration) update(ctx context.Context, c *database.Column, literal, test string) error {
-	name := m.sink.db.Quote(c.Name)
-	return m.change.Run(ctx, "UPDATE "+m.sink.ownRows(m.table)+" SET "+name+" = "+literal+" WHERE "+name+" "+test)
+	name := m.follower.db.Quote(c.Name)
+	return m.change.Run(ctx, "UPDATE "+m.follower.catalog.OwnRows(m.table)+" SET "+name+" = "+literal+" WHERE "+name+" "+test)
 }
 
 func (m *migration) drop(ctx context.Context, c *database.Column, clears bool) error {
-	if m.sink.missingFields == sinkkeys.KeepMissing || c.Key > 0 || c.Identity || c.AutoIncrement {
+	if m.follower.missingFields == sinkkeys.KeepMissing || c.Key > 0 || c.Identity || c.AutoIncrement {
 		return nil
 	}
 	if !c.Nullable || c.HasDefault {
@@ -136,16 +138,16 @@ func (m *migration) drop(ctx context.Context, c *database.Column, clears bool) e
 
 // rekey gives the table the key of the row, unless it has that already, or a key of its own.
 func (m *migration) rekey(ctx context.Context) error {
-	s, r := m.sink, m.row
-	if m.table.isUnique(s.keyColumns(m.table, r.key)) || !m.hasSourceKey() {
+	fo, r := m.follower, m.row
+	if m.table.IsUnique(fo.catalog.KeyColumns(m.table, r.key)) || !m.hasSourceKey() {
 		return nil
 	}
 	for _, name := range r.key {
 		var err error
-		switch c, i := s.column(m.table, name), slices.Index(r.names, name); {
+		switch c, i := fo.catalog.Column(m.table, name), slices.Index(r.names, name); {
 		case c == nil:
-			err = s.addColumn(ctx, m.table.Table, r, i)
-		case s.db.Kind.IsMySQL() && (strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob")): // it cannot be indexed
+			err = fo.definer.addColumn(ctx, m.table.Table, r, i)
+		case fo.db.Kind.IsMySQL() && (strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob")): // it cannot be indexed
 			err = m.setType(ctx, c, i)
 		}
 		if err == nil {
@@ -155,7 +157,7 @@ func (m *migration) rekey(ctx context.Context) error {
 			return err
 		}
 	}
-	old, key := m.table.primaryKey(), s.keyColumns(m.table, r.key)
+	old, key := m.table.PrimaryKey(), fo.catalog.KeyColumns(m.table, r.key)
 	deleted, err := m.change.SetKey(ctx, key)
 	if err == nil && !deleted && old[0] != key[0] { // a deletion with the old key may follow for each row
 		err = m.change.AddIndex(ctx, old)
@@ -164,16 +166,16 @@ func (m *migration) rekey(ctx context.Context) error {
 		return err
 	}
 	if deleted && !r.read {
-		s.raise(codes.RowsAwaited, m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
+		fo.report.Raise(codes.RowsAwaited, m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
 	}
 	return m.reload(ctx)
 }
 
 // hasSourceKey reports whether the table's primary key is one that its source has had.
 func (m *migration) hasSourceKey() bool {
-	for _, source := range m.sink.histories[m.table.Table].Sources {
+	for _, source := range m.follower.historian.histories[m.table.Table].Sources {
 		if slices.ContainsFunc(append([]history.Key{source.Key}, source.FormerKeys...), func(k history.Key) bool {
-			return sameColumns(m.sink.keyColumns(m.table, k.Names), m.table.primaryKey())
+			return dbtable.SameColumns(m.follower.catalog.KeyColumns(m.table, k.Names), m.table.PrimaryKey())
 		}) {
 			return true
 		}
@@ -187,5 +189,5 @@ const rebuildAdvice = "if the source has changed, alter the table to fit, or dro
 func needsRebuild(t database.Table, cause error) error { return migrationError{rebuildError(t, cause)} }
 
 func rebuildError(t database.Table, cause error) error {
-	return &plugin.TaskError{Code: codes.TableDiffers, Table: conditionTable(t), Cause: cause, Remedy: rebuildAdvice, Repair: plugin.Rebuild}
+	return &plugin.TaskError{Code: codes.TableDiffers, Table: report.TableName(t), Cause: cause, Remedy: rebuildAdvice, Repair: plugin.Rebuild}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -47,26 +48,35 @@ func (f *seenFields) lackedBy(names []string, isWritten func(name string) bool) 
 	return f.lacked
 }
 
+// tracker remembers the fields of each topic.
+type tracker struct {
+	*setup
+	namer     *namer
+	historian *historian
+
+	seen map[tableTopic]*seenFields
+}
+
 // findLacked sets r.lacked to the fields that earlier records have had and this one lacks, and r.clears if their columns are to be cleared.
-func (s *sink) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
-	whole := s.missingFields == sinkkeys.ClearMissing || r.captured && s.clearsDropped(t)
-	if r.kind != upsert && r.kind != update || !whole && (r.captured || hasFixedFields(row.Schema)) {
+func (tr *tracker) findLacked(ctx context.Context, t database.Table, from *plugin.Record, row plugin.Value, r *record) error {
+	whole := tr.missingFields == sinkkeys.ClearMissing || r.captured && tr.historian.clearsDropped(t)
+	if r.kind != dbtable.Upsert && r.kind != dbtable.Update || !whole && (r.captured || hasFixedFields(row.Schema)) {
 		return nil
 	}
 	key := tableTopic{t, r.topic}
-	seen := s.seen[key]
+	seen := tr.seen[key]
 	if seen == nil {
 		seen = &seenFields{}
-		if err := s.loadState(ctx, key.stateKey(seenKey), &seen.names); err != nil {
+		if err := tr.loadState(ctx, key.stateKey(seenKey), &seen.names); err != nil {
 			return err
 		}
-		s.seen[key], seen.written = seen, len(seen.names)
+		tr.seen[key], seen.written = seen, len(seen.names)
 	}
-	lacked := seen.lackedBy(r.names, func(name string) bool { return s.fields.Passes(from.Topic, name) })
-	if s.missingFields != sinkkeys.KeepMissing {
+	lacked := seen.lackedBy(r.names, func(name string) bool { return tr.fields.Passes(from.Topic, name) })
+	if tr.missingFields != sinkkeys.KeepMissing {
 		r.lacked = lacked
 		r.clears = whole || isInferred(row.Schema) ||
-			(hasID(row) || hasID(from.Key)) && !slices.Contains(s.choices.keepMissing, r.topic)
+			(hasID(row) || hasID(from.Key)) && !slices.Contains(tr.namer.choices.keepMissing, r.topic)
 	}
 	return nil
 }
@@ -92,34 +102,26 @@ func hasID(v plugin.Value) bool {
 }
 
 // clearedFields returns the columns that a row clears, or raises a condition for those that it leaves. all has the row's fields.
-func (s *sink) clearedFields(t *table, r *record, all []field) (cleared []field) {
+func (tr *tracker) clearedFields(t *dbtable.Table, r *record, all []dbtable.Field) (cleared []dbtable.Field) {
 	for _, name := range r.lacked {
-		c := s.column(t, name)
+		c := tr.catalog.Column(t, name)
 		switch {
 		case c == nil || c.Generated || c.Identity || c.AutoIncrement || c.Key > 0:
-		case slices.Contains(namesOf(slices.Concat(all, cleared)), c.Name): // a field that differs in case
+		case slices.Contains(dbtable.NamesOf(slices.Concat(all, cleared)), c.Name): // a field that differs in case
 		case r.clears:
-			cleared = append(cleared, field{Column: c})
+			cleared = append(cleared, dbtable.Field{Column: c})
 		default:
-			s.raise(codes.MissingFieldKept, t.Table, c.Name, "keeps its value when a record lacks the field")
+			tr.report.Raise(codes.MissingFieldKept, t.Table, c.Name, "keeps its value when a record lacks the field")
 		}
 	}
 	return cleared
 }
 
-// clearedValue returns what an UPDATE assigns to a cleared column. SQLite's has no DEFAULT.
-func (s *sink) clearedValue(c *database.Column) string {
-	if c.HasDefault && !c.IsSQLite {
-		return "DEFAULT"
-	}
-	return "NULL"
-}
-
 // saveSeen stores the fields that a batch has added. It is called before the batch is written.
-func (s *sink) saveSeen(ctx context.Context) error {
-	for key, seen := range s.seen {
+func (tr *tracker) saveSeen(ctx context.Context) error {
+	for key, seen := range tr.seen {
 		if seen.unsaved {
-			if err := s.saveState(ctx, key.stateKey(seenKey), seen.names); err != nil {
+			if err := tr.saveState(ctx, key.stateKey(seenKey), seen.names); err != nil {
 				return err
 			}
 			seen.unsaved = false
@@ -129,14 +131,14 @@ func (s *sink) saveSeen(ctx context.Context) error {
 }
 
 // endSeen forgets the new fields of a batch that is planned again, since its first records must not lack those of its last.
-func (s *sink) endSeen(again bool) {
-	for _, seen := range s.seen {
+func (tr *tracker) endSeen(again bool) {
+	for _, seen := range tr.seen {
 		if again {
 			seen.names, seen.last = seen.names[:seen.written], nil
 		}
 		seen.written = len(seen.names)
 	}
-	if len(s.seen) >= maxCached {
-		clear(s.seen)
+	if len(tr.seen) >= maxCached {
+		clear(tr.seen)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
-	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -52,38 +52,40 @@ type tableOrder struct {
 	rows []placedRow // of the batch
 }
 
-// TargetOf implements [sinkstate.Overwriter].
-func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
-	if name, err := s.names.Table(topic, &changeevent.Event{}); err == nil {
-		target = sinkstate.Target(s.address, database.QuotedName(name))
-	}
-	return target, s.overwrites()
+func (s *setup) overwrites() bool {
+	return s.truncates || s.mode != dbtable.Insert && s.keys.mode != sinkkeys.KafkaKey
 }
 
-func (s *sink) overwrites() bool {
-	return s.truncates || s.mode != insert && s.keys.mode != sinkkeys.KafkaKey
-}
+// ledger knows whose rows a table has, and stores that in [positionsTable].
+type ledger struct {
+	*setup
+	namer *namer
 
-// Assigned implements sinkstate.AssignmentUser.
-func (s *sink) Assigned(partitions []plugin.Place) { s.assigned.Add(partitions) }
+	assigned       roworder.Assignment
+	orders         map[database.Table]*tableOrder
+	ahead          map[database.Table]roworder.Position // see ahead.go
+	positions      *dbtable.Statement                   // stores a position; nil until a table needs that
+	lacksPositions bool                                 // the user may not store them
+	waiting        map[database.Table]waitingRows
+}
 
 // partitionsOf returns how many partitions a record's topic is known to have.
-func (s *sink) partitionsOf(from *plugin.Record) int32 {
-	return max(s.assigned.Get()[from.Origin.SourceTopic], from.Partition+1)
+func (le *ledger) partitionsOf(from *plugin.Record) int32 {
+	return max(le.assigned.Get()[from.Origin.SourceTopic], from.Partition+1)
 }
 
 // orderOf returns the batch's copy of a table's order.
-func (s *sink) orderOf(ctx context.Context, b *batch, name database.Table, from *plugin.Record) (*tableOrder, error) {
+func (le *ledger) orderOf(ctx context.Context, b *batch, name database.Table, from *plugin.Record) (*tableOrder, error) {
 	if o := b.orders[name]; o != nil {
 		return o, nil
 	}
-	committed := s.orders[name]
+	committed := le.orders[name]
 	if committed == nil {
 		committed = &tableOrder{
-			name: name, tableSources: tableSources{Partitions: map[string]int32{}}, ahead: s.ahead[name],
+			name: name, tableSources: tableSources{Partitions: map[string]int32{}}, ahead: le.ahead[name],
 			truncated: map[string]rowPosition{}, emptied: map[string]bool{},
 		}
-		if err := s.loadSources(ctx, committed, from); err != nil {
+		if err := le.loadSources(ctx, committed, from); err != nil {
 			return nil, err
 		}
 	}
@@ -97,25 +99,25 @@ func (s *sink) orderOf(ctx context.Context, b *batch, name database.Table, from 
 }
 
 // loadSources finds the topics of a table: those of earlier runs, and those that the configuration merges into it.
-func (s *sink) loadSources(ctx context.Context, o *tableOrder, from *plugin.Record) error {
+func (le *ledger) loadSources(ctx context.Context, o *tableOrder, from *plugin.Record) error {
 	var stored tableSources
-	if err := s.loadState(ctx, sourcesKey+database.QuotedName(o.name), &stored); err != nil {
+	if err := le.loadState(ctx, sourcesKey+database.QuotedName(o.name), &stored); err != nil {
 		return err
 	}
 	for topic, n := range stored.Partitions {
-		if o.known = append(o.known, topic); s.claims.Subscribed == nil || s.claims.Subscribed.MatchString(topic) {
+		if o.known = append(o.known, topic); le.namer.claims.Subscribed == nil || le.namer.claims.Subscribed.MatchString(topic) {
 			o.addTopic(topic, n)
 		}
 	}
-	if o.unsaved = !s.truncates && len(stored.Tables) > 0; s.truncates {
+	if o.unsaved = !le.truncates && len(stored.Tables) > 0; le.truncates {
 		o.Tables, o.Mixed = stored.Tables, stored.Mixed
 	}
-	mayMerge := len(s.names.Mapped) > 0 || !strings.Contains(s.names.Format, "${topic}")
-	if !mayMerge || len(s.names.SourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
+	mayMerge := len(le.names.Mapped) > 0 || !strings.Contains(le.names.Format, "${topic}")
+	if !mayMerge || len(le.names.SourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
 		return nil
 	}
-	for topic, n := range s.assigned.Get() {
-		if t, _ := s.names.Table(topic, &changeevent.Event{}); t == o.name && topic != s.retryTopic {
+	for topic, n := range le.assigned.Get() {
+		if t, _ := le.names.Table(topic, &changeevent.Event{}); t == o.name && topic != le.retryTopic {
 			o.addTopic(topic, n)
 		}
 	}
@@ -132,8 +134,8 @@ func (o *tableOrder) addTopic(topic string, partitions int32) {
 func (o *tableOrder) isMerged() bool { return len(o.Tables) > 1 || len(o.Partitions) > 1 }
 
 // needsPositions reports whether a change must be stored: to say whose row it is, or to replace a stored change of its row.
-func (s *sink) needsPositions(o *tableOrder) bool {
-	return s.truncates && o.isMerged() || o.isBehind() || s.waiting[o.name].count > 0
+func (le *ledger) needsPositions(o *tableOrder) bool {
+	return le.truncates && o.isMerged() || o.isBehind() || le.waiting[o.name].count > 0
 }
 
 // placement is the place of a record among the changes of its table.
@@ -148,82 +150,82 @@ type placement struct {
 }
 
 // place sets r.placed. It reports whether the record is older than a truncation that has been applied.
-func (s *sink) place(
+func (le *ledger) place(
 	ctx context.Context, b *batch, name database.Table, from *plugin.Record, e *changeevent.Event, r *record,
 ) (truncated bool, err error) {
-	if !r.captured && s.events == nil || from.Origin.Replay || from.Time.IsZero() || !s.overwrites() {
+	if !r.captured && le.events == nil || from.Origin.Replay || from.Time.IsZero() || !le.overwrites() {
 		return false, nil
 	}
-	o, err := s.orderOf(ctx, b, name, from)
+	o, err := le.orderOf(ctx, b, name, from)
 	if err != nil {
 		return false, err
 	}
 	p := &r.placed
 	p.order, p.topic, p.rerouted, p.at.Sent = o, from.Origin.SourceTopic, from.Topic != from.Origin.SourceTopic, from.Time.UnixMilli()
 	p.at.Created, p.at.Log = e.Created()
-	if s.meetTopic(o, p, r.kind == remove); o.isBehind() {
+	if le.meetTopic(o, p, r.kind == dbtable.Remove); o.isBehind() {
 		p.input = p.topic + ":" + strconv.Itoa(int(max(from.Partition, 0)))
 	}
-	if s.truncates {
-		p.source = s.sourceOf(ctx, o, p.topic, e)
+	if le.truncates {
+		p.source = le.sourceOf(ctx, o, p.topic, e)
 		delete(o.emptied, p.source)
 	}
-	if b.waits || s.needsPositions(o) {
-		err = s.openPositions(ctx, o)
-		p.store = s.positions != nil
+	if b.waits || le.needsPositions(o) {
+		err = le.openPositions(ctx, o)
+		p.store = le.positions != nil
 	}
 	mark := o.truncated[p.source]
-	return s.truncates && e.Envelope && mark.isAheadOf(p.input, p.at), err
+	return le.truncates && e.Envelope && mark.isAheadOf(p.input, p.at), err
 }
 
 // meetTopic notes the topic of a record, and raises a condition if that has come too late for the worker to merge it with the others.
-func (s *sink) meetTopic(o *tableOrder, p *placement, deletes bool) {
+func (le *ledger) meetTopic(o *tableOrder, p *placement, deletes bool) {
 	if o.latest == (roworder.Position{}) || o.Partitions[p.topic] == 0 {
-		s.reportSuccessor(o, p.topic)
+		le.reportSuccessor(o, p.topic)
 	}
 	if o.Partitions[p.topic] == 0 {
 		o.joined = o.latest
 		o.addTopic(p.topic, 1)
 	}
 	if o.latest = p.at; deletes && p.at.Before(o.joined) { // a row that moves between tables is deleted from one
-		s.raise(codes.RowsUncertain, o.name, "", "may lack rows that have moved between its source tables, because the sink met "+p.topic+" after newer changes")
+		le.report.Raise(codes.RowsUncertain, o.name, "", "may lack rows that have moved between its source tables, because the sink met "+p.topic+" after newer changes")
 	}
 }
 
 // reportSuccessor raises a condition if a new topic differs from an earlier one of the table only in its prefix. Its source connector is
 // another one, whose snapshot lacks the deletions since the first has stopped.
-func (s *sink) reportSuccessor(o *tableOrder, topic string) {
+func (le *ledger) reportSuccessor(o *tableOrder, topic string) {
 	if i := slices.IndexFunc(o.known, func(old string) bool { return roworder.NameOneTable(old, topic) }); i >= 0 && !slices.Contains(o.known, topic) {
-		s.raise(codes.RowsUncertain, o.name, "", "has rows from "+o.known[i]+", and now gets those of "+topic+", which has no deletes from in between")
+		le.report.Raise(codes.RowsUncertain, o.name, "", "has rows from "+o.known[i]+", and now gets those of "+topic+", which has no deletes from in between")
 	}
 }
 
 // sourceOf returns the source table of an event, or "" if it does not name one. A topic that is named after the table stands for it, since
 // the topic outlasts a move to a database with another name.
-func (s *sink) sourceOf(ctx context.Context, o *tableOrder, topic string, e *changeevent.Event) string {
+func (le *ledger) sourceOf(ctx context.Context, o *tableOrder, topic string, e *changeevent.Event) string {
 	if !e.Envelope {
 		return ""
 	}
-	if s.route = e.AppendTable(s.route[:0]); roworder.IsNamedAfter(topic, s.route) {
-		s.route = append(s.route[:0], topic...)
+	if le.route = e.AppendTable(le.route[:0]); roworder.IsNamedAfter(topic, le.route) {
+		le.route = append(le.route[:0], topic...)
 	}
 	for _, known := range o.Tables {
-		if known == string(s.route) {
+		if known == string(le.route) {
 			return known
 		}
 	}
 	if len(o.Tables) == 0 {
-		o.Mixed = !s.lacksRows(ctx, o.name)
+		o.Mixed = !le.catalog.LacksRows(ctx, o.name)
 	}
-	o.Tables, o.unsaved = append(o.Tables, string(s.route)), true
-	return string(s.route)
+	o.Tables, o.unsaved = append(o.Tables, string(le.route)), true
+	return string(le.route)
 }
 
 // saveSources stores the sources that a batch has added. It is called before the batch is written.
-func (s *sink) saveSources(ctx context.Context, b *batch) error {
+func (le *ledger) saveSources(ctx context.Context, b *batch) error {
 	for _, o := range b.orders {
 		if o.unsaved {
-			if err := s.saveState(ctx, sourcesKey+database.QuotedName(o.name), o.tableSources); err != nil {
+			if err := le.saveState(ctx, sourcesKey+database.QuotedName(o.name), o.tableSources); err != nil {
 				return err
 			}
 			o.unsaved = false
@@ -233,8 +235,8 @@ func (s *sink) saveSources(ctx context.Context, b *batch) error {
 }
 
 // forgetOldRows notes that a new table has no rows of unknown sources. o is the batch's copy of its order, or nil.
-func (s *sink) forgetOldRows(name database.Table, o *tableOrder) {
-	for _, o := range []*tableOrder{o, s.orders[name]} {
+func (le *ledger) forgetOldRows(name database.Table, o *tableOrder) {
+	for _, o := range []*tableOrder{o, le.orders[name]} {
 		if o != nil && o.Mixed {
 			o.Mixed, o.unsaved = false, true
 		}
@@ -242,15 +244,15 @@ func (s *sink) forgetOldRows(name database.Table, o *tableOrder) {
 }
 
 // commitOrders makes the orders of a written batch the current ones.
-func (s *sink) commitOrders(b *batch) {
-	if len(s.orders) >= maxCached {
-		clear(s.orders)
+func (le *ledger) commitOrders(b *batch) {
+	if len(le.orders) >= maxCached {
+		clear(le.orders)
 	}
 	for name, o := range b.orders {
 		if !o.isBehind() {
-			delete(s.ahead, name)
+			delete(le.ahead, name)
 		}
-		if o.rows, s.orders[name] = nil, o; b.unmixed[o] {
+		if o.rows, le.orders[name] = nil, o; b.unmixed[o] {
 			o.Mixed, o.unsaved = false, true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/testing/conditiontest"
@@ -161,7 +162,7 @@ func TestRowsThatAreAheadOfOtherPartitionsStay(t *testing.T) {
 	}
 	l.clock = 20
 	e := newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT)", "INSERT INTO db_a VALUES (1, 'new')",
-		positionsStatement(&conn{DB: &database.DB{Kind: database.SQLite}}),
+		positionsStatement(&dbtable.Conn{DB: &database.DB{Kind: database.SQLite}}),
 		position(1, 10, roworder.EncodeKey(map[string]string{"id": roworder.EncodeParam(int64(1))})), position(2, 11, ""))
 	e.state, e.conditions = &memoryState{values: map[string]string{`sources of "db_a"`: `{"partitions":{"db.a":2},"tables":["a"]}`}}, &conditiontest.Set{Types: codes.Types()}
 	for _, r := range older {

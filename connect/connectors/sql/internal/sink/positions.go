@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 )
 
@@ -28,10 +28,10 @@ const (
 	pruneInterval = 50_000 // stored positions
 )
 
-func positionsStatement(db *conn) string {
+func positionsStatement(db *dbtable.Conn) string {
 	text, long, end := "", "", ""
 	if db.Kind.IsMySQL() {
-		text, long, end = exactText, "LONG", " ENGINE=InnoDB"
+		text, long, end = dbtable.ExactText, "LONG", " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + positionsTable + ` (connector VARCHAR(200)` + text + ` NOT NULL, target VARCHAR(200)` + text +
 		` NOT NULL, row_id VARCHAR(32) NOT NULL, input VARCHAR(260) NOT NULL, source TEXT` + text + ` NOT NULL, sent BIGINT NOT NULL, ` +
@@ -58,22 +58,22 @@ type placedRow struct {
 
 // openPositions creates the table when the first target needs it, and reads what it has about a target. Without the privileges,
 // s.positions stays nil and the task goes on, since its rows may never move.
-func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
-	if o.opened || s.lacksPositions {
+func (le *ledger) openPositions(ctx context.Context, o *tableOrder) error {
+	if o.opened || le.lacksPositions {
 		return nil
 	}
-	if s.positions == nil {
-		switch err := s.createPositions(ctx); {
+	if le.positions == nil {
+		switch err := le.createPositions(ctx); {
 		case dberror.IsRefusal(err):
-			s.lacksPositions = true
-			s.log.Warn("the sink cannot use the table "+positionsTable+", so it cannot tell the rows of several source tables apart, or let rows wait",
-				slog.String("definition", positionsStatement(s.db)), slog.Any("error", err))
+			le.lacksPositions = true
+			le.log.Warn("the sink cannot use the table "+positionsTable+", so it cannot tell the rows of several source tables apart, or let rows wait",
+				slog.String("definition", positionsStatement(le.db)), slog.Any("error", err))
 			return nil
 		case err != nil:
 			return fmt.Errorf("create %s: %w", positionsTable, err)
 		}
 	}
-	marks, err := s.readPositions(ctx, o, "row_key = "+s.db.Placeholder(3), truncationMark)
+	marks, err := le.readPositions(ctx, o, "row_key = "+le.db.Placeholder(3), truncationMark)
 	if err != nil {
 		return err
 	}
@@ -85,49 +85,49 @@ func (s *sink) openPositions(ctx context.Context, o *tableOrder) error {
 }
 
 // createPositions sets s.positions to the statement that stores a position.
-func (s *sink) createPositions(ctx context.Context) error {
+func (le *ledger) createPositions(ctx context.Context) error {
 	name := database.Table{Name: positionsTable}
-	t, err := s.describe(ctx, name)
+	t, err := le.catalog.Describe(ctx, name)
 	if t == nil && err == nil {
-		_, createErr := s.db.ExecContext(ctx, positionsStatement(s.db))
-		if t, err = s.describe(ctx, name); t == nil { // another sink may have created it
-			err = cmp.Or(createErr, err, errAltered)
+		_, createErr := le.db.ExecContext(ctx, positionsStatement(le.db))
+		if t, err = le.catalog.Describe(ctx, name); t == nil { // another sink may have created it
+			err = cmp.Or(createErr, err, dbtable.ErrAltered)
 		}
 	}
 	for _, probe := range []string{
 		"INSERT INTO %[1]s SELECT * FROM %[1]s WHERE 1 = 0", "UPDATE %s SET sent = 0 WHERE 1 = 0", "DELETE FROM %s WHERE 1 = 0",
 	} {
 		if err == nil {
-			_, err = s.db.ExecContext(ctx, fmt.Sprintf(probe, positionsTable))
+			_, err = le.db.ExecContext(ctx, fmt.Sprintf(probe, positionsTable))
 		}
 	}
 	if err != nil {
 		return err
 	}
-	st := &statement{table: t, kind: upsert, names: strings.Split("connector, target, "+positionColumns, ", ")}
-	st.key = st.names[:3]
-	all := make([]field, len(st.names))
-	for i, column := range st.names {
-		if all[i] = (field{i, s.column(t, column)}); all[i].Column == nil {
+	st := &dbtable.Statement{Table: t, Kind: dbtable.Upsert, Names: strings.Split("connector, target, "+positionColumns, ", ")}
+	st.Key = st.Names[:3]
+	all := make([]dbtable.Field, len(st.Names))
+	for i, column := range st.Names {
+		if all[i] = (dbtable.Field{Index: i, Column: le.catalog.Column(t, column)}); all[i].Column == nil {
 			return fmt.Errorf("it has no column %s; drop it", column)
 		}
 	}
-	s.compose(st, all, all[:3], nil)
-	s.positions = st
+	le.composer.Compose(st, all, all[:3], nil)
+	le.positions = st
 	return nil
 }
 
 func (o *tableOrder) target() string { return database.QuotedName(o.name) }
 
 // fromTarget selects the positions of a target. Its parameters are the connector and the target.
-func (s *sink) fromTarget() string {
-	return " FROM " + positionsTable + " WHERE connector = " + s.db.Placeholder(1) + " AND target = " + s.db.Placeholder(2)
+func (le *ledger) fromTarget() string {
+	return " FROM " + positionsTable + " WHERE connector = " + le.db.Placeholder(1) + " AND target = " + le.db.Placeholder(2)
 }
 
 // readPositions returns the positions of a target that meet a condition, whose first parameter has the number 3.
-func (s *sink) readPositions(ctx context.Context, o *tableOrder, condition string, params ...any) ([]rowPosition, error) {
-	rows, err := s.db.QueryContext(ctx, "SELECT "+positionColumns+s.fromTarget()+" AND "+condition,
-		append([]any{s.connector, o.target()}, params...)...)
+func (le *ledger) readPositions(ctx context.Context, o *tableOrder, condition string, params ...any) ([]rowPosition, error) {
+	rows, err := le.db.QueryContext(ctx, "SELECT "+positionColumns+le.fromTarget()+" AND "+condition,
+		append([]any{le.connector, o.target()}, params...)...)
 	all, err := database.Collect(rows, err, func(r *sql.Rows, p *rowPosition) error {
 		return r.Scan(&p.id, &p.input, &p.source, &p.at.Sent, &p.at.Created, &p.at.Log, &p.partial, &p.shape, &p.key)
 	})
@@ -139,25 +139,25 @@ func (s *sink) readPositions(ctx context.Context, o *tableOrder, condition strin
 
 // addPosition remembers the position of the row that was last added to a change. It identifies the row by the parameters of its key,
 // which are the same whatever type the source's key had.
-func (s *sink) addPosition(b *batch, c *change, r *record) {
+func (le *ledger) addPosition(b *batch, c *dbtable.Change, r *record) {
 	p := &r.placed
-	row := placedRow{rowPosition{input: p.input, source: p.source, at: p.at, shape: r.shape}, b.index, r.kind == remove}
+	row := placedRow{rowPosition{input: p.input, source: p.source, at: p.at, shape: r.shape}, b.index, r.kind == dbtable.Remove}
 	var key map[string]string
-	if s.truncates && r.kind != remove {
+	if le.truncates && r.kind != dbtable.Remove {
 		key = map[string]string{}
 	}
-	s.route = s.route[:0]
+	le.route = le.route[:0]
 	for _, name := range r.key {
-		i := slices.IndexFunc(c.params, func(p param) bool { return c.names[p.field] == name })
+		i := slices.IndexFunc(c.Params, func(p dbtable.Param) bool { return c.Names[p.Field] == name })
 		if i < 0 { // the database computes the column
 			continue
 		}
-		value := c.valuesOf(c.rows-1, 1)[i]
-		if s.route = roworder.AppendKeyPart(s.route, c.params[i].column, value); key != nil {
-			key[c.params[i].column.Name] = roworder.EncodeParam(value)
+		value := c.ValuesOf(c.Rows-1, 1)[i]
+		if le.route = roworder.AppendKeyPart(le.route, c.Params[i].Column, value); key != nil {
+			key[c.Params[i].Column.Name] = roworder.EncodeParam(value)
 		}
 	}
-	if row.id, row.key = roworder.RowID(s.route), roworder.EncodeKey(key); len(s.route) == 0 {
+	if row.id, row.key = roworder.RowID(le.route), roworder.EncodeKey(key); len(le.route) == 0 {
 		row.id, row.key = roworder.RowID([]byte(keylessMark+p.source)), keylessMark
 	}
 	if r.partial {
@@ -167,13 +167,13 @@ func (s *sink) addPosition(b *batch, c *change, r *record) {
 }
 
 // addEarlyDeletion is addPosition for the deletion from a table that does not exist yet, and will get the columns of a new one.
-func (s *sink) addEarlyDeletion(b *batch, r *record) {
-	c := &change{statement: &statement{names: r.names}, rows: 1}
+func (le *ledger) addEarlyDeletion(b *batch, r *record) {
+	c := &dbtable.Change{Statement: &dbtable.Statement{Names: r.names}, Rows: 1}
 	for i, data := range r.values {
-		column, err := s.newColumn(r, i)
-		if err == nil && s.isLogical(r.schemas[i]) {
+		column, err := le.newColumn(r, i)
+		if err == nil && le.isLogical(r.schemas[i]) {
 			kind, _, _ := strings.Cut(column.Declared, "(")
-			data, err = s.types.Convert(r.schemas[i], data, kind)
+			data, err = le.types.Convert(r.schemas[i], data, kind)
 		}
 		if err == nil {
 			data, _, err = column.Convert(r.schemas[i], data)
@@ -181,74 +181,65 @@ func (s *sink) addEarlyDeletion(b *batch, r *record) {
 		if err != nil {
 			return // no row can have this key
 		}
-		c.params, c.values = append(c.params, param{field: i, column: column}), append(c.values, data)
+		c.Params, c.Values = append(c.Params, dbtable.Param{Field: i, Column: column}), append(c.Values, data)
 	}
-	s.addPosition(b, c, r)
+	le.addPosition(b, c, r)
 }
 
 // orderRows plans the positions that a batch stores. If newer changes have overtaken some of its records, it adds those to b.overtaken
-// and returns errAltered, so that the batch is planned again.
-func (s *sink) orderRows(ctx context.Context, b *batch) error {
+// and returns [dbtable.ErrAltered], so that the batch is planned again.
+func (le *ledger) orderRows(ctx context.Context, b *batch) error {
 	known := len(b.overtaken)
 	for _, o := range b.orders {
-		latest, err := s.storedPositions(ctx, o)
+		latest, err := le.storedPositions(ctx, o)
 		if err != nil {
 			return err
 		}
 		changed := map[string]bool{}
 		for _, row := range o.rows {
-			if last := latest[row.id]; !s.isOvertaken(b, o, &row, &last) {
+			if last := latest[row.id]; !le.isOvertaken(b, o, &row, &last) {
 				row.input = ""
 				latest[row.id], changed[row.id] = row.rowPosition, true
 			}
 		}
-		s.storePositions(b, o, latest, changed)
-		s.endAhead(b, o)
-		s.prune(b, o)
+		le.storePositions(b, o, latest, changed)
+		le.endAhead(b, o)
+		le.prune(b, o)
 	}
 	if len(b.overtaken) > known {
-		return errAltered
+		return dbtable.ErrAltered
 	}
 	return nil
 }
 
-func (s *sink) storePositions(b *batch, o *tableOrder, latest map[string]rowPosition, ids map[string]bool) {
+func (le *ledger) storePositions(b *batch, o *tableOrder, latest map[string]rowPosition, ids map[string]bool) {
 	if len(ids) == 0 {
 		return
 	}
-	c := &change{statement: s.positions, rows: len(ids)}
-	connector, target := any(s.connector), any(o.target())
+	c := &dbtable.Change{Statement: le.positions, Rows: len(ids)}
+	connector, target := any(le.connector), any(o.target())
 	for id := range ids {
 		p := latest[id]
-		c.values = append(c.values, connector, target, id, p.input, p.source, p.at.Sent, p.at.Created, p.at.Log, p.partial, p.shape, p.key)
+		c.Values = append(c.Values, connector, target, id, p.input, p.source, p.at.Sent, p.at.Created, p.at.Log, p.partial, p.shape, p.key)
 	}
-	b.positions, o.unpruned = append(b.positions, c), o.unpruned+c.rows
+	b.positions, o.unpruned = append(b.positions, c), o.unpruned+c.Rows
 }
 
 // prune plans to delete the positions that have replaced others, and say nothing by themselves.
-func (s *sink) prune(b *batch, o *tableOrder) {
-	if o.unpruned == 0 || o.isBehind() || o.unpruned < pruneInterval && s.needsPositions(o) {
+func (le *ledger) prune(b *batch, o *tableOrder) {
+	if o.unpruned == 0 || o.isBehind() || o.unpruned < pruneInterval && le.needsPositions(o) {
 		return
 	}
 	o.unpruned = 0
-	text := "DELETE" + s.fromTarget() + " AND row_key <> '" + truncationMark + "' AND NOT " + isWaiting
-	if s.truncates && o.isMerged() {
+	text := "DELETE" + le.fromTarget() + " AND row_key <> '" + truncationMark + "' AND NOT " + isWaiting
+	if le.truncates && o.isMerged() {
 		text += " AND row_key = ''"
 	}
-	b.positions = append(b.positions, single(s.positions.table, remove, text, s.connector, o.target()))
-}
-
-// single returns a change that runs one statement.
-func single(t *table, kind, text string, values ...any) *change {
-	params := make([]param, len(values))
-	for i := range params {
-		params[i].column = &coerce.Column{}
-	}
-	return &change{statement: &statement{table: t, kind: kind, text: text, params: params}, rows: 1, values: values}
+	b.positions = append(b.positions, dbtable.Single(le.positions.Table, dbtable.Remove, text, le.connector, o.target()))
 }
 
 // deletePositions deletes the positions of a connector whose offsets are reset.
-func deletePositions(ctx context.Context, db *conn, connector string) error {
+func deletePositions(ctx context.Context, db *dbtable.Conn, connector string) error {
 	columns, err := db.Columns(ctx, db, database.Table{Name: positionsTable})
 	if err == nil && len(columns) > 0 {
 		_, err = db.ExecContext(ctx, "DELETE FROM "+positionsTable+" WHERE connector = "+db.Placeholder(1), connector)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
@@ -67,8 +68,8 @@ func TestTriggerIsReportedWhileItExists(t *testing.T) {
 
 func TestForeignKeysAreReadAgainBeforeAChangeOfKey(t *testing.T) {
 	t.Parallel()
-	e, plain, moved := &effects{readAt: time.Unix(0, 0)}, &record{}, &record{movedKey: plugin.Value{Data: 1}}
-	if !e.holdFor(plain, time.Unix(11, 0)) || e.holdFor(moved, time.Unix(11, 0)) || e.holdFor(plain, time.Unix(3601, 0)) {
+	e, plain, moved := &dbtable.Effects{ReadAt: time.Unix(0, 0)}, &record{}, &record{movedKey: plugin.Value{Data: 1}}
+	if !areCurrent(e, plain, time.Unix(11, 0)) || areCurrent(e, moved, time.Unix(11, 0)) || areCurrent(e, plain, time.Unix(3601, 0)) {
 		t.Error("the effects are kept for another time")
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -72,19 +73,19 @@ func (s *sink) read(ctx context.Context, b *batch, from *plugin.Record) (t datab
 	if r, err = s.row(from, &e); err != nil {
 		return t, nil, s.explainRowError(ctx, from, &e, err)
 	}
-	if t, err = s.tableOf(ctx, from, &e); err != nil {
+	if t, err = s.namer.tableOf(ctx, from, &e); err != nil {
 		return t, nil, err
 	}
 	if outdated, err := s.isOutdated(ctx, b, t, from, &e, r); outdated || err != nil {
 		return t, nil, err
 	}
-	if skips, err := s.follow(ctx, b, t, from, &e, r); skips || err != nil {
+	if skips, err := s.follower.follow(ctx, b, t, from, &e, r); skips || err != nil {
 		return t, nil, err
 	}
 	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
 		err = s.evolveForDelete(ctx, t, from, e)
 	} else {
-		err = s.findLacked(ctx, t, from, e.Row, r)
+		err = s.tracker.findLacked(ctx, t, from, e.Row, r)
 	}
 	if err != nil {
 		return t, nil, err
@@ -103,33 +104,8 @@ func (s *sink) isOutdated(
 		s.eachField(e.Row, func(name string, _ plugin.Value) { r.sent = append(r.sent, name) })
 		r.sent = append(slices.DeleteFunc(r.sent, func(name string) bool { return !s.fields.Passes(from.Topic, name) }), r.key...)
 	}
-	truncated, err := s.place(ctx, b, t, from, e, r)
+	truncated, err := s.ledger.place(ctx, b, t, from, e, r)
 	return truncated || b.overtaken[b.index], err
-}
-
-// tableOf returns the name of an event's table.
-func (s *sink) tableOf(ctx context.Context, from *plugin.Record, e *changeevent.Event) (database.Table, error) {
-	topic := from.Topic
-	s.route = s.names.AppendKey(append(append(s.route[:0], from.Origin.SourceTopic...), 0), topic, e)
-	t, known := s.routes[string(s.route)]
-	if known {
-		return t, nil
-	}
-	t, err := s.names.Table(topic, e)
-	if err != nil {
-		return t, recordError{err}
-	}
-	if t, err = s.resolveTable(ctx, topic, t, e.Envelope); err != nil {
-		return t, err
-	}
-	if err := s.claimTable(ctx, t, from, e); err != nil {
-		return t, err
-	}
-	if len(s.routes) >= maxCached {
-		clear(s.routes)
-	}
-	s.routes[string(s.route)] = t
-	return t, nil
 }
 
 // event interprets a record. Only Debezium's class unwraps envelopes.
@@ -172,7 +148,7 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 // row converts an event that is not skipped to a row, which is valid until the next call.
 func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if e.Op == changeevent.Truncate {
-		return &record{kind: truncate, captured: true}, nil
+		return &record{kind: dbtable.Truncate, captured: true}, nil
 	}
 	r := &s.current
 	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], topic: from.Origin.SourceTopic}
@@ -182,7 +158,7 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 		return nil, err
 	}
 	if e.Op != changeevent.Write {
-		r.kind = remove
+		r.kind = dbtable.Remove
 		return r, nil
 	}
 	if s.keys.mode == sinkkeys.RecordValue && s.events == nil { // a new table has its columns in the order of the value
@@ -214,7 +190,7 @@ func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name s
 		return s.keys.mode == sinkkeys.RecordValue
 	case !changeevent.Differ(r.values[slices.Index(r.names, name)], v.Data):
 		return v.Data != nil
-	case e.Envelope || !s.isPlainTopic(topic):
+	case e.Envelope || !s.namer.isPlainTopic(topic):
 		return false
 	}
 	r.mismatchedKey = name

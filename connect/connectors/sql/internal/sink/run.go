@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -14,7 +15,7 @@ import (
 type run struct {
 	first  *plugin.Record
 	table  database.Table
-	change *change
+	change *dbtable.Change
 	fields []runField // by field of the row
 }
 
@@ -30,7 +31,7 @@ func (s *sink) startRun(b *batch, from *plugin.Record, name database.Table, r *r
 		return run{}
 	}
 	last := b.changes[len(b.changes)-1]
-	if t := s.tables[name]; t == nil || t.cached(r) != last.statement {
+	if t := s.catalog.Tables[name]; t == nil || cachedStatement(t, r) != last.Statement {
 		return run{}
 	}
 	fields := make([]runField, len(r.names))
@@ -48,7 +49,7 @@ func (s *sink) startRun(b *batch, from *plugin.Record, name database.Table, r *r
 // isPlain reports whether a row depends only on the value of its record, and adds nothing to a batch but its parameters.
 func (s *sink) isPlain(b *batch, schema *plugin.Schema, r *record) bool {
 	keyIsInValue := s.keys.mode == sinkkeys.NoKey || s.keys.mode == sinkkeys.RecordValue
-	tracksFields := r.kind != insert && (s.missingFields == sinkkeys.ClearMissing || !hasFixedFields(schema))
+	tracksFields := r.kind != dbtable.Insert && (s.missingFields == sinkkeys.ClearMissing || !hasFixedFields(schema))
 	return keyIsInValue && !tracksFields && s.events == nil && len(s.timestamps) == 0 &&
 		!r.captured && !r.partial && len(r.omitted) == 0 && !b.waits && len(b.overtaken) == 0
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // loadState decodes a value of the connector's state into v. It leaves v as it is if there is none, as outside of a worker.
-func (s *sink) loadState(ctx context.Context, key string, v any) error {
+func (s *setup) loadState(ctx context.Context, key string, v any) error {
 	if s.state == nil {
 		return nil
 	}
@@ -18,7 +18,7 @@ func (s *sink) loadState(ctx context.Context, key string, v any) error {
 }
 
 // saveState stores v as JSON in the connector's state.
-func (s *sink) saveState(ctx context.Context, key string, v any) error {
+func (s *setup) saveState(ctx context.Context, key string, v any) error {
 	if s.state == nil {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -62,7 +63,7 @@ func TestDatabaseLosesTheFirstOffset(t *testing.T) {
 		mode               string
 		committed, rewound bool
 		err                string
-	}{{upsert, true, true, ""}, {upsert, false, false, ""}, {insert, true, false, "reset its offsets"}, {insert, false, false, ""}} {
+	}{{dbtable.Upsert, true, true, ""}, {dbtable.Upsert, false, false, ""}, {dbtable.Insert, true, false, "reset its offsets"}, {dbtable.Insert, false, false, ""}} {
 		e, state := newEventSink(t), &memoryState{values: map[string]string{}}
 		start := func() task.LossDetector {
 			useState(t, e.start("insert.mode="+c.mode).Sink, state)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/report"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
@@ -19,8 +21,8 @@ import (
 // sweepChunk is how many parameters of keys a sweep holds in memory.
 const sweepChunk = 5000
 
-func (s *sink) isKeyed() bool {
-	return s.mode != insert && s.keys.mode != sinkkeys.KafkaKey && s.keys.mode != sinkkeys.NoKey
+func (s *setup) isKeyed() bool {
+	return s.mode != dbtable.Insert && s.keys.mode != sinkkeys.KafkaKey && s.keys.mode != sinkkeys.NoKey
 }
 
 // keyedRow returns the row that a record writes or deletes, which is valid until the next call. It is nil if there is none, or the
@@ -52,35 +54,30 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		return 0, nil
 	}
 	t, columns, err := s.sweptTable(ctx, sweep)
-	if t == nil || err != nil || s.lacksRows(ctx, t.Table) {
+	if t == nil || err != nil || s.catalog.LacksRows(ctx, t.Table) {
 		return 0, err
 	}
 	if err := s.checkSources(ctx, sweep, t); err != nil {
 		return 0, err
 	}
-	conn, err := s.db.Conn(ctx)
+	tx, err := s.db.Begin(ctx, s.asReplica, false)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = conn.Close() }()
-	tx, err := s.db.BeginWrite(ctx, conn, s.asReplica)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = tx.Rollback() }() // no-op after a commit
-	w := sweeper{sink: s, Sweep: sweep, table: t, tx: &transaction{Tx: tx, conn: conn, prepared: map[string]*sql.Stmt{}}}
+	defer tx.End()
+	w := sweeper{sink: s, Sweep: sweep, table: t, tx: tx}
 	if deleted, err = w.deleteStale(ctx, columns); err != nil {
 		return 0, err
 	}
-	if waiting, waits := s.waiting[t.Table]; waits {
+	if waiting, waits := s.ledger.waiting[t.Table]; waits {
 		waiting.emptied = true // not by a user
-		s.waiting[t.Table] = waiting
+		s.ledger.waiting[t.Table] = waiting
 	}
 	return deleted, tx.Commit()
 }
 
 // sweptTable returns the table of a sweep, or nil if it does not exist, and the columns that identify its rows.
-func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, []string, error) {
+func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*dbtable.Table, []string, error) {
 	for from, err := range sweep.Records {
 		if err != nil {
 			return nil, nil, err
@@ -89,14 +86,14 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, 
 		if err := sweep.Failed(failed); err != nil {
 			return nil, nil, err
 		}
-		if r == nil || r.kind == remove { // that may have the key from before a migration
+		if r == nil || r.kind == dbtable.Remove { // that may have the key from before a migration
 			continue
 		}
-		name, err := s.tableOf(ctx, from, &e)
+		name, err := s.namer.tableOf(ctx, from, &e)
 		if err != nil {
 			return nil, nil, err
 		}
-		t, err := s.describe(ctx, name)
+		t, err := s.catalog.Describe(ctx, name)
 		if t == nil || err != nil {
 			return nil, nil, err
 		}
@@ -107,19 +104,19 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*table, 
 	if err != nil || name.Name == "" {
 		return nil, nil, err
 	}
-	t, err := s.describe(ctx, name)
+	t, err := s.catalog.Describe(ctx, name)
 	return t, nil, err
 }
 
-func (s *sink) sweptColumns(sweep *sinkstate.Sweep, t *table, r *record) ([]string, error) {
+func (s *sink) sweptColumns(sweep *sinkstate.Sweep, t *dbtable.Table, r *record) ([]string, error) {
 	columns := make([]string, len(r.key))
 	for i, field := range r.key {
-		if c := s.column(t, field); c != nil {
+		if c := s.catalog.Column(t, field); c != nil {
 			columns[i] = c.Name
 		}
 	}
-	if slices.Contains(columns, "") || !t.hidesKeys && !t.isUnique(columns) && !t.ownsKey(columns) {
-		return nil, sweep.Misfit(conditionTable(t.Table), "it has "+describeKey(t.primaryKey())+", but the records have "+describeKey(r.key))
+	if slices.Contains(columns, "") || !t.HidesKeys && !t.IsUnique(columns) && !t.OwnsKey(columns) {
+		return nil, sweep.Misfit(report.TableName(t.Table), "it has "+describeKey(t.PrimaryKey())+", but the records have "+describeKey(r.key))
 	}
 	return columns, nil
 }
@@ -128,9 +125,9 @@ func (s *sink) sweptColumns(sweep *sinkstate.Sweep, t *table, r *record) ([]stri
 // or the zero value.
 func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name database.Table, _ error) {
 	if len(s.names.SourceFields) == 0 {
-		return s.tableOf(ctx, sweep.Deletions[0], &changeevent.Event{Op: changeevent.Tombstone})
+		return s.namer.tableOf(ctx, sweep.Deletions[0], &changeevent.Event{Op: changeevent.Tombstone})
 	}
-	for name, o := range s.orders {
+	for name, o := range s.ledger.orders {
 		if o.Partitions[sweep.Topic] > 0 {
 			return name, nil
 		}
@@ -143,7 +140,7 @@ func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name d
 			continue
 		}
 		if name.Name != "" && name != other {
-			return name, sweep.Unknown(conditionTable(name), "the topic has also been written to "+conditionTable(other))
+			return name, sweep.Unknown(report.TableName(name), "the topic has also been written to "+report.TableName(other))
 		}
 		name = other
 	}
@@ -151,7 +148,7 @@ func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name d
 }
 
 // checkSources returns an error if a table may have rows that are not those of the sweep's source table.
-func (s *sink) checkSources(ctx context.Context, sweep *sinkstate.Sweep, t *table) error {
+func (s *sink) checkSources(ctx context.Context, sweep *sinkstate.Sweep, t *dbtable.Table) error {
 	var sources tableSources
 	if err := s.loadState(ctx, sourcesKey+database.QuotedName(t.Table), &sources); err != nil {
 		return err
@@ -161,7 +158,7 @@ func (s *sink) checkSources(ctx context.Context, sweep *sinkstate.Sweep, t *tabl
 			sweep.Others = append(sweep.Others, topic)
 		}
 	}
-	switch name := conditionTable(t.Table); {
+	switch name := report.TableName(t.Table); {
 	case len(sweep.Others) > 0 || sweep.Mixed:
 		return sweep.CheckOthers(name)
 	case len(sources.Tables) > 1:
@@ -177,12 +174,12 @@ type sweeper struct {
 	*sink
 	*sinkstate.Sweep
 
-	table *table
-	tx    *transaction
+	table *dbtable.Table
+	tx    *dbtable.Transaction
 }
 
-func (w *sweeper) run(ctx context.Context, changes ...*change) error {
-	if c, err := w.db.run(ctx, w.tx, changes); err != nil {
+func (w *sweeper) run(ctx context.Context, changes ...*dbtable.Change) error {
+	if c, err := w.db.Run(ctx, w.tx, changes); err != nil {
 		return w.classify(err, c)
 	}
 	return nil
@@ -190,24 +187,24 @@ func (w *sweeper) run(ctx context.Context, changes ...*change) error {
 
 // deleteStale takes no columns if the sweep has no rows.
 func (w *sweeper) deleteStale(ctx context.Context, columns []string) (int64, error) {
-	condition, kept := "1 = 1", w.newKeyTable(w.table, "weir_keys", columns)
-	var drops []*change
+	condition, kept := "1 = 1", w.composer.NewKeyTable(w.table, "weir_keys", columns)
+	var drops []*dbtable.Change
 	if columns != nil {
 		if err := w.fillKeys(ctx, kept); err != nil {
 			return 0, err
 		}
-		condition, drops = "NOT "+kept.hasRow(), append(drops, kept.drop())
+		condition, drops = "NOT "+kept.HasRow(), append(drops, kept.Drop())
 	}
 	if w.Scope != nil {
 		scope, err := w.fillScope(ctx)
 		if err != nil {
 			return 0, err
 		}
-		condition, drops = scope.hasRow()+" AND "+condition, append(drops, scope.drop())
+		condition, drops = scope.HasRow()+" AND "+condition, append(drops, scope.Drop())
 	} else if err := w.forgetStaleWaiting(ctx, kept); err != nil {
 		return 0, err
 	}
-	result, err := w.tx.ExecContext(ctx, "DELETE FROM "+w.ownRows(w.table)+" WHERE "+condition)
+	result, err := w.tx.ExecContext(ctx, "DELETE FROM "+w.catalog.OwnRows(w.table)+" WHERE "+condition)
 	if err != nil {
 		return 0, w.db.Explain(fmt.Errorf("delete the stale rows of %s: %w", w.table.Table, err), "SELECT, DELETE", w.table.Table)
 	}
@@ -215,17 +212,17 @@ func (w *sweeper) deleteStale(ctx context.Context, columns []string) (int64, err
 	return deleted, w.run(ctx, drops...)
 }
 
-func (w *sweeper) fillKeys(ctx context.Context, kept keyTable) error {
-	if err := w.run(ctx, kept.create()...); err != nil {
+func (w *sweeper) fillKeys(ctx context.Context, kept dbtable.KeyTable) error {
+	if err := w.run(ctx, kept.Create()...); err != nil {
 		return err
 	}
 	var values []any
 	for from, err := range w.Records {
 		if err == nil {
-			values, err = w.appendKey(values, kept.columns, from)
+			values, err = w.appendKey(values, kept.Columns, from)
 		}
 		if err == nil && len(values) >= sweepChunk {
-			values, err = nil, w.run(ctx, kept.insert(values))
+			values, err = nil, w.run(ctx, kept.Insert(values))
 		}
 		if err != nil {
 			return err
@@ -234,7 +231,7 @@ func (w *sweeper) fillKeys(ctx context.Context, kept keyTable) error {
 	if len(values) == 0 {
 		return nil
 	}
-	return w.run(ctx, kept.insert(values))
+	return w.run(ctx, kept.Insert(values))
 }
 
 // appendKey appends the parameters of a record's key, unless no row can have that.
@@ -246,20 +243,20 @@ func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record)
 	all := values
 	for _, column := range columns {
 		i := slices.IndexFunc(r.names, func(field string) bool {
-			c := w.column(w.table, field)
+			c := w.catalog.Column(w.table, field)
 			return c != nil && c.Name == column
 		})
-		if i < 0 && r.kind != remove {
-			return nil, w.Misfit(conditionTable(w.table.Table), "a record lacks the key column "+column)
+		if i < 0 && r.kind != dbtable.Remove {
+			return nil, w.Misfit(report.TableName(w.table.Table), "a record lacks the key column "+column)
 		} else if i < 0 {
 			return values, nil
 		}
 		v, err := w.param(r.names[i], r.schemas[i], r.values[i])
-		if exact := w.exactValue(w.table, r, i); exact != nil {
-			v, _, err = w.table.types[column].Convert(r.schemas[i], exact)
+		if exact := w.binder.exactValue(w.table, r, i); exact != nil {
+			v, _, err = w.table.Types[column].Convert(r.schemas[i], exact)
 		}
 		if err != nil { // the column may be about to change its type
-			return values, w.Failed(r.kind != remove)
+			return values, w.Failed(r.kind != dbtable.Remove)
 		}
 		all = append(all, v)
 	}
@@ -270,23 +267,23 @@ func (w *sweeper) param(field string, schema *plugin.Schema, data any) (any, err
 	if data == nil {
 		return nil, errors.New("it is null")
 	}
-	data, err := w.convert(w.table, field, schema, data)
+	data, err := w.binder.convert(w.table, field, schema, data)
 	if err == nil {
-		data, _, err = w.table.types[w.column(w.table, field).Name].Convert(schema, data)
+		data, _, err = w.table.Types[w.catalog.Column(w.table, field).Name].Convert(schema, data)
 	}
 	return data, err
 }
 
-func (w *sweeper) fillScope(ctx context.Context) (scope keyTable, _ error) {
-	scope = w.newKeyTable(w.table, "weir_scope", nil)
+func (w *sweeper) fillScope(ctx context.Context) (scope dbtable.KeyTable, _ error) {
+	scope = w.composer.NewKeyTable(w.table, "weir_scope", nil)
 	for _, f := range w.Scope.Fields {
-		c := w.column(w.table, f.Name)
+		c := w.catalog.Column(w.table, f.Name)
 		if c == nil {
-			return scope, w.Misfit(conditionTable(w.table.Table), "it lacks the column "+f.Name+" of the foreign key")
+			return scope, w.Misfit(report.TableName(w.table.Table), "it lacks the column "+f.Name+" of the foreign key")
 		}
-		scope.columns = append(scope.columns, c.Name)
+		scope.Columns = append(scope.Columns, c.Name)
 	}
-	changes := scope.create()
+	changes := scope.Create()
 	var values []any
 	for _, row := range w.Scope.Values {
 		all, fits := values, true
@@ -299,38 +296,38 @@ func (w *sweeper) fillScope(ctx context.Context) (scope keyTable, _ error) {
 		}
 	}
 	if len(values) > 0 {
-		changes = append(changes, scope.insert(values))
+		changes = append(changes, scope.Insert(values))
 	}
 	return scope, w.run(ctx, changes...)
 }
 
 // forgetStaleWaiting deletes the waiting rows that the source no longer has, which would be written after the sweep.
-func (w *sweeper) forgetStaleWaiting(ctx context.Context, kept keyTable) error {
-	if w.waiting[w.table.Table].count == 0 {
+func (w *sweeper) forgetStaleWaiting(ctx context.Context, kept dbtable.KeyTable) error {
+	if w.ledger.waiting[w.table.Table].count == 0 {
 		return nil
 	}
 	target, h := database.QuotedName(w.table.Table), w.db.Placeholder
-	rows, err := w.tx.QueryContext(ctx, "SELECT row_id, row_key"+w.fromTarget()+" AND "+isWaiting, w.connector, target)
+	rows, err := w.tx.QueryContext(ctx, "SELECT row_id, row_key"+w.ledger.fromTarget()+" AND "+isWaiting, w.connector, target)
 	waiting, err := database.Collect(rows, err, func(r *sql.Rows, p *rowPosition) error { return r.Scan(&p.id, &p.key) })
 	for i := 0; i < len(waiting) && err == nil; i++ {
 		var found bool
 		if found, err = w.hasKey(ctx, kept, waiting[i].key); err == nil && !found {
-			_, err = w.tx.ExecContext(ctx, "DELETE"+w.fromTarget()+" AND row_id = "+h(3), w.connector, target, waiting[i].id)
+			_, err = w.tx.ExecContext(ctx, "DELETE"+w.ledger.fromTarget()+" AND row_id = "+h(3), w.connector, target, waiting[i].id)
 		}
 	}
 	return err
 }
 
-func (w *sweeper) hasKey(ctx context.Context, kept keyTable, waiting string) (bool, error) {
+func (w *sweeper) hasKey(ctx context.Context, kept dbtable.KeyTable, waiting string) (bool, error) {
 	key, _, _, err := decodeWaiting(waiting)
 	columns, values, keyErr := roworder.DecodeKeys([]string{key})
-	if err = errors.Join(err, keyErr); err != nil || kept.columns == nil {
+	if err = errors.Join(err, keyErr); err != nil || kept.Columns == nil {
 		return false, err
 	}
-	query := "SELECT count(*) FROM " + kept.name + " WHERE 1 = 1"
+	query := "SELECT count(*) FROM " + kept.Name + " WHERE 1 = 1"
 	for i, column := range columns {
 		query += " AND " + w.db.Quote(column) + " = " + w.db.Placeholder(i+1)
 	}
-	count, err := queryText(ctx, w.tx, query, values...)
+	count, err := dbtable.QueryText(ctx, w.tx, query, values...)
 	return count != "0", err
 }

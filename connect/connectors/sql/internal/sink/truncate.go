@@ -6,99 +6,108 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/report"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
 )
 
 // A truncation removes the rows that its source table had then. Other source tables may share the target. The stored positions say
 // which rows are theirs; see order.go.
 
+// truncater plans truncations.
+type truncater struct {
+	*setup
+	ledger *ledger
+	binder *binder
+}
+
 // addTruncation adds the truncation r to a batch.
-func (s *sink) addTruncation(ctx context.Context, b *batch, t *table, r *record) error {
+func (tc *truncater) addTruncation(ctx context.Context, b *batch, t *dbtable.Table, r *record) error {
 	p := &r.placed
 	o := p.order
 	if o == nil {
-		return s.deleteAll(ctx, b, t, r)
+		return tc.deleteAll(ctx, b, t, r)
 	}
 	mark := rowPosition{id: roworder.RowID([]byte(truncationMark + p.source)), source: p.source, at: p.at, key: truncationMark}
 	if o.truncated[p.source], o.emptied[p.source] = mark, true; p.store {
 		o.rows = append(o.rows, placedRow{rowPosition: mark, index: b.index})
-		h := s.db.Placeholder
-		b.positions = append(b.positions, single(s.positions.table, remove, "DELETE"+s.fromTarget()+" AND "+isWaiting+" AND source = "+h(3)+
-			" AND (input = '' OR created <= "+h(4)+")", s.connector, o.target(), p.source, p.at.Created))
+		h := tc.db.Placeholder
+		b.positions = append(b.positions, dbtable.Single(tc.ledger.positions.Table, dbtable.Remove, "DELETE"+tc.ledger.fromTarget()+" AND "+isWaiting+" AND source = "+h(3)+
+			" AND (input = '' OR created <= "+h(4)+")", tc.connector, o.target(), p.source, p.at.Created))
 	}
 	if t == nil { // older records must not create it
 		return nil
 	}
-	return s.deleteOlder(ctx, b, t, r)
+	return tc.deleteOlder(ctx, b, t, r)
 }
 
 // deleteOlder plans to delete the rows that the placed truncation r removes.
-func (s *sink) deleteOlder(ctx context.Context, b *batch, t *table, r *record) error {
+func (tc *truncater) deleteOlder(ctx context.Context, b *batch, t *dbtable.Table, r *record) error {
 	p, o := &r.placed, r.placed.order
 	all := o.ownsUnstoredRows(p.source)
-	keys, exact, err := s.truncationKeys(ctx, p, all)
+	keys, exact, err := tc.truncationKeys(ctx, p, all)
 	switch {
 	case err != nil:
 		return err
 	case o.isMerged() && (!exact || !p.store): // better to leave rows than to delete those of another table
 		if exact = o.isEmptied(); exact {
-			all, err = true, s.deleteAll(ctx, b, t, r)
+			all, err = true, tc.deleteAll(ctx, b, t, r)
 		}
 	case len(keys) > 0:
-		err = s.deleteByKeys(b, t, keys, all)
+		err = tc.deleteByKeys(b, t, keys, all)
 	case all:
-		err = s.deleteAll(ctx, b, t, r)
+		err = tc.deleteAll(ctx, b, t, r)
 	}
 	if all && o.Mixed && exact {
 		b.unmixed[o] = true
-		s.resolve(codes.TruncationInexact, t.Table, "")
-		s.reportOtherSources(t, p)
+		tc.report.Resolve(codes.TruncationInexact, t.Table, "")
+		tc.reportOtherSources(t, p)
 	}
-	s.reportTruncation(t, p, exact && (all || !o.Mixed))
+	tc.reportTruncation(t, p, exact && (all || !o.Mixed))
 	return err
 }
 
 // reportOtherSources raises a condition if the rows from before the sink knew their sources may be from tables that have been quiet since.
 // The names have to tell: most transforms only shorten those of topics.
-func (s *sink) reportOtherSources(t *table, p *placement) {
+func (tc *truncater) reportOtherSources(t *dbtable.Table, p *placement) {
 	last := strings.ToLower(p.topic[strings.LastIndexByte(p.topic, '.')+1:])
 	shared := p.source != p.topic && len(p.order.Partitions) == 1
-	for other := range s.assigned.Get() {
-		if p.rerouted && p.order.Partitions[other] == 0 && other != s.retryTopic {
+	for other := range tc.ledger.assigned.Get() {
+		if p.rerouted && p.order.Partitions[other] == 0 && other != tc.retryTopic {
 			shared = shared || strings.HasSuffix(strings.ToLower(other), "."+last) || !strings.Contains(strings.ToLower(t.Name), last)
 		}
 	}
 	if shared {
-		s.raise(codes.RowsUncertain, t.Table, "", "has lost all its older rows to the truncation of "+p.source+", also if they were from other source tables")
+		tc.report.Raise(codes.RowsUncertain, t.Table, "", "has lost all its older rows to the truncation of "+p.source+", also if they were from other source tables")
 	}
 }
 
 // isEmptied reports whether the last event of each source table was a truncation.
 func (o *tableOrder) isEmptied() bool { return len(o.emptied) >= max(len(o.Partitions), len(o.Tables)) }
 
-func (s *sink) reportTruncation(t *table, p *placement, exact bool) {
+func (tc *truncater) reportTruncation(t *dbtable.Table, p *placement, exact bool) {
 	switch {
 	case !exact && p.order.isMerged():
-		s.raise(codes.TruncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
+		tc.report.Raise(codes.TruncationInexact, t.Table, "", "keeps rows after the truncation of "+p.source+", because it also has those of other "+
 			"source tables, and the sink cannot tell them apart")
 	case !exact:
-		s.raise(codes.TruncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, because they have no key")
+		tc.report.Raise(codes.TruncationInexact, t.Table, "", "has lost rows to a truncation that is older than they are, because they have no key")
 	}
 }
 
-func (s *sink) deleteAll(ctx context.Context, b *batch, t *table, r *record) error {
+func (tc *truncater) deleteAll(ctx context.Context, b *batch, t *dbtable.Table, r *record) error {
 	if t == nil {
 		return nil
 	}
-	for _, c := range s.conditions.All() {
-		if c.Table == conditionTable(t.Table) && codes.IsAboutRows(c.Code) {
+	for _, c := range tc.report.Conditions.All() {
+		if c.Table == report.TableName(t.Table) && codes.IsAboutRows(c.Code) {
 			b.resolved = append(b.resolved, c)
 		}
 	}
-	if err := s.resolveRows(ctx, t.Table); err != nil {
+	if err := tc.catalog.ResolveRows(ctx, t.Table); err != nil {
 		return err
 	}
-	return s.appendRow(ctx, b, t, r, 1)
+	return tc.binder.appendRow(ctx, b, t, r, 1)
 }
 
 // ownsUnstoredRows reports whether the truncation of a source table removes the rows that have no stored position. If their source is not
@@ -112,17 +121,17 @@ func (o *tableOrder) ownsUnstoredRows(source string) bool {
 
 // truncationKeys returns the stored keys that a truncation spares, or else those that it removes. exact is false if some of those rows
 // have no key.
-func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (keys []string, exact bool, err error) {
+func (tc *truncater) truncationKeys(ctx context.Context, p *placement, spared bool) (keys []string, exact bool, err error) {
 	if !p.store {
 		return nil, true, nil
 	}
 	// The query may return too many rows, but then each has been replaced by the batch or fails the test below.
-	h := s.db.Placeholder
+	h := tc.db.Placeholder
 	condition, params := "source = "+h(3), []any{p.source}
 	if spared {
 		condition = "(source <> " + h(3) + " OR input <> '')"
 	}
-	stored, err := s.readPositions(ctx, p.order, "row_key <> '' AND "+condition, params...)
+	stored, err := tc.ledger.readPositions(ctx, p.order, "row_key <> '' AND "+condition, params...)
 	latest := make(map[string]rowPosition, len(stored))
 	for _, row := range stored {
 		latest[row.id] = row
@@ -145,16 +154,16 @@ func (s *sink) truncationKeys(ctx context.Context, p *placement, spared bool) (k
 }
 
 // deleteByKeys plans to delete the rows that have some keys, or all others if those are spared.
-func (s *sink) deleteByKeys(b *batch, t *table, keys []string, spared bool) error {
+func (tc *truncater) deleteByKeys(b *batch, t *dbtable.Table, keys []string, spared bool) error {
 	columns, values, err := roworder.DecodeKeys(keys)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", positionsTable, err)
 	}
-	listed := s.newKeyTable(t, "weir_keys", columns)
-	test := listed.hasRow()
+	listed := tc.composer.NewKeyTable(t, "weir_keys", columns)
+	test := listed.HasRow()
 	if spared {
 		test = "NOT " + test
 	}
-	b.changes = append(append(b.changes, listed.create()...), listed.insert(values), single(t, truncate, "DELETE FROM "+s.ownRows(t)+" WHERE "+test), listed.drop())
+	b.changes = append(append(b.changes, listed.Create()...), listed.Insert(values), dbtable.Single(t, dbtable.Truncate, "DELETE FROM "+tc.catalog.OwnRows(t)+" WHERE "+test), listed.Drop())
 	return nil
 }

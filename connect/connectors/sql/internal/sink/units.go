@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 )
 
 // A column of numbers gets Debezium's times without their unit, and the unit changes with the source's type: timestamp(3) is in
@@ -17,36 +18,36 @@ const unitKey = "unit of "
 
 // checkUnits returns an error if a row has a time in another unit than the numbers in its column. pending reports whether earlier rows
 // are planned but not written.
-func (s *sink) checkUnits(ctx context.Context, t *table, r *record, pending bool) error {
+func (df *definer) checkUnits(ctx context.Context, t *dbtable.Table, r *record, pending bool) error {
 	for i, schema := range r.schemas {
-		if schema == nil || !strings.HasPrefix(schema.Name, "io.debezium.time.") || t.units[r.names[i]] == schema.Name {
+		if schema == nil || !strings.HasPrefix(schema.Name, "io.debezium.time.") || t.Units[r.names[i]] == schema.Name {
 			continue
 		}
-		if c := s.column(t, r.names[i]); s.state != nil && changeevent.IsTimeAsNumber(schema, c.Kind) {
-			if err := s.storeUnit(ctx, t, c.Name, schema.Name, pending); err != nil {
+		if c := df.catalog.Column(t, r.names[i]); df.state != nil && changeevent.IsTimeAsNumber(schema, c.Kind) {
+			if err := df.storeUnit(ctx, t, c.Name, schema.Name, pending); err != nil {
 				return err
 			}
 		}
-		t.units[r.names[i]] = schema.Name
+		t.Units[r.names[i]] = schema.Name
 	}
 	return nil
 }
 
 // storeUnit stores the unit of a column, unless the column has values in another one.
-func (s *sink) storeUnit(ctx context.Context, t *table, column, unit string, pending bool) error {
+func (df *definer) storeUnit(ctx context.Context, t *dbtable.Table, column, unit string, pending bool) error {
 	key := unitKey + t.String() + " " + column
-	stored, err := s.state.Get(ctx, key)
+	stored, err := df.state.Get(ctx, key)
 	if err != nil || stored == unit {
 		return err
 	}
 	if stored != "" {
-		found, err := queryText(ctx, s.db, "SELECT 1 FROM "+database.Quoted(s.db, t.Table)+" WHERE "+s.db.Quote(column)+" IS NOT NULL LIMIT 1")
+		found, err := dbtable.QueryText(ctx, df.db, "SELECT 1 FROM "+database.Quoted(df.db, t.Table)+" WHERE "+df.db.Quote(column)+" IS NOT NULL LIMIT 1")
 		if err != nil {
-			return s.db.Explain(err, "SELECT", t.Table)
+			return df.db.Explain(err, "SELECT", t.Table)
 		}
 		if pending || found != "" {
 			return needsRebuild(t.Table, fmt.Errorf("table %s: column %s holds numbers of %s, but the records now have %s", t.Table, column, stored, unit))
 		}
 	}
-	return s.state.Set(ctx, key, unit)
+	return df.state.Set(ctx, key, unit)
 }

@@ -116,7 +116,7 @@ func TestTooManyWaitingRowsStopTheTask(t *testing.T) {
 	l, e := newChangeLog(), newEventSink(t, uniqueTable)
 	e.resume(l, "write.as.replica=true")
 	e.bisect([]*plugin.Record{l.add("a", 0, "c", 1, "x"), l.add("a", 0, "c", 2, "x")})
-	waiting := e.Sink.(*logIDSink).waiting
+	waiting := e.Sink.(*logIDSink).ledger.waiting
 	for table := range waiting {
 		waiting[table] = waitingRows{count: maxWaiting}
 	}

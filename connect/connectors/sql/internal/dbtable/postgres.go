@@ -1,4 +1,4 @@
-package sink
+package dbtable
 
 import (
 	"cmp"
@@ -20,18 +20,18 @@ type postgres struct{ database.Dialect }
 // fullNameComment is the prefix of the comment on a table whose name was truncated.
 const fullNameComment = "Created by Weir for "
 
-// recordFullName returns the statement that records a new table's full name in its comment.
-func recordFullName(d database.Dialect, t database.Table) string {
+// RecordFullName returns the statement that records a new table's full name in its comment.
+func RecordFullName(d database.Dialect, t database.Table) string {
 	comment := strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(fullNameComment + t.Name)
 	return "COMMENT ON TABLE " + database.Quoted(d, t) + " IS E'" + comment + "'"
 }
 
 // describe also prevents two long names that are truncated to the same prefix from sharing a table.
-func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error {
+func (p postgres) describe(ctx context.Context, db *database.DB, t *Table) error {
 	var comment string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false),
 		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p')), EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind = 'r' AND relhassubclass)
-		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.hidesKeys, &t.inherited)
+		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.HidesKeys, &t.inherited)
 	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && truncateName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL truncates the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
@@ -50,7 +50,7 @@ func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error
 
 // resolveTypes finds the parts of the composite types, ranges and multiranges in a table, at any depth.
 // to_jsonb reads a column that PostgreSQL 13 does not have.
-func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) error {
+func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *Table) error {
 	type part struct{ whole, kind, declared string }
 	rows, err := db.QueryContext(ctx, `WITH RECURSIVE part(whole, kind, n, id, modifier) AS (
 			SELECT 0::oid, 'b'::"char", 0, atttypid, atttypmod FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0
@@ -67,7 +67,7 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) e
 	for _, p := range parts {
 		compounds[p.whole] = coerce.Compound{Kind: p.kind, Parts: append(compounds[p.whole].Parts, p.declared)}
 	}
-	for _, c := range t.types {
+	for _, c := range t.Types {
 		c.Resolve(compounds)
 	}
 	return err
@@ -75,21 +75,21 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) e
 
 // version relies on xmin, which changes with each new version of a row of the catalog.
 func (p postgres) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
-	return queryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) ||
+	return QueryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) ||
 		ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = to_regclass($1) AND indisunique ORDER BY 1)::text ||
 		ARRAY(SELECT oid::text || tgenabled::text FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY 1)::text FROM pg_attribute
 		WHERE attrelid = to_regclass($1) AND attnum > 0`, database.Quoted(p, t))
 }
 
-func (p postgres) upsert(_ *table, key, others []string) string {
+func (p postgres) upsert(_ *Table, key, others []string) string {
 	return conflictClause(p, key, others)
 }
 
-// run folds changes and writes them in bulk if that is known to have the same effect, and otherwise row by row.
-func (p postgres) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+// Run folds changes and writes them in bulk if that is known to have the same effect, and otherwise row by row.
+func (p postgres) Run(ctx context.Context, tx *Transaction, changes []*Change) (*Change, error) {
 	// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
 	// the check at the commit, and it is that attempt which decides whether a record fails.
-	immediate := len(changes) > 1 || len(changes) == 1 && changes[0].rows > 1
+	immediate := len(changes) > 1 || len(changes) == 1 && changes[0].Rows > 1
 	plain, err := p.plainTables(ctx, tx, changes)
 	if len(plain) == 0 && err == nil {
 		return runRows(ctx, tx, changes, immediate)
@@ -103,11 +103,11 @@ func (p postgres) run(ctx context.Context, tx *transaction, changes []*change) (
 	for _, t := range plain {
 		t.bulk = bulkState{pause: bulkPause} // also spares the halves of a batch with a bad record the attempt
 	}
-	return nil, fmt.Errorf("%w: %w", errBulk, err)
+	return nil, fmt.Errorf("%w: %w", ErrBulk, err)
 }
 
 // withPostgres calls f with the connection of a transaction in PostgreSQL.
-func (tx *transaction) withPostgres(f func(*pgconn.PgConn) error) error {
+func (tx *Transaction) withPostgres(f func(*pgconn.PgConn) error) error {
 	return tx.conn.Raw(func(driverConn any) error {
 		conn, ok := driverConn.(interface{ Conn() *pgx.Conn })
 		if !ok {
@@ -120,7 +120,7 @@ func (tx *transaction) withPostgres(f func(*pgconn.PgConn) error) error {
 // runRows sends a statement for each row, all in one round trip. A statement for many rows is not always the
 // same: it checks foreign keys and runs AFTER triggers only at its end, and cannot update a row twice.
 // The statements are unnamed, so that nothing stays on the server and poolers do not matter.
-func runRows(ctx context.Context, tx *transaction, changes []*change, immediate bool) (failed *change, err error) {
+func runRows(ctx context.Context, tx *Transaction, changes []*Change, immediate bool) (failed *Change, err error) {
 	if len(changes) == 0 {
 		return nil, nil
 	}
@@ -135,9 +135,9 @@ func runRows(ctx context.Context, tx *transaction, changes []*change, immediate 
 		}
 		var e encoder
 		for _, c := range changes {
-			pipeline.SendPrepare("", c.text, nil)
-			for row := range c.rows {
-				e.encode(c.valuesOf(row, 1))
+			pipeline.SendPrepare("", c.Text, nil)
+			for row := range c.Rows {
+				e.encode(c.ValuesOf(row, 1))
 				pipeline.SendQueryPrepared("", e.values, e.formats, nil)
 			}
 		}
@@ -146,7 +146,7 @@ func runRows(ctx context.Context, tx *transaction, changes []*change, immediate 
 			err = receive(pipeline, len(settings))
 		}
 		for i := 0; i < len(changes) && err == nil; i++ {
-			if err = receive(pipeline, 1+changes[i].rows); err != nil {
+			if err = receive(pipeline, 1+changes[i].Rows); err != nil {
 				failed = changes[i]
 			}
 		}

@@ -1,14 +1,17 @@
-package sink
+// Package offsets keeps the offsets of the JDBC sink in its database, in the transactions that write the rows.
+package offsets
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -21,10 +24,10 @@ const (
 
 // offsetsStatement returns the DDL for the offsets table. MariaDB needs an exact collation, because its default treats
 // distinct topic names as equal, and InnoDB, because not all of its engines have transactions.
-func offsetsStatement(db *conn) string {
+func offsetsStatement(db *dbtable.Conn) string {
 	text, end := "", ""
 	if db.Kind.IsMySQL() {
-		text, end = exactText, " ENGINE=InnoDB"
+		text, end = dbtable.ExactText, " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + offsetsTable + ` (
 	connector VARCHAR(200)` + text + ` NOT NULL,
@@ -37,8 +40,8 @@ func offsetsStatement(db *conn) string {
 )` + end
 }
 
-// createOffsets creates the offsets table if it does not exist, and checks that it can be used.
-func createOffsets(ctx context.Context, db *conn) error {
+// Create creates the offsets table if it does not exist, and checks that it can be used.
+func Create(ctx context.Context, db *dbtable.Conn) error {
 	t, privileges := database.Table{Name: offsetsTable}, offsetsPrivileges
 	if db.Kind.IsMySQL() { // MySQL can grant privileges on tables that do not exist yet
 		privileges += ", CREATE"
@@ -61,22 +64,46 @@ func createOffsets(ctx context.Context, db *conn) error {
 	return nil
 }
 
-// offsetSink is a sink that stores its offsets in the same transaction as its rows.
-type offsetSink struct {
-	*sink
+// Store keeps the offsets of one task.
+type Store struct {
 	sinkstate.NextAnchors
+	Settings
 
-	hasAnchors bool     // the table has their column
-	marked     sync.Map // the partitions that this task knows to have a mark; see offsets_lost.go
-	logs       sync.Map // the log ids that a logIDSink was given, for offsets that have no row yet
+	State      sinkstate.Store // nil outside of a worker
+	HasLogs    bool            // the table has their column
+	hasAnchors bool            // likewise
+	marked     sync.Map        // the partitions that this task knows to have a mark; see lost.go
+	logs       sync.Map        // the log ids that it was given, for offsets that have no row yet
 }
 
-// Kept implements plugin.Keeper.
-func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
-	k.assigned.Add(partitions)
-	rows, err := k.db.QueryContext(ctx,
-		"SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.Placeholder(1),
-		k.connector)
+// Settings describe the task of a store.
+type Settings struct {
+	Db         *dbtable.Conn
+	Log        *slog.Logger
+	Connector  string
+	RetryTopic string // of replayed dead letters
+	Inserts    bool   // a record that is written again makes another row
+}
+
+// Open creates the table. It adds the missing columns to one from an older version if the user has the privilege.
+// Otherwise the worker stores their values in Kafka.
+func Open(ctx context.Context, task Settings) (k *Store, err error) {
+	if err := Create(ctx, task.Db); err != nil {
+		return nil, err
+	}
+	k = &Store{Settings: task}
+	if k.HasLogs, err = k.addOffsetsColumn(ctx, logColumn, "it is connected to another Kafka cluster"); err != nil {
+		return nil, err
+	}
+	k.hasAnchors, err = k.addOffsetsColumn(ctx, anchorColumn, "the brokers are restored to a time before the sink's first start")
+	return k, err
+}
+
+// Kept returns the offsets of those partitions that have one.
+func (k *Store) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	rows, err := k.Db.QueryContext(ctx,
+		"SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.Db.Placeholder(1),
+		k.Connector)
 	type kept struct {
 		plugin.Place
 		next int64
@@ -90,7 +117,7 @@ func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[p
 		if !slices.Contains(partitions, o.Place) {
 			continue
 		}
-		if err := k.mark(ctx, o.Place); err != nil {
+		if err := k.Mark(ctx, o.Place); err != nil {
 			return nil, err
 		}
 		next[o.Place] = o.next
@@ -98,48 +125,42 @@ func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[p
 	return next, nil
 }
 
-// WriteKept implements plugin.Keeper.
-func (k *offsetSink) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
-	err := k.write(ctx, records, func(tx *sql.Tx) error {
-		for _, s := range spans {
-			isNew, err := k.advanceOffset(ctx, tx, s)
-			if log, known := k.logs.Load(s.Place); err == nil && isNew && known {
-				err = k.setOffsetsColumn(ctx, tx, s.Place, logColumn, fmt.Sprint(log))
-			}
-			if err == nil && isNew && k.hasAnchors {
-				err = k.setOffsetsColumn(ctx, tx, s.Place, anchorColumn, k.NextAnchor(s.Place))
-			}
-			if err != nil {
-				return err
-			}
+// Advance stores the offsets of a batch in its transaction.
+func (k *Store) Advance(ctx context.Context, tx *sql.Tx, spans []plugin.Span) error {
+	for _, s := range spans {
+		isNew, err := k.advanceOffset(ctx, tx, s)
+		if log, known := k.logs.Load(s.Place); err == nil && isNew && known {
+			err = k.setOffsetsColumn(ctx, tx, s.Place, logColumn, fmt.Sprint(log))
 		}
-		return nil
-	})
-	for i := 0; i < len(spans) && err == nil; i++ {
-		err = k.mark(ctx, spans[i].Place)
+		if err == nil && isNew && k.hasAnchors {
+			err = k.setOffsetsColumn(ctx, tx, s.Place, anchorColumn, k.NextAnchor(s.Place))
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // advanceOffset updates a partition's offset, provided that the stored offset equals the span's start, or that there never was one.
-func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
-	h := k.db.Placeholder
+func (k *Store) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
+	h := k.Db.Placeholder
 	set, values := "next_offset = "+h(1), []any{s.Next}
 	if k.hasAnchors {
 		set, values = set+", "+anchorColumn+" = "+h(2), append(values, k.NextAnchor(s.Place))
 	}
 	n := len(values)
 	result, err := tx.ExecContext(ctx, "UPDATE "+offsetsTable+" SET "+set+" WHERE connector = "+h(n+1)+" AND topic = "+h(n+2)+
-		" AND topic_partition = "+h(n+3)+" AND next_offset = "+h(n+4), append(values, k.connector, s.Topic, s.Partition, s.From)...)
+		" AND topic_partition = "+h(n+3)+" AND next_offset = "+h(n+4), append(values, k.Connector, s.Topic, s.Partition, s.From)...)
 	if err != nil {
 		return false, fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition,
-			k.db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable}))
+			k.Db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable}))
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 1 {
 		return false, err
 	}
 	if _, marked := k.marked.Load(s.Place); !marked {
-		if err := insertOffset(ctx, k.db, tx, k.connector, s.Place, s.Next); !dberror.IsDuplicate(err) {
+		if err := insertOffset(ctx, k.Db, tx, k.Connector, s.Place, s.Next); !dberror.IsDuplicate(err) {
 			return true, err
 		}
 	}
@@ -147,31 +168,15 @@ func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Spa
 		s.Topic, s.Partition, s.From, plugin.ErrMoved)
 }
 
-func insertOffset(ctx context.Context, db *conn, q database.Querier, connector string, p plugin.Place, next int64) error {
+func insertOffset(ctx context.Context, db *dbtable.Conn, q database.Querier, connector string, p plugin.Place, next int64) error {
 	h := db.Placeholder
 	_, err := q.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
 		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", connector, p.Topic, p.Partition, next)
 	return err
 }
 
-// moveOffsets sets the offsets that a sink stores in its database.
-func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plugin.Place]int64) error {
-	if !c.Flag("exactly.once") {
-		return nil
-	}
-	db, err := open(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = db.Close() }()
-	if err := createOffsets(ctx, db); err != nil {
-		return err
-	}
-	if next == nil {
-		if err := deletePositions(ctx, db, name); err != nil {
-			return err
-		}
-	}
+// Set replaces the offsets of a connector. It deletes those that are negative, or all if next is nil.
+func Set(ctx context.Context, db *dbtable.Conn, name string, next map[plugin.Place]int64) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -194,4 +199,11 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 		}
 	}
 	return tx.Commit()
+}
+
+// Topics returns the topics for which a connector has offsets.
+func Topics(ctx context.Context, db *dbtable.Conn, connector string) ([]string, error) {
+	rows, err := db.QueryContext(ctx, "SELECT DISTINCT topic FROM "+offsetsTable+" WHERE connector = "+db.Placeholder(1), connector)
+	topics, err := database.Collect(rows, err, func(r *sql.Rows, topic *string) error { return r.Scan(topic) })
+	return topics, db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable})
 }

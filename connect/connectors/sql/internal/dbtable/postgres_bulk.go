@@ -1,4 +1,4 @@
-package sink
+package dbtable
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ const (
 	bulkPause     = 32       // batches that are written row by row before a table gets another try
 )
 
-// errBulk means that a transaction has to be repeated row by row, which decides whether and why it fails.
-var errBulk = errors.New("bulk write")
+// ErrBulk means that a transaction has to be repeated row by row, which decides whether and why it fails.
+var ErrBulk = errors.New("bulk write")
 
 // bulkState is what is known about bulk writes to a table.
 type bulkState struct {
@@ -64,25 +64,25 @@ const castsQuery = `SELECT attname, CASE
 	JOIN pg_type e ON e.oid = CASE WHEN y.typelem <> 0 AND y.typlen = -1 THEN y.typelem ELSE y.oid END
 	WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped`
 
-func (p postgres) hasObstacles(ctx context.Context, tx *transaction, tables ...*table) (bool, error) {
+func (p postgres) hasObstacles(ctx context.Context, tx *Transaction, tables ...*Table) (bool, error) {
 	names := []byte{'{'}
 	for _, t := range tables {
 		names = append(coerce.AppendItem(names, database.Quoted(p, t.Table)), ',')
 	}
-	found, err := queryText(ctx, tx, obstaclesQuery, string(names[:len(names)-1])+"}")
+	found, err := QueryText(ctx, tx, obstaclesQuery, string(names[:len(names)-1])+"}")
 	return found != "false", err
 }
 
 // plainTables returns the tables of a batch that have had no obstacles, if the batch is large enough for that to matter.
-func (p postgres) plainTables(ctx context.Context, tx *transaction, changes []*change) (plain []*table, err error) {
-	var tables []*table
+func (p postgres) plainTables(ctx context.Context, tx *Transaction, changes []*Change) (plain []*Table, err error) {
+	var tables []*Table
 	rows := 0
 	for _, c := range changes {
-		if !c.mayBulk() || c.rows < minBulkRows && !c.captured {
+		if !c.mayBulk() || c.Rows < minBulkRows && !c.Captured {
 			continue
 		}
-		if rows += c.rows; !slices.Contains(tables, c.table) {
-			tables = append(tables, c.table)
+		if rows += c.Rows; !slices.Contains(tables, c.Table) {
+			tables = append(tables, c.Table)
 		}
 	}
 	for i := 0; i < len(tables) && tx.bulk && rows >= minBulkRows && err == nil; i++ {
@@ -103,12 +103,12 @@ func (p postgres) plainTables(ctx context.Context, tx *transaction, changes []*c
 }
 
 // mayBulk reports whether a statement has a form for many rows.
-func (st *statement) mayBulk() bool {
-	return len(st.params) > 0 && len(st.names) > 0 && (st.kind == insert || st.kind == upsert || st.kind == remove)
+func (st *Statement) mayBulk() bool {
+	return len(st.Params) > 0 && len(st.Names) > 0 && (st.Kind == Insert || st.Kind == Upsert || st.Kind == Remove)
 }
 
 // readCasts returns [bulkState.casts], or nil if a table is written row by row.
-func (p postgres) readCasts(ctx context.Context, tx *transaction, t *table) (map[string]string, error) {
+func (p postgres) readCasts(ctx context.Context, tx *Transaction, t *Table) (map[string]string, error) {
 	if found, err := p.hasObstacles(ctx, tx, t); found {
 		return nil, err
 	}
@@ -125,11 +125,11 @@ func (p postgres) readCasts(ctx context.Context, tx *transaction, t *table) (map
 }
 
 // runPlain writes changes, some of whose tables are plain. It then looks for obstacles again, under the locks that the writes have taken.
-func (p postgres) runPlain(ctx context.Context, tx *transaction, changes []*change, plain []*table) error {
-	isPlain := func(t *table) bool { return slices.Contains(plain, t) }
+func (p postgres) runPlain(ctx context.Context, tx *Transaction, changes []*Change, plain []*Table) error {
+	isPlain := func(t *Table) bool { return slices.Contains(plain, t) }
 	changes, done := fold(changes, isPlain), 0
 	for i, c := range changes {
-		if !c.mayBulk() || !isPlain(c.table) || c.rows < minBulkRows && !c.folded || c.rows < minFoldedRows {
+		if !c.mayBulk() || !isPlain(c.Table) || c.Rows < minBulkRows && !c.folded || c.Rows < minFoldedRows {
 			continue
 		}
 		if _, err := runRows(ctx, tx, changes[done:i], true); err != nil {
@@ -144,39 +144,39 @@ func (p postgres) runPlain(ctx context.Context, tx *transaction, changes []*chan
 		return err
 	}
 	if found, err := p.hasObstacles(ctx, tx, plain...); found {
-		return cmp.Or(err, errAltered)
+		return cmp.Or(err, ErrAltered)
 	}
 	return nil
 }
 
-func (p postgres) runBulk(ctx context.Context, conn *pgconn.PgConn, c *change) error {
-	names, arrays := make([]string, len(c.params)), make([]string, len(c.params))
-	for i, param := range c.params {
-		names[i] = param.column.Name
-		arrays[i] = strings.Replace(c.table.bulk.casts[names[i]], "$0", fmt.Sprint("$", i+1), 1)
+func (p postgres) runBulk(ctx context.Context, conn *pgconn.PgConn, c *Change) error {
+	names, arrays := make([]string, len(c.Params)), make([]string, len(c.Params))
+	for i, param := range c.Params {
+		names[i] = param.Column.Name
+		arrays[i] = strings.Replace(c.Table.bulk.casts[names[i]], "$0", fmt.Sprint("$", i+1), 1)
 	}
 	list, selection := "("+database.QuotedList(p, names)+")", "SELECT "+strings.Join(arrays, ", ")
-	switch c.kind {
-	case upsert:
+	switch c.Kind {
+	case Upsert:
 		return sendArrays(ctx, conn, c, strings.TrimSuffix(c.head, "VALUES ")+selection+c.tail)
-	case remove:
+	case Remove:
 		return sendArrays(ctx, conn, c, c.head+list+" IN ("+selection+")")
 	}
-	rows := newCopyReader(c.valuesOf(0, c.rows), len(c.params))
+	rows := newCopyReader(c.ValuesOf(0, c.Rows), len(c.Params))
 	defer rows.End()
-	_, err := conn.CopyFrom(ctx, rows, "COPY "+database.Quoted(p, c.table.Table)+" "+list+" FROM STDIN")
+	_, err := conn.CopyFrom(ctx, rows, "COPY "+database.Quoted(p, c.Table.Table)+" "+list+" FROM STDIN")
 	return err
 }
 
 // sendArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
 // that repeats starts the next one. Keys that are equal only to the server, such as 1.0 and 1.00, make it fail.
-func sendArrays(ctx context.Context, conn *pgconn.PgConn, c *change, statement string) error {
+func sendArrays(ctx context.Context, conn *pgconn.PgConn, c *Change, statement string) error {
 	pipeline := conn.StartPipeline(ctx)
 	pipeline.SendPrepare("", statement, nil)
 	e := newArrayEncoder(c)
 	responses, unsent := 1, 0
 	var err error
-	for e.next < c.rows && err == nil {
+	for e.next < c.Rows && err == nil {
 		size := e.encode()
 		unsent += size
 		conn.Frontend().Send(reserve(size))
@@ -209,7 +209,7 @@ func (reserve) Frontend() {}
 
 // arrayEncoder turns the rows of a change into array literals.
 type arrayEncoder struct {
-	*change
+	*Change
 	next   int
 	arrays [][]byte
 
@@ -219,10 +219,10 @@ type arrayEncoder struct {
 	lastRow   map[uint64]int // by the hash of a key; a collision only ends a statement early
 }
 
-func newArrayEncoder(c *change) *arrayEncoder {
-	e := &arrayEncoder{change: c, arrays: make([][]byte, len(c.params)), seed: maphash.MakeSeed(), lastRow: map[uint64]int{}}
-	for i, p := range c.params {
-		if slices.Contains(c.key, c.names[p.field]) {
+func newArrayEncoder(c *Change) *arrayEncoder {
+	e := &arrayEncoder{Change: c, arrays: make([][]byte, len(c.Params)), seed: maphash.MakeSeed(), lastRow: map[uint64]int{}}
+	for i, p := range c.Params {
+		if slices.Contains(c.Key, c.Names[p.Field]) {
 			e.keyParams = append(e.keyParams, i)
 		}
 	}
@@ -237,9 +237,9 @@ func (e *arrayEncoder) encode() (size int) {
 	if len(e.lastRow) >= minBulkRows { // a small map stays in the processor's cache
 		clear(e.lastRow)
 	}
-	for first := e.next; e.next < e.rows && size < chunkBytes && (e.folded || e.kind == remove || !e.repeats(first)); e.next++ {
+	for first := e.next; e.next < e.Rows && size < chunkBytes && (e.folded || e.Kind == Remove || !e.repeats(first)); e.next++ {
 		size = 0
-		for i, v := range e.valuesOf(e.next, 1) {
+		for i, v := range e.ValuesOf(e.next, 1) {
 			array := append(coerce.AppendItem(e.arrays[i], v), ',')
 			e.arrays[i], size = array, size+len(array)
 		}
@@ -252,7 +252,7 @@ func (e *arrayEncoder) encode() (size int) {
 
 // repeats reports whether the key of the next row has occurred since the row first. If not, it notes the key.
 func (e *arrayEncoder) repeats(first int) bool {
-	values := e.valuesOf(e.next, 1)
+	values := e.ValuesOf(e.next, 1)
 	e.keyText = e.keyText[:0]
 	for _, i := range e.keyParams {
 		if n, ok := values[i].(int64); ok {

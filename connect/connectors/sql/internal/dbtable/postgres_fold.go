@@ -1,4 +1,4 @@
-package sink
+package dbtable
 
 import (
 	"slices"
@@ -14,7 +14,7 @@ import (
 // Any other change, such as a truncation, a changed key or a row that omits a long value, keeps its place among those of all tables.
 
 // fold returns changes with the same effect. isPlain reports whether nothing observes the rows of a table while they are written.
-func fold(changes []*change, isPlain func(*table) bool) (folded []*change) {
+func fold(changes []*Change, isPlain func(*Table) bool) (folded []*Change) {
 	var open []*keyedRows
 	flush := func() {
 		for _, rows := range open {
@@ -24,18 +24,18 @@ func fold(changes []*change, isPlain func(*table) bool) (folded []*change) {
 	}
 	for _, c := range changes {
 		key := c.exactKey()
-		if key == nil || !isPlain(c.table) {
+		if key == nil || !isPlain(c.Table) {
 			flush()
 			folded = append(folded, c)
 			continue
 		}
-		i := slices.IndexFunc(open, func(rows *keyedRows) bool { return rows.table == c.table })
-		if i >= 0 && !open[i].accepts(c.statement) {
+		i := slices.IndexFunc(open, func(rows *keyedRows) bool { return rows.table == c.Table })
+		if i >= 0 && !open[i].accepts(c.Statement) {
 			flush()
 			i = -1
 		}
 		if i < 0 {
-			i, open = len(open), append(open, &keyedRows{table: c.table, byKey: map[string]int{}})
+			i, open = len(open), append(open, &keyedRows{table: c.Table, byKey: map[string]int{}})
 		}
 		open[i].add(c, key)
 	}
@@ -50,13 +50,13 @@ type foldKey struct {
 }
 
 // exactKey returns the key parameters of a change that can be folded: the server takes two of its keys for equal only if their text is.
-func (c *change) exactKey() []int {
+func (c *Change) exactKey() []int {
 	if c.foldKey == nil {
-		c.foldKey = newFoldKey(c.statement)
+		c.foldKey = newFoldKey(c.Statement)
 	}
 	for _, i := range c.foldKey.params {
-		for at := i; at < len(c.values); at += len(c.params) {
-			if !c.params[i].column.HasOneSpelling(c.values[at]) {
+		for at := i; at < len(c.Values); at += len(c.Params) {
+			if !c.Params[i].Column.HasOneSpelling(c.Values[at]) {
 				return nil
 			}
 		}
@@ -64,32 +64,32 @@ func (c *change) exactKey() []int {
 	return c.foldKey.params
 }
 
-func newFoldKey(st *statement) *foldKey {
-	if !st.captured || st.kind != upsert && st.kind != remove || st.table.inherited {
+func newFoldKey(st *Statement) *foldKey {
+	if !st.Captured || st.Kind != Upsert && st.Kind != Remove || st.Table.inherited {
 		return &foldKey{}
 	}
 	var key []int
-	for i, p := range st.params {
-		if slices.Contains(st.key, st.names[p.field]) {
+	for i, p := range st.Params {
+		if slices.Contains(st.Key, st.Names[p.Field]) {
 			key = append(key, i)
-		} else if slices.Contains(st.table.insertOnly(), p.column.Name) {
+		} else if slices.Contains(st.Table.insertOnly(), p.Column.Name) {
 			return &foldKey{}
 		}
 	}
-	slices.SortFunc(key, func(a, b int) int { return strings.Compare(st.params[a].column.Name, st.params[b].column.Name) })
+	slices.SortFunc(key, func(a, b int) int { return strings.Compare(st.Params[a].Column.Name, st.Params[b].Column.Name) })
 	var columns []string
 	for _, i := range key {
-		columns = append(columns, st.params[i].column.Name)
+		columns = append(columns, st.Params[i].Column.Name)
 	}
-	if len(key) < len(st.key) || !st.table.isUnique(columns) {
+	if len(key) < len(st.Key) || !st.Table.IsUnique(columns) {
 		return &foldKey{}
 	}
 	return &foldKey{key, strings.Join(columns, "\x00")}
 }
 
 // insertOnly returns the columns that keep the value of a row's first change.
-func (t *table) insertOnly() (names []string) {
-	for _, c := range t.columns {
+func (t *Table) insertOnly() (names []string) {
+	for _, c := range t.Columns {
 		if c.Identity {
 			names = append(names, c.Name)
 		}
@@ -99,8 +99,8 @@ func (t *table) insertOnly() (names []string) {
 
 // keyedRows has the last changes of a table's keys, in the order in which the keys first came.
 type keyedRows struct {
-	table          *table
-	remove, upsert *statement // nil until one has come
+	table          *Table
+	remove, upsert *Statement // nil until one has come
 	rows           []keyedRow
 	byKey          map[string]int
 	text           []byte
@@ -109,18 +109,18 @@ type keyedRows struct {
 // keyedRow has the parameters of a key's deletion and of the upsert after that. Either may be nil.
 type keyedRow struct{ remove, upsert []any }
 
-func (k *keyedRows) accepts(st *statement) bool {
-	for _, own := range []*statement{k.remove, k.upsert} {
-		if own != nil && (own.kind == st.kind && own != st || own.foldKey.columns != st.foldKey.columns) {
+func (k *keyedRows) accepts(st *Statement) bool {
+	for _, own := range []*Statement{k.remove, k.upsert} {
+		if own != nil && (own.Kind == st.Kind && own != st || own.foldKey.columns != st.foldKey.columns) {
 			return false
 		}
 	}
 	return true
 }
 
-func (k *keyedRows) add(c *change, key []int) {
-	for n := range c.rows {
-		values := c.valuesOf(n, 1)
+func (k *keyedRows) add(c *Change, key []int) {
+	for n := range c.Rows {
+		values := c.ValuesOf(n, 1)
 		k.text = k.text[:0]
 		for _, i := range key {
 			k.text = append(coerce.AppendText(k.text, values[i]), 0)
@@ -130,26 +130,26 @@ func (k *keyedRows) add(c *change, key []int) {
 			at, k.rows = len(k.rows), append(k.rows, keyedRow{})
 			k.byKey[string(k.text)] = at
 		}
-		if c.kind == remove {
-			k.remove, k.rows[at] = c.statement, keyedRow{remove: values}
+		if c.Kind == Remove {
+			k.remove, k.rows[at] = c.Statement, keyedRow{remove: values}
 		} else {
-			k.upsert, k.rows[at].upsert = c.statement, values
+			k.upsert, k.rows[at].upsert = c.Statement, values
 		}
 	}
 }
 
-func (k *keyedRows) appendChanges(changes []*change) []*change {
-	removed, upserted := &change{statement: k.remove, folded: true}, &change{statement: k.upsert, folded: true}
+func (k *keyedRows) appendChanges(changes []*Change) []*Change {
+	removed, upserted := &Change{Statement: k.remove, folded: true}, &Change{Statement: k.upsert, folded: true}
 	if k.upsert != nil {
-		upserted.values = make([]any, 0, len(k.rows)*len(k.upsert.params))
+		upserted.Values = make([]any, 0, len(k.rows)*len(k.upsert.Params))
 	}
 	for _, row := range k.rows {
 		if row.remove != nil {
-			removed.rows, removed.values = removed.rows+1, append(removed.values, row.remove...)
+			removed.Rows, removed.Values = removed.Rows+1, append(removed.Values, row.remove...)
 		}
 		if row.upsert != nil {
-			upserted.rows, upserted.values = upserted.rows+1, append(upserted.values, row.upsert...)
+			upserted.Rows, upserted.Values = upserted.Rows+1, append(upserted.Values, row.upsert...)
 		}
 	}
-	return append(changes, slices.DeleteFunc([]*change{removed, upserted}, func(c *change) bool { return c.rows == 0 })...)
+	return append(changes, slices.DeleteFunc([]*Change{removed, upserted}, func(c *Change) bool { return c.Rows == 0 })...)
 }

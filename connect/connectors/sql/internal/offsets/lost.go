@@ -1,4 +1,4 @@
-package sink
+package offsets
 
 import (
 	"context"
@@ -14,16 +14,15 @@ import (
 
 func markKey(p plugin.Place) string { return fmt.Sprintf("has stored %s:%d", p.Topic, p.Partition) }
 
-// mark remembers that the database has an offset for a partition. Replayed dead letters are not written again, since they would
+// Mark remembers that the database has an offset for a partition. Replayed dead letters are not written again, since they would
 // overwrite the newer records of their keys.
-func (k *offsetSink) mark(ctx context.Context, p plugin.Place) error {
-	store := k.state
-	if _, marked := k.marked.Load(p); marked || store == nil || p.Topic == k.retryTopic {
+func (k *Store) Mark(ctx context.Context, p plugin.Place) error {
+	if _, marked := k.marked.Load(p); marked || k.State == nil || p.Topic == k.RetryTopic {
 		return nil
 	}
-	stored, err := store.Get(ctx, markKey(p))
+	stored, err := k.State.Get(ctx, markKey(p))
 	if err == nil && stored == "" {
-		err = store.Set(ctx, markKey(p), "true")
+		err = k.State.Set(ctx, markKey(p), "true")
 	}
 	if err == nil {
 		k.marked.Store(p, true)
@@ -32,25 +31,24 @@ func (k *offsetSink) mark(ctx context.Context, p plugin.Place) error {
 }
 
 // ResolveMissing implements task.LossDetector. Someone may have deleted only the offset, so inserts are not repeated.
-func (k *offsetSink) ResolveMissing(ctx context.Context, p plugin.Place, committed bool) (rewound bool, err error) {
-	store := k.state
-	if k.marked.Delete(p); store == nil {
+func (k *Store) ResolveMissing(ctx context.Context, p plugin.Place, committed bool) (rewound bool, err error) {
+	if k.marked.Delete(p); k.State == nil {
 		return false, nil
 	}
-	switch stored, err := store.Get(ctx, markKey(p)); {
+	switch stored, err := k.State.Get(ctx, markKey(p)); {
 	case err != nil || stored == "":
 		return false, err
 	case !committed: // a user has reset the partition's offset
-		return false, store.Set(ctx, markKey(p), "")
-	case k.mode == insert:
+		return false, k.State.Set(ctx, markKey(p), "")
+	case k.Inserts:
 		return false, fmt.Errorf("the offset of %s-%d is no longer in %s, so the database has probably lost rows too: it was restored or "+
 			"replaced. Stop the connector, reset its offsets to insert the records again or set them to continue "+
-			"(DELETE or PATCH /connectors/%s/offsets), and resume it", p.Topic, p.Partition, offsetsTable, k.connector)
+			"(DELETE or PATCH /connectors/%s/offsets), and resume it", p.Topic, p.Partition, offsetsTable, k.Connector)
 	}
-	k.log.Warn("the database has lost the offset of a partition, so the sink writes it again from its start",
+	k.Log.Warn("the database has lost the offset of a partition, so the sink writes it again from its start",
 		slog.String("topic", p.Topic), slog.Int("partition", int(p.Partition)))
-	if err := insertOffset(ctx, k.db, k.db, k.connector, p, 0); err != nil {
+	if err := insertOffset(ctx, k.Db, k.Db, k.Connector, p, 0); err != nil {
 		return false, fmt.Errorf("store the offset of %s-%d: %w", p.Topic, p.Partition, err)
 	}
-	return true, k.mark(ctx, p)
+	return true, k.Mark(ctx, p)
 }

@@ -1,8 +1,9 @@
-package sink
+package dbtable
 
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -13,51 +14,68 @@ import (
 // dialect holds the database-specific parts of the sink.
 type dialect interface {
 	// describe adds database-specific details to a table description.
-	describe(ctx context.Context, db *database.DB, t *table) error
+	describe(ctx context.Context, db *database.DB, t *Table) error
 	// version returns a string that changes when the table is altered, dropped or re-created.
 	version(ctx context.Context, q database.Querier, t database.Table) (string, error)
 
 	// upsert returns the clause that makes an INSERT update the existing row with the same key.
-	upsert(t *table, key, others []string) string
-	// run executes changes in order. It succeeds only if each row would also succeed, with the same effect, in its own
+	upsert(t *Table, key, others []string) string
+	// Run executes changes in order. It succeeds only if each row would also succeed, with the same effect, in its own
 	// transaction. On error it returns the change that failed, if known.
-	run(ctx context.Context, tx *transaction, changes []*change) (*change, error)
+	Run(ctx context.Context, tx *Transaction, changes []*Change) (*Change, error)
 }
 
-// conn is an open database and its dialect.
-type conn struct {
+// Conn is an open database and its dialect.
+type Conn struct {
 	*database.DB
 	dialect
-	types coerce.Database
+	Types coerce.Database
 }
 
-func open(ctx context.Context, c plugin.Config) (*conn, error) {
+// Open connects to the database of a configuration.
+func Open(ctx context.Context, c plugin.Config) (*Conn, error) {
 	db, err := database.Open(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	switch db.Kind {
 	case database.PostgreSQL:
-		return &conn{db, postgres{db.Dialect}, coerce.PostgreSQL}, nil
+		return &Conn{db, postgres{db.Dialect}, coerce.PostgreSQL}, nil
 	case database.SQLite:
-		return &conn{db, sqlite{db.Dialect}, coerce.SQLite}, nil
+		return &Conn{db, sqlite{db.Dialect}, coerce.SQLite}, nil
 	case database.MySQL:
-		return &conn{db, mariadb{db.Dialect}, coerce.MySQL}, nil
+		return &Conn{db, mariadb{db.Dialect}, coerce.MySQL}, nil
 	default:
-		return &conn{db, mariadb{db.Dialect}, coerce.MariaDB}, nil
+		return &Conn{db, mariadb{db.Dialect}, coerce.MariaDB}, nil
 	}
 }
 
-// transaction is a transaction with access to the driver's connection.
-type transaction struct {
+// Transaction is a transaction with access to the driver's connection.
+type Transaction struct {
 	*sql.Tx
 	conn     *sql.Conn
 	prepared map[string]*sql.Stmt // they are closed when the transaction ends
-	bulk     bool                 // the dialect may try a faster way, and fail with errBulk
+	bulk     bool                 // the dialect may try a faster way, and fail with [ErrBulk]
 }
 
+// Begin starts a transaction, which the caller must end. With bulk, a write may fail with [ErrBulk].
+func (db *Conn) Begin(ctx context.Context, asReplica, bulk bool) (*Transaction, error) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tx, err := db.BeginWrite(ctx, conn, asReplica)
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return &Transaction{tx, conn, map[string]*sql.Stmt{}, bulk}, nil
+}
+
+// End rolls the transaction back, unless it was committed, and releases its connection.
+func (tx *Transaction) End() { _, _ = tx.Rollback(), tx.conn.Close() }
+
 // exec runs a statement, and keeps it prepared for the rest of the transaction.
-func (tx *transaction) exec(ctx context.Context, statement string, params []any) error {
+func (tx *Transaction) exec(ctx context.Context, statement string, params []any) error {
 	prepared := tx.prepared[statement]
 	if prepared == nil {
 		var err error
@@ -82,8 +100,8 @@ func conflictClause(d database.Dialect, key, others []string) string {
 	return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO UPDATE SET " + strings.Join(sets, ", ")
 }
 
-// queryText runs a query that returns one string. It returns "" for no row or null.
-func queryText(ctx context.Context, q database.Querier, query string, args ...any) (string, error) {
+// QueryText runs a query that returns one string. It returns "" for no row or null.
+func QueryText(ctx context.Context, q database.Querier, query string, args ...any) (string, error) {
 	rows, err := q.QueryContext(ctx, query, args...)
 	all, err := database.Collect(rows, err, func(r *sql.Rows, text *sql.NullString) error { return r.Scan(text) })
 	if len(all) == 0 {

@@ -1,4 +1,4 @@
-package sink
+package dbtable
 
 import (
 	"context"
@@ -15,38 +15,38 @@ import (
 	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
-// whereTable selects a table in information_schema. Its parameters are the table's name, and its schema twice.
-const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+// WhereTable selects a table in information_schema. Its parameters are the table's name, and its schema twice.
+const WhereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
 
 // mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct{ database.Dialect }
 
 const (
-	exactText    = sqltypes.ExactText
-	maxMySQLName = 64 // characters
+	ExactText    = sqltypes.ExactText
+	MaxMySQLName = 64 // characters
 	// Larger statements are not faster.
 	maxInserts = 1024
 	maxDeletes = 64
 )
 
-func (m mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
-	if t.engine, err = queryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
-		"ON e.engine = t.engine AND e.transactions = 'NO'"+whereTable, t.Name, t.Schema, t.Schema); err != nil {
+func (m mariadb) describe(ctx context.Context, db *database.DB, t *Table) (err error) {
+	if t.Engine, err = QueryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
+		"ON e.engine = t.engine AND e.transactions = 'NO'"+WhereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err
 	}
-	for i, c := range t.columns { // MariaDB's catalog has the default NULL as text
-		t.columns[i].HasDefault = c.HasDefault && !strings.Contains(columnDefinition(t, m.Quote(c.Name)), " DEFAULT NULL")
+	for i, c := range t.Columns { // MariaDB's catalog has the default NULL as text
+		t.Columns[i].HasDefault = c.HasDefault && !strings.Contains(ColumnDefinition(t, m.Quote(c.Name)), " DEFAULT NULL")
 	}
-	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
-	if err := t.readUniqueKeys(ctx, db, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+whereTable+
+	t.HidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
+	if err := t.readUniqueKeys(ctx, db, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+WhereTable+
 		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema); err != nil {
 		return err
 	}
-	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.maxValue)
+	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.MaxValue)
 }
 
-// columnDefinition returns what follows the quoted name of a column in its table's definition, or "".
-func columnDefinition(t *table, quoted string) string {
+// ColumnDefinition returns what follows the quoted name of a column in its table's definition, or "".
+func ColumnDefinition(t *Table, quoted string) string {
 	_, rest, _ := strings.Cut(t.version, "\n  "+quoted+" ")
 	line, _, _ := strings.Cut(rest, "\n")
 	return strings.TrimSuffix(line, ",")
@@ -74,13 +74,13 @@ const overflowExponent = 710
 // upsert guards against a trait of ON DUPLICATE KEY UPDATE: if a new key collides with a row in another
 // unique key, it overwrites that row. PostgreSQL and SQLite report a duplicate then. An expression cannot
 // signal an error here, so the guard causes an overflow, which execRows translates.
-func (m mariadb) upsert(t *table, key, others []string) string {
+func (m mariadb) upsert(t *Table, key, others []string) string {
 	var sets []string
-	if i := slices.IndexFunc(t.columns, func(c database.Column) bool { return !c.Generated }); i >= 0 {
-		first := m.Quote(t.columns[i].Name)
+	if i := slices.IndexFunc(t.Columns, func(c database.Column) bool { return !c.Generated }); i >= 0 {
+		first := m.Quote(t.Columns[i].Name)
 		sets = append(sets, first+" = "+first)
-		generated := slices.ContainsFunc(key, func(name string) bool { return database.Find(t.columns, name).Generated })
-		if hasOtherKey := len(t.uniqueKeys) > 1 || len(t.uniqueKeys) == 1 && !t.isUnique(key); hasOtherKey && !generated {
+		generated := slices.ContainsFunc(key, func(name string) bool { return database.Find(t.Columns, name).Generated })
+		if hasOtherKey := len(t.uniqueKeys) > 1 || len(t.uniqueKeys) == 1 && !t.IsUnique(key); hasOtherKey && !generated {
 			same := make([]string, len(key))
 			for i, name := range key {
 				same[i] = m.Quote(name) + " <=> VALUES(" + m.Quote(name) + ")"
@@ -97,19 +97,19 @@ func (m mariadb) upsert(t *table, key, others []string) string {
 	return " ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
 }
 
-// run uses multi-row statements. In MySQL they are equivalent to one statement per row: the server processes the rows
+// Run uses multi-row statements. In MySQL they are equivalent to one statement per row: the server processes the rows
 // in order, and checks constraints and runs triggers for each row before the next.
-func (m mariadb) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+func (m mariadb) Run(ctx context.Context, tx *Transaction, changes []*Change) (*Change, error) {
 	for _, c := range changes {
 		maxRows := 1
-		switch width := max(len(c.params), 1); c.kind {
-		case insert, upsert, stage:
+		switch width := max(len(c.Params), 1); c.Kind {
+		case Insert, Upsert, Stage:
 			maxRows = min(maxInserts, m.MaxParams()/width)
-		case remove:
+		case Remove:
 			maxRows = maxDeletes
 		}
-		for row := 0; row < c.rows; row += maxRows {
-			if err := execRows(ctx, tx, c, row, min(maxRows, c.rows-row)); err != nil {
+		for row := 0; row < c.Rows; row += maxRows {
+			if err := execRows(ctx, tx, c, row, min(maxRows, c.Rows-row)); err != nil {
 				return c, err
 			}
 		}
@@ -118,13 +118,13 @@ func (m mariadb) run(ctx context.Context, tx *transaction, changes []*change) (*
 }
 
 // execRows writes n rows of a change in one statement.
-func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err error) {
-	values := c.valuesOf(from, n)
+func execRows(ctx context.Context, tx *Transaction, c *Change, from, n int) (err error) {
+	values := c.ValuesOf(from, n)
 	switch {
 	case n == 1:
-		err = tx.exec(ctx, c.text, values)
-	case c.kind == remove:
-		err = deleteRows(ctx, tx, c.statement, values, n)
+		err = tx.exec(ctx, c.Text, values)
+	case c.Kind == Remove:
+		err = deleteRows(ctx, tx, c.Statement, values, n)
 	default:
 		_, err = tx.ExecContext(ctx, c.head+c.row+strings.Repeat(", "+c.row, n-1)+c.tail, values...)
 	}
@@ -134,7 +134,7 @@ func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err
 	case e.Number == 1690 && strings.Contains(e.Message, strconv.Itoa(overflowExponent)+" *"):
 		return &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry: " +
 			"a row with another key has the same value in a unique key, and the upsert would overwrite it"}
-	case e.Number == 1032 && c.kind == remove && n > 1: // a cascade removed a later row; the statement was undone
+	case e.Number == 1032 && c.Kind == Remove && n > 1: // a cascade removed a later row; the statement was undone
 		err = nil
 		for row := from; row < from+n && err == nil; row++ {
 			err = execRows(ctx, tx, c, row, 1)
@@ -146,7 +146,7 @@ func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err
 // deleteRows deletes n rows in the order of their records, which matters to foreign keys and triggers.
 // MySQL ends such a statement without an error at a row that a cascade has removed, so it is repeated
 // until nothing is left.
-func deleteRows(ctx context.Context, tx *transaction, st *statement, keys []any, n int) error {
+func deleteRows(ctx context.Context, tx *Transaction, st *Statement, keys []any, n int) error {
 	var text strings.Builder
 	text.WriteString(st.head + st.row + strings.Repeat(" OR "+st.row, n-1) + " ORDER BY CASE")
 	for i := range n {

@@ -1,4 +1,4 @@
-package sink
+package dbtable
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 
 type sqlite struct{ database.Dialect }
 
-func (sqlite) describe(ctx context.Context, db *database.DB, t *table) error {
-	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
+func (sqlite) describe(ctx context.Context, db *database.DB, t *Table) error {
+	t.HidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
 	return t.readUniqueKeys(ctx, db, `SELECT l.name, coalesce(i.name, '') FROM pragma_index_list(?) l, pragma_index_info(l.name) i
 		WHERE l."unique" AND NOT l.partial ORDER BY l.name`, t.Name)
 }
@@ -22,15 +22,15 @@ func (sqlite) describe(ctx context.Context, db *database.DB, t *table) error {
 // version is the definition of the table, its indexes and its triggers. For a view, whose types are those of other tables, it is the
 // version of the whole schema.
 func (sqlite) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
-	return queryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql ||
+	return QueryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql ||
 			coalesce((SELECT group_concat(i.sql) FROM sqlite_master i WHERE i.type <> 'table' AND i.tbl_name = t.name), '') END
 		FROM sqlite_master t WHERE name = ? COLLATE NOCASE AND type IN ('table', 'view')`, t.Name)
 }
 
-func (s sqlite) upsert(_ *table, key, others []string) string { return conflictClause(s, key, others) }
+func (s sqlite) upsert(_ *Table, key, others []string) string { return conflictClause(s, key, others) }
 
-// run executes a statement for each row, which costs no round trip here.
-func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+// Run executes a statement for each row, which costs no round trip here.
+func (sqlite) Run(ctx context.Context, tx *Transaction, changes []*Change) (*Change, error) {
 	// A connection notices that others changed the schema only when it runs a statement, so one that does not
 	// compile with the old schema would fail forever.
 	if _, err := tx.ExecContext(ctx, "SELECT 1 FROM sqlite_master LIMIT 1"); err != nil {
@@ -51,8 +51,8 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 	// The driver starts a goroutine for each statement that can be canceled. Cancellation still ends the transaction.
 	ctx = context.WithoutCancel(ctx)
 	for _, c := range changes {
-		for row := range c.rows {
-			err := tx.exec(ctx, c.text, c.valuesOf(row, 1))
+		for row := range c.Rows {
+			err := tx.exec(ctx, c.Text, c.ValuesOf(row, 1))
 			if err == nil {
 				err = tx.conn.Raw(checkDeferred)
 			}

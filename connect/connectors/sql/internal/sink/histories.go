@@ -1,0 +1,99 @@
+package sink
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"regexp"
+	"strconv"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// historyKey is followed by a table. The value is a [history.Table] as JSON.
+const historyKey = "history of "
+
+// tableHistory is the history of a table, and the last record that has agreed with it.
+type tableHistory struct {
+	history.Table
+
+	source     []byte
+	row, key   *plugin.Schema
+	names      []string
+	keyColumns []string
+}
+
+// historian has the histories of the tables.
+type historian struct {
+	*setup
+
+	shaping   string // see [hashShaping]
+	histories map[database.Table]*tableHistory
+}
+
+func (hi *historian) historyOf(ctx context.Context, name database.Table) (*tableHistory, error) {
+	if h := hi.histories[name]; h != nil {
+		return h, nil
+	}
+	h := &tableHistory{Table: history.Table{Sources: map[string]*history.Source{}}}
+	if err := hi.loadState(ctx, historyKey+database.QuotedName(name), &h.Table); err != nil {
+		return nil, err
+	}
+	if h.Settings != hi.shaping {
+		h.Settings = hi.shaping
+		clear(h.Sources)
+	}
+	if len(hi.histories) >= maxCached {
+		clear(hi.histories)
+	}
+	hi.histories[name] = h
+	return h, nil
+}
+
+// hashShaping returns [history.Table.Settings].
+func hashShaping(c plugin.Config) string {
+	shapes := regexp.MustCompile(`^(transforms|predicates|pk\.|primary\.key\.|fields?\.|timestamp\.|(key|value)\.converter(\.schemas\.enable)?$)`)
+	values := c.All()
+	maps.DeleteFunc(values, func(key, _ string) bool { return !shapes.MatchString(key) })
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE(fmt.Append(nil, values))), 16)
+}
+
+func (hi *historian) saveHistory(ctx context.Context, name database.Table, h *tableHistory) error {
+	err := hi.saveState(ctx, historyKey+database.QuotedName(name), h.Table)
+	if h.keyColumns = nil; err != nil {
+		delete(hi.histories, name)
+	}
+	return err
+}
+
+// hasCreated reports whether the sink has created a table, and so lets it evolve.
+func (hi *historian) hasCreated(ctx context.Context, name database.Table) (bool, error) {
+	if !hi.adopts {
+		return false, nil
+	}
+	h, err := hi.historyOf(ctx, name)
+	return err == nil && h.Created, err
+}
+
+// clearsDropped reports whether a captured row clears the columns that its source has dropped.
+func (hi *historian) clearsDropped(name database.Table) bool {
+	h := hi.histories[name]
+	return hi.deletes && hi.missingFields != sinkkeys.KeepMissing && (hi.evolve || hi.adopts && h != nil && h.Created)
+}
+
+// adopt stores that the sink creates a table.
+func (hi *historian) adopt(ctx context.Context, name database.Table) error {
+	if !hi.adopts {
+		return nil
+	}
+	h, err := hi.historyOf(ctx, name)
+	if err != nil || h.Created {
+		return err
+	}
+	h.Created = true
+	return hi.saveHistory(ctx, name, h)
+}
