@@ -241,9 +241,14 @@ func TestCascadesAreRepaired(t *testing.T) {
 	x.step("UPDATE p SET id = 7 WHERE id = 2", "abc", "ar cr")
 	x.step("BEGIN; DELETE FROM p WHERE id = 7; INSERT INTO a VALUES (20, 3); COMMIT", "abc", "ac bd")
 	x.step("DELETE FROM d WHERE id = 1", "d", "dd dd dd dd")
-	x.step("CREATE TABLE q (id varchar(9) PRIMARY KEY); CREATE TABLE e (id int PRIMARY KEY, q varchar(9), FOREIGN KEY (q) REFERENCES q (id) ON DELETE CASCADE); "+
+	x.step("CREATE TABLE q (id varchar(9) CHARSET utf8mb4 PRIMARY KEY); "+
+		"CREATE TABLE e (id int PRIMARY KEY, q varchar(9) CHARSET utf8mb4, FOREIGN KEY (q) REFERENCES q (id) ON DELETE CASCADE); "+
 		"INSERT INTO q VALUES ('x'), ('y'); INSERT INTO e VALUES (1, 'X'), (2, 'y'); DELETE FROM q WHERE id = 'x'", "e", "ec ec ed")
-	x.step("SET binlog_format = 'STATEMENT'; DELETE FROM q", "e", "ed")
+	d.run("SET sql_log_bin = 0", "INSERT INTO e VALUES (9, 'y')")
+	x.rows["e"][`{"id":9}`] = "map[id:9 q:y]"
+	x.step("INSERT INTO q VALUES ('Z'); INSERT INTO e VALUES (3, 'z'); DELETE FROM q WHERE id = 'z'", "e", "ec ed")
+	x.step("INSERT INTO q VALUES ('e'); INSERT INTO e VALUES (4, 'é'); DELETE FROM q WHERE id = 'e'", "e", "ec ed er")
+	x.step("SET binlog_format = 'STATEMENT'; DELETE FROM q", "e", "ed ed")
 }
 
 // A topic with transformed keys cannot be compared, so the repairs send marks, and the sink finds the rows that are gone.

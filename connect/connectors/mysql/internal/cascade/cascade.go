@@ -84,10 +84,10 @@ func (g *Graph) Row(t *table.Table, before, after table.Row, defers func(table s
 			continue
 		}
 		old, known := values(t, before, k.Referenced)
-		current, _ := values(t, after, k.Referenced)
+		current, follows := values(t, after, k.Referenced)
 		switch {
 		case slices.Contains(old, null): // nothing refers to it
-		case known:
+		case known && follows:
 			w.follow(k, action, Change{Columns: k.Columns, Old: old, New: current})
 		default:
 			w.whole(k.Child.String())

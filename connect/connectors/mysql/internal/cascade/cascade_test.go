@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/charset"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
@@ -23,18 +24,23 @@ func graph(text string) *Graph {
 	return New(keys)
 }
 
+var unicode = table.Collation{Name: "utf8mb4_general_ci", Charset: &charset.Charset{Name: "utf8mb4"}}
+
 var parent = &table.Table{Database: "d", Name: "a", Columns: []table.Column{
-	{Name: "id", Type: table.Int}, {Name: "raw", Type: table.Binary, Length: 1}, {Name: "text", Type: table.Text}, {Name: "none", Type: table.Int},
+	{Name: "id", Type: table.Int}, {Name: "raw", Type: table.Binary, Length: 1}, {Name: "text", Type: table.Text, Collation: unicode},
+	{Name: "none", Type: table.Int}, {Name: "name", Type: table.Text, Collation: unicode},
 }}
 
 func TestChangesOfARow(t *testing.T) {
-	before, after := table.Row{{Number: 1}, {Text: "a"}, {Text: "a"}, {Null: true}}, table.Row{{Number: 2}, {Text: "a"}, {Text: "a"}, {Number: 3}}
+	before := table.Row{{Number: 1}, {Text: "a"}, {Text: "é"}, {Null: true}, {Text: "A"}}
+	after := table.Row{{Number: 2}, {Text: "a"}, {Text: "é"}, {Number: 3}, {Text: "é"}}
 	for _, c := range []struct{ keys, deleted, updated string }{
 		{"b.x a.ID cc", "b[x][1][]", "b[x][1][2]"},
 		{"b.x a.id n-", "b[x][1][NULL]", ""},
 		{"b.x+y a.id+raw -n", "", "b[x y][1 0x61][NULL NULL]"},
 		{"b.x a.raw cc, c.x a.none cc", "b[x][0x61][]", ""},
 		{"b.x a.text cc, c.y b.id c-", "b[][][] c[][][]", ""},
+		{"b.x a.name cc", "b[x]['A][]", "b[][][]"},
 		{"b.x a.renamed cc", "b[][][]", "b[][][]"},
 		{"b.x a.id cc, c.y+z b.n+x cc", "b[x][1][] c[z][1][]", "b[x][1][2] c[z][1][2]"},
 		{"b.x a.id cc, c.y b.id cc", "b[x][1][]?", "b[x][1][2]"},
@@ -59,7 +65,7 @@ func TestSelectionsThatFitTheTable(t *testing.T) {
 	if got := s.Condition(parent); got != "`id` <=> -1 AND `raw` <=> _binary X'61' OR `id` <=> NULL AND `raw` <=> NULL" {
 		t.Errorf("got %s", got)
 	}
-	for column, value := range map[string]string{"id": "1 OR 1", "none": "0x61", "raw": "0x6162", "text": "1", "gone": "1"} {
+	for column, value := range map[string]string{"id": "1 OR 1", "none": "0x61", "raw": "0x6162", "text": "1", "name": "'a ", "gone": "1"} {
 		if Select(parent, []string{column}, [][]string{{value}}) != nil {
 			t.Errorf("%s takes %s", column, value)
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
-// A value is this text, an integer, or bytes as 0x0102. Other types have none: a collation lets a child's text differ from its parent's,
-// and a topic cannot be searched that way.
+// A value is this text, an integer, bytes as 0x0102, or a string after a quote. Other types have none, and neither has a string that
+// [table.IsPlain] rejects: a collation lets a child's text differ from its parent's.
 const null = "NULL"
 
 func columnIndex(t *table.Table, name string) int {
@@ -29,7 +29,7 @@ func differ(t *table.Table, a, b table.Row, columns []string) bool {
 // values returns some values of a row, which may be nil, and whether it has all of them.
 func values(t *table.Table, row table.Row, columns []string) (texts []string, known bool) {
 	if row == nil {
-		return nil, false
+		return nil, true
 	}
 	for _, name := range columns {
 		switch at := columnIndex(t, name); {
@@ -38,6 +38,10 @@ func values(t *table.Table, row table.Row, columns []string) (texts []string, kn
 			texts = append(texts, null)
 		case t.Columns[at].Type.IsInteger():
 			texts = append(texts, t.Text(row, at))
+		case t.Columns[at].Type == table.Text:
+			if text, err := t.Columns[at].Collation.Charset.Decode(row[at].Text); err == nil && table.IsPlain(text) {
+				texts = append(texts, "'"+text)
+			}
 		case isBytes(&t.Columns[at]):
 			texts = append(texts, "0x"+hex.EncodeToString([]byte(row[at].Text)))
 		}
@@ -79,6 +83,9 @@ func Select(t *table.Table, columns []string, texts [][]string) *Selection {
 func parse(c *table.Column, text string) (table.Cell, bool) {
 	if text == null {
 		return table.Cell{Null: true}, true
+	}
+	if plain, ok := strings.CutPrefix(text, "'"); ok {
+		return table.Cell{Text: plain}, c.Type == table.Text && c.Collation.Fold() != nil && table.IsPlain(plain)
 	}
 	if digits, ok := strings.CutPrefix(text, "0x"); ok {
 		raw, err := hex.DecodeString(digits)

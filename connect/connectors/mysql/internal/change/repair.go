@@ -35,6 +35,34 @@ func (s *Shape) Scope(columns []int, rows []table.Row) *sourcestate.Scope {
 		}
 		scope.Values = append(scope.Values, values)
 	}
+	return s.foldScope(scope, columns)
+}
+
+// foldScope makes a scope compare text as the server does. That needs one common collation for all its strings.
+func (s *Shape) foldScope(scope *sourcestate.Scope, columns []int) *sourcestate.Scope {
+	first := slices.IndexFunc(columns, func(at int) bool { return s.Table.Columns[at].Type == table.Text })
+	if first < 0 {
+		return scope
+	}
+	collation := s.Table.Columns[columns[first]].Collation
+	if scope.Fold = collation.Fold(); scope.Fold == nil {
+		return nil
+	}
+	for i, at := range columns {
+		schema := *scope.Fields[i].Schema
+		if schema.Kind != plugin.String {
+			continue
+		}
+		if s.Table.Columns[at].Collation.Name != collation.Name {
+			return nil
+		}
+		schema.Params, scope.Fields[i].Schema = map[string]string{"collation": collation.Name}, &schema
+		for _, values := range scope.Values {
+			if text, ok := values[i].(string); ok {
+				values[i], _ = scope.Fold(text) // a cascade has only plain strings
+			}
+		}
+	}
 	return scope
 }
 
@@ -43,7 +71,7 @@ func (f *field) isPlain() bool {
 	return !f.edited && f.schema.Kind != plugin.Bool && (!f.schema.Optional || f.schema.Default == nil)
 }
 
-// KeyRow turns a record key back into a row, of a table that has only the key's integers and bytes.
+// KeyRow turns a record key back into a row, of a table that has only the key's integers, bytes and plain strings.
 func (s *Shape) KeyRow(key plugin.Value) (*table.Table, table.Row) {
 	part, row := &table.Table{Database: s.Table.Database, Name: s.Table.Name}, table.Row{}
 	values, _ := key.Data.(plugin.Struct)
@@ -56,7 +84,7 @@ func (s *Shape) KeyRow(key plugin.Value) (*table.Table, table.Row) {
 		case []byte:
 			text, ok = string(v), c.Type == table.Binary || c.Type == table.Blob
 		default:
-			ok = ok && c.Type == table.UUID
+			ok = ok && (c.Type == table.UUID || c.Type == table.Text && c.Collation.Fold() != nil && table.IsPlain(text))
 		}
 		if cell, err := c.Parse(text); ok && err == nil && !s.keys[i].edited {
 			part.Columns, row = append(part.Columns, *c), append(row, cell)
