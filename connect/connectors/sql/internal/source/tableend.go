@@ -31,6 +31,11 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 	if !reused && !short && s.end.lowest == nil {
 		return nil
 	}
+	return s.examineEnd(ctx, last, short, reused)
+}
+
+// examineEnd looks for reused numbers in a table that is short of the position or has been, or that was reloaded.
+func (s *scan) examineEnd(ctx context.Context, last *big.Int, short, reused bool) error {
 	refilled, err := s.refilled(ctx, last)
 	reset := false
 	if err == nil && short {
