@@ -61,7 +61,10 @@ func TestReleasedCopy(t *testing.T) {
 			target.await("SELECT string_agg(item, ',' ORDER BY id) FROM old_orders", "green tea,milk,oil")
 			target.has("SELECT row_to_json(o)::text FROM old_orders o WHERE id = 5", `{"id":5,"item":"oil"}`)
 			source.run("DELETE FROM orders WHERE id = 9")
-			says(t, c.Do("finish"), 0, "3 rows in 1 table")
+			says(t, c.Do("verify"), 0, "3 rows in 1 table")
+			// The repair of this gap has no row that could name the copy.
+			source.run("CREATE TABLE other2 LIKE orders", "RENAME TABLE orders TO other3, other2 TO orders", "DROP TABLE other3")
+			says(t, c.Do("finish"), 0, "0 rows in 1 table")
 		})
 	}
 }

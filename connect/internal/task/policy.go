@@ -66,9 +66,7 @@ const (
 // handleFailure applies the policy to a failed record. It returns the dead letter to send, nil if there is none, or an
 // error if the task must fail.
 func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
-	typed, _ := errors.AsType[*plugin.TaskError](f.err)
-	unconfigured := typed != nil && typed.Repair == plugin.Configure && f.stage != stagePut
-	if errors.Is(f.err, unavailable.Err) || unconfigured { // the record is not at fault, and is read again when the task restarts
+	if !f.blamesRecord() { // it is read again when the task restarts
 		return nil, fmt.Errorf("%s: %w", f.class, f.err)
 	}
 	p.Counts.Failed.Add(1)
@@ -115,6 +113,13 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 			slog.Int("bytes", len(f.record.Key)+len(f.record.Value)))
 	}
 	return out, nil
+}
+
+// blamesRecord reports whether the record is at fault, rather than a service that is down or a key that is missing.
+func (f *failure) blamesRecord() bool {
+	typed, _ := errors.AsType[*plugin.TaskError](f.err)
+	unconfigured := typed != nil && typed.Repair == plugin.Configure && f.stage != stagePut
+	return !unconfigured && !errors.Is(f.err, unavailable.Err)
 }
 
 // taskError returns the error with which the record stops its task.
