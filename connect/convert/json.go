@@ -42,6 +42,7 @@ func jsonFormat() plugin.Format {
 					Numeric: foldEqual(c.String("decimal.format"), "NUMERIC"), Defaults: c.Flag("replace.null.with.default"),
 				},
 				encodeCache: map[*plugin.Schema]*jsonEncoder{}, decodeCache: map[string]*plugin.Schema{},
+				templates: map[string]*connectjson.Template{},
 			}, nil
 		},
 	}
@@ -54,7 +55,7 @@ type jsonConverter struct {
 	cacheSize   int // capacity of each schema cache
 	encodeCache map[*plugin.Schema]*jsonEncoder
 	decodeCache map[string]*plugin.Schema
-	previous    connectjson.Template // of the last decoded record
+	templates   map[string]*connectjson.Template // of the last record of each topic, since a sink may merge several
 	values      slab.Values
 	output
 }
@@ -132,7 +133,7 @@ var errEnvelope = errors.New(`JsonConverter with schemas.enable requires "schema
 	`(for keys, the same with key.converter)`)
 
 // Decode implements plugin.Converter.
-func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
+func (c *jsonConverter) Decode(topic string, text []byte) (plugin.Value, error) {
 	if text == nil {
 		return plugin.Value{}, nil
 	}
@@ -140,9 +141,11 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		data, err := c.codec.Read(nil, text)
 		return plugin.Value{Data: data}, err
 	}
-	if data, ok := c.previous.Read(text); ok {
-		c.previous.Prepare(&c.values) // only now that the schema has repeated
-		return plugin.Value{Schema: c.previous.Schema, Data: data}, nil
+	if previous := c.templates[topic]; previous != nil {
+		if data, ok := previous.Read(text); ok {
+			previous.Prepare(&c.values) // only now that the schema has repeated
+			return plugin.Value{Schema: previous.Schema, Data: data}, nil
+		}
 	}
 	schema, payload, err := connectjson.Split(text)
 	if err != nil {
@@ -155,7 +158,10 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 	if err != nil {
 		return plugin.Value{}, fmt.Errorf("schema: %w", err)
 	}
-	c.previous = c.codec.TemplateOf(text, payload, s)
+	if len(c.templates) >= c.cacheSize {
+		clear(c.templates)
+	}
+	c.templates[topic] = new(c.codec.TemplateOf(text, payload, s))
 	data, err := c.codec.Read(s, payload)
 	return plugin.Value{Schema: s, Data: data}, err
 }
