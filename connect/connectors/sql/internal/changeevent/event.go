@@ -201,3 +201,13 @@ func (e *Event) MovedKey(from *plugin.Record) plugin.Value {
 	}
 	return plugin.Value{}
 }
+
+// UsualFor returns an event with the source that a topic such as prefix.schema.table is named after. For other names it has none.
+func UsualFor(topic string) *Event {
+	parts := strings.Split(topic, ".")
+	if len(parts) < 3 {
+		return &Event{}
+	}
+	schema, table := parts[len(parts)-2], parts[len(parts)-1]
+	return &Event{Source: plugin.Value{Data: map[string]any{"db": schema, "schema": schema, "table": table}}}
+}

@@ -15,10 +15,13 @@ import (
 
 var errShape = errors.New("malformed geometry")
 
+// IsGeometry reports whether [WithShapeType] depends on the values of a schema.
+func IsGeometry(s *plugin.Schema) bool { return s != nil && s.Name == geometryName }
+
 // WithShapeType returns the schema from which the column for a field is created. PostgreSQL's box, lseg, path and polygon
 // share the schema of a PostGIS geometry, and only their values tell them apart.
 func WithShapeType(v plugin.Value) *plugin.Schema {
-	if v.Schema == nil || v.Schema.Name != geometryName {
+	if !IsGeometry(v.Schema) {
 		return v.Schema
 	}
 	figure, ok := field(field(v, "extensions"), "type").Data.(string)

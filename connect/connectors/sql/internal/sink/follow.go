@@ -84,6 +84,7 @@ func (fo *follower) followRow(ctx context.Context, b *batch, h *tableHistory, se
 	for _, f := range seen.shape.Fields {
 		if i := slices.Index(seen.names, f.Name); known.IsOutdated(f) && !slices.Contains(seen.key, f.Name) {
 			seen.without(i)
+			seen.outdated = true
 		}
 	}
 	// The row has no place under the new key, and the source sends it again.

@@ -32,6 +32,7 @@ type record struct {
 	mismatchedKey string            // a key column whose data differs between the record's key and value
 	exact         map[string]string // see [plugin.Record.Exact]
 	hasFormerKey  bool              // it deletes by the key from before a migration
+	outdated      bool              // it is from before a migration, and lacks the fields that this has changed
 	read          bool              // it comes from a snapshot
 	captured      bool              // it comes from change capture
 	partial       bool              // unchanged long values are left out

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
@@ -79,5 +80,58 @@ func TestRunsAreWrittenLikeSingleRecords(t *testing.T) {
 				t.Errorf("got %s\nwant %s", got, want)
 			}
 		})
+	}
+}
+
+// randomEvents is like randomRecords for change events. Some have another source table, a key that differs from the row's, or an exact value.
+func randomEvents(seed uint64, shared bool) (records []*plugin.Record) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	day := &plugin.Schema{Kind: plugin.Int32, Name: "io.debezium.time.Date", Optional: true}
+	var keySchema, valueSchema *plugin.Schema
+	for i := range 120 {
+		rarely := func(usual, other string) string {
+			return map[bool]string{true: other, false: usual}[random.IntN(12) == 0]
+		}
+		id := fmt.Sprint(random.IntN(30))
+		v := plugin.Value{Schema: &plugin.Schema{Kind: plugin.String, Optional: true}, Data: rarely(fmt.Sprint(i), toast.DefaultPlaceholder)}
+		row := structOf("x.Value", "id", id, "v", v, "day", plugin.Value{Schema: day, Data: int32(i)})
+		r := &plugin.Record{
+			Topic: "db.a", Offset: int64(i), Time: time.UnixMilli(1), Origin: plugin.Origin{SourceTopic: "db.a"}, Key: structOf("x.Key", "id", rarely(id, "99")),
+			Value: structOf("x.Envelope", "op", rarely("u", "d"), "before", row, "after", row, "source", structOf("", "table", rarely("a", "b"))),
+		}
+		if random.IntN(12) == 0 {
+			r.SetExact(map[string]string{"day": "0000-00-00"}, nil)
+		}
+		if shared && i > 0 {
+			r.Key.Schema, r.Value.Schema = keySchema, valueSchema
+		}
+		keySchema, valueSchema, records = r.Key.Schema, r.Value.Schema, append(records, r)
+	}
+	return records
+}
+
+func TestRunsOfEventsAreWrittenLikeSingleRecords(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		write := func(shared bool) string {
+			e := newEventSink(t).start("table.name.format=${source.table}", "exactly.once=false")
+			e.bisect(randomEvents(seed, shared))
+			return e.dump()
+		}
+		if got, want := write(true), write(false); got != want {
+			t.Errorf("seed %d: got %s\nwant %s", seed, got, want)
+		}
+	}
+}
+
+func TestTargetOfATableThatTheSourceNames(t *testing.T) {
+	t.Parallel()
+	s := newEventSink(t).start("table.name.format=${source.table}", "exactly.once=false").Sink.(*sink)
+	target := func(topic string) string {
+		name, _ := s.TargetOf(topic)
+		return name
+	}
+	if a := target("db.s.a"); a == "" || a == target("db.s.b") || a != target("other.t.a") || target("a") != "" {
+		t.Errorf("got %q, %q and %q", a, target("db.s.b"), target("a"))
 	}
 }

@@ -108,3 +108,15 @@ func TestSweepForgetsStaleWaitingRows(t *testing.T) {
 		t.Errorf("got %s", e.dump())
 	}
 }
+
+func TestSweepFindsARowByItsExactKey(t *testing.T) {
+	t.Parallel()
+	e, day := newEventSink(t), plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Name: "io.debezium.time.Date"}, Data: int32(0)}
+	r := &plugin.Record{Topic: "db.a", Origin: plugin.Origin{SourceTopic: "db.a"}, Key: structOf("x.Key", "day", day), Value: structOf("x.Value", "day", day)}
+	r.SetExact(map[string]string{"day": "0000-00-00"}, nil)
+	e.resume(newChangeLog())
+	e.mustWrite(r)
+	if err := e.sweep(sweepOf(r)); err != nil || e.dump() != "db_a(day): 0000-00-00" {
+		t.Errorf("got %q and %v", e.dump(), err)
+	}
+}
