@@ -29,7 +29,7 @@ func TestLostSlotLeavesAGap(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.script("a", plainTable)
-	x := db.watching(config{"snapshot.mode": "when_needed"})
+	x := db.watching(config{"snapshot.mode": "when_needed", "skipped.operations": "t"})
 	x.Stop()
 	db.run("DELETE FROM a")
 	db.dropSlot()
@@ -130,7 +130,7 @@ func TestKeyStaysWithItsIndex(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.script("a", "CREATE TABLE @ (n int NOT NULL UNIQUE, mail int NOT NULL); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1, 2)")
-	x := db.watching(config{"snapshot.mode": "when_needed"})
+	x := db.watching(config{"snapshot.mode": "when_needed", "skipped.operations": "t"})
 	wantKey := func(want string) {
 		t.Helper()
 		var keys []string

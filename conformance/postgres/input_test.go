@@ -32,7 +32,7 @@ func TestDroppedSlot(t *testing.T) {
 	db.run("INSERT INTO a VALUES (2)")
 	err := x.Start()
 	cdc.WantError(t, err, "slot "+db.name+" is gone", "snapshot.mode=when_needed", "snapshot.mode=no_data", "--reset")
-	x.Values["snapshot.mode"] = "when_needed"
+	x.Values["snapshot.mode"], x.Values["skipped.operations"] = "when_needed", "t" // a snapshot, since it must not repair
 	x.mustStart()
 	cdc.Equal(t, cdc.Summaries(x.Next(2)), rows(2)...)
 	x.Stop()
@@ -88,10 +88,10 @@ func TestInvalidatedSlot(t *testing.T) {
 	if found := fmt.Sprint(x.Check(true)); !strings.Contains(found, "invalidated slot") {
 		t.Error(found)
 	}
-	x.Values["snapshot.mode"] = "when_needed"
+	x.Values["snapshot.mode"], x.Values["skipped.operations"] = "when_needed", "t" // a snapshot, since it must not repair
 	x.mustStart()
 	cdc.Equal(t, cdc.Summaries(x.Next(1)), rows(1)...)
-	if !strings.Contains(x.Conditions, "At 1MB the server invalidates the slot. Then the connector takes a new snapshot.") {
+	if !strings.Contains(x.Conditions, "At 1MB the server invalidates the slot. Then the connector takes a new snapshot") {
 		t.Errorf("the status is %q", x.Conditions)
 	}
 }

@@ -18,7 +18,7 @@ func TestRecreatedPublication(t *testing.T) {
 		t.Run(state, func(t *testing.T) {
 			db := open(t)
 			db.run("ALTER DATABASE " + db.name + " SET client_min_messages = error")
-			x := db.started(config{"snapshot.mode": map[bool]string{false: "initial", true: state}[state == "when_needed"]})
+			x := db.started(config{"snapshot.mode": map[bool]string{false: "initial", true: state}[state == "when_needed"], "skipped.operations": "t"})
 			if state == "stopped" {
 				x.Stop()
 			}
@@ -59,8 +59,8 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 			}
 			before(x.mustStart())
 			db.run(event, "INSERT INTO a VALUES (2)")
-			after(x)
 			if mode != "filtered" {
+				after(x)
 				err := x.Failure()
 				cdc.WantError(t, err, "public.a is no longer in publication p")
 				db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))

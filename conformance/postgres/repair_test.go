@@ -250,6 +250,72 @@ func TestLostSlotIsRepairedOnlyOnRequest(t *testing.T) {
 	rig.Wait(t, "end of the condition", func() bool { return !strings.Contains(f.w.Status("cdc"), "copy_differs") })
 }
 
+// TestLostSlotSendsOnlyDifferences lets the connector recover by itself.
+func TestLostSlotSendsOnlyDifferences(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", newTable+"INSERT INTO @ VALUES (2)")
+	f, _ := db.repairing(config{"snapshot.mode": "when_needed"}, "a")
+	f.awaitEqual(db)
+	f.w.Request("PUT", "/connectors/cdc/stop", nil)
+	db.awaitStreams(0)
+	db.dropSlot()
+	db.run("UPDATE a SET id = 3 WHERE id = 1")
+	f.w.Request("PUT", "/connectors/cdc/resume", nil)
+	f.awaitEqual(db)
+	db.run("INSERT INTO a VALUES (4)")
+	if f.awaitEqual(db); f.records["a"] != 6 { // four rows, a delete and its tombstone
+		t.Errorf("got %d records", f.records["a"])
+	}
+}
+
+// TestPublicationWithoutDeletesIsAnArchive rewrites a table whose deleted row the topic must keep.
+func TestPublicationWithoutDeletesIsAnArchive(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", newTable+"CREATE PUBLICATION "+db.name+" FOR TABLE @ WITH (publish = 'insert, update')")
+	f, _ := db.repairing(nil, "a")
+	f.awaitEqual(db)
+	db.script("a", "DELETE FROM @; ALTER TABLE @ ALTER id TYPE bigint")
+	f.awaitStatus("omits some operations")
+	db.run("INSERT INTO a VALUES (2)")
+	f.awaitTables(func(string) string { return `{"id":1} {"id":2}` })
+}
+
+// TestGeneratedColumnOfAnInvisibleCommit streams a transaction that waits for a synchronous standby, so queries do not see it yet.
+func TestGeneratedColumnOfAnInvisibleCommit(t *testing.T) {
+	t.Parallel()
+	db := openOn(t, startDedicatedServer(t))
+	db.script("a", "CREATE TABLE @ (id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (2 * n) STORED); INSERT INTO @ VALUES (1, 1)")
+	f, _ := db.repairing(nil, "a")
+	f.awaitEqual(db)
+	db.run("ALTER SYSTEM SET synchronous_standby_names = 'absent'", "SELECT pg_reload_conf()")
+	rig.Wait(t, "the setting", func() bool { return db.list("SHOW synchronous_standby_names")[0] != "" })
+	committed := make(chan error, 1)
+	go func() {
+		_, err := db.Exec("SELECT pg_sleep(0.2); UPDATE a SET n = 2") // the checkpointer has to pass the setting on
+		committed <- err
+	}()
+	f.await(func() string { return map[bool]string{true: "the update"}[f.records["a"] < 2] })
+	db.run("ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
+	if err := <-committed; err != nil {
+		t.Fatal(err)
+	}
+	f.awaitEqual(db)
+}
+
+// TestLongValueWithoutThePrivilege expects a stop in place of a placeholder.
+func TestLongValueWithoutThePrivilege(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	user := db.name + "_reader"
+	db.script(user, "CREATE TABLE a (id int PRIMARY KEY, s text); ALTER TABLE a ALTER s SET STORAGE EXTERNAL; INSERT INTO a VALUES (1, repeat('x', 9000)); "+
+		"CREATE USER @ REPLICATION PASSWORD 'p'; CREATE PUBLICATION "+db.name+" FOR TABLE a")
+	x := db.task(config{"database.user": user, "database.password": "p", "snapshot.mode": "no_data"}).mustStart()
+	db.run("UPDATE a SET id = 1")
+	cdc.WantError(t, x.Failure(), "permission denied", "unavailable.value.read=false")
+}
+
 // TestRepairWaitsForAPrivilege expects a condition while the table cannot be read, and the repair without a restart.
 func TestRepairWaitsForAPrivilege(t *testing.T) {
 	t.Parallel()

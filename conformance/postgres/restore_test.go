@@ -55,10 +55,11 @@ func (t *task) wantInsert(db *database, id int) {
 	cdc.Equal(db.t, cdc.Summaries(t.Next(1)), created(id))
 }
 
-// recoverBySnapshot applies the first remedy for a gap: all rows of table a are sent again, and then its changes.
+// recoverBySnapshot applies the first remedy for a gap, to a table that must not be repaired: all rows of table a are sent again, and then
+// its changes.
 func (t *task) recoverBySnapshot(db *database) {
 	db.t.Helper()
-	t.Values["snapshot.mode"] = "when_needed"
+	t.Values["snapshot.mode"], t.Values["skipped.operations"] = "when_needed", "t"
 	if t.Source == nil {
 		t.mustStart()
 	}

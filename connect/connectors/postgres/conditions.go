@@ -129,9 +129,9 @@ func (s *source) reportSlot(ctx context.Context, state slot) error {
 	case maxSize == "-1":
 		c.Text += "The server retains WAL until its disk is full; max_slot_wal_keep_size sets a limit."
 	case s.resnapshots():
-		c.Text += invalidates + "takes a new snapshot."
+		c.Text += invalidates + "takes a new snapshot or repairs the tables."
 	default:
-		c.Text += invalidates + "fails; with snapshot.mode=when_needed it would take a new snapshot."
+		c.Text += invalidates + "fails; with snapshot.mode=when_needed it would repair the tables."
 	}
 	s.status.Raise(c)
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -39,7 +38,7 @@ func (s *settings) resetSteps(between ...string) string {
 	return strings.Join(append(steps, "weir connect resume "+name), "; ")
 }
 
-// handleGap takes a new snapshot after a gap if the configuration allows it, and otherwise adds the recovery options
+// handleGap starts over with a new slot after a gap if the configuration allows it, and otherwise adds the recovery options
 // to the error. Other errors are returned unchanged.
 func (s *source) handleGap(ctx context.Context, err error) error {
 	var gap *gapError
@@ -58,7 +57,6 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 				"To continue without those changes: " + s.resetSteps(steps...),
 		}
 	}
-	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", err))
 	if err := s.closeReaders(); err != nil {
 		return err
 	}
@@ -66,11 +64,10 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 	if err != nil {
 		return err
 	}
-	lost := s.hasRecords()
 	s.reportGaps(func(*continuity.Layout) bool { return true }) // the layouts that hold them are discarded
 	former := s.layouts.Tables
 	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{}, "", ""
-	if err := s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true}); err != nil {
+	if err := s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true, warning: gap.Error()}); err != nil {
 		return err
 	}
 	for _, t := range former { // a restore may bring them back later
@@ -78,7 +75,6 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 			s.storeLayouts()
 		}
 	}
-	s.loseChanges(lost)
 	return nil
 }
 

@@ -14,7 +14,7 @@ type plan struct {
 	snapshot     bool // take a snapshot, starting from the first table
 	repeat       bool // see position.repeated
 	from         uint64
-	warning      string
+	warning      string // why changes are lost, or ""
 }
 
 // checkOwner returns an error if the slot cannot be this connector's.
@@ -60,7 +60,7 @@ func (s *settings) resumePlan(mode string, at position, state slot) (plan, error
 		repeat := mode == config.Always && at.tables == nil
 		return plan{snapshot: repeat, repeat: repeat, from: at.commit}, nil
 	case s.resnapshots():
-		const warning = "the slot is ahead of the connector, and changes are lost; taking a new snapshot"
+		const warning = "the slot is ahead of the connector, and changes are lost"
 		return plan{snapshot: true, repeat: true, from: state.confirmed, warning: warning}, nil
 	case s.String("offset.mismatch.strategy") == "trust_offset":
 		return plan{}, gapf("slot %s is ahead, at %s, and the connector is at %s: the slot was moved, or dropped and created again",

@@ -28,7 +28,11 @@ func (s *source) findCaptured(table string) (debezium.Captured, bool) {
 	if t == nil {
 		return debezium.Captured{}, false
 	}
-	return debezium.Captured{Topic: s.topicOf(table), Keyed: t.HasOwnKey() || t.HasChosenKey()}, true
+	c := debezium.Captured{Topic: s.topicOf(table), Keyed: t.HasOwnKey() || t.HasChosenKey()}
+	if s.layouts.Partial { // a copy may be meant to keep the rows that the table has lost
+		c.Obstacle = "publication " + s.Publication + " omits some operations"
+	}
+	return c, true
 }
 
 // scheduleRepairs starts the repair of a gap if no request is running. It runs between transactions.

@@ -65,7 +65,7 @@ func (s *source) openSnapshot(ctx context.Context, from export, caughtUp bool) e
 		return fmt.Errorf("tables of the snapshot: %w", err)
 	}
 	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.PublishedTable) bool {
-		return p.String() != s.at.only && (s.at.only != "" || !s.Snapshots.Includes(p.String()))
+		return p.String() != s.at.only && (s.at.only != "" || !s.Snapshots.Includes(p.String()) || s.repairer.Recovers(p.String()))
 	})
 	if err := s.lockTables(ctx); err != nil {
 		return err

@@ -166,9 +166,12 @@ func (q *Queue) CloseGap(table string) {
 }
 
 // IsUnread reports whether the topic of a table has none of its rows, and is yet to get them.
-func (q *Queue) IsUnread(table string) bool {
-	unread := func(g Gap) bool { return g.Table == table && g.Kind == Unread }
-	return slices.ContainsFunc(q.Gaps, unread) || len(q.Requests) > 0 && q.Requests[0].Repair != nil && unread(*q.Requests[0].Repair)
+func (q *Queue) IsUnread(table string) bool { return q.has(table, Unread) }
+
+// has reports whether a table has a gap of a kind that waits or is being repaired.
+func (q *Queue) has(table string, kind GapKind) bool {
+	is := func(g Gap) bool { return g.Table == table && g.Kind == kind }
+	return slices.ContainsFunc(q.Gaps, is) || len(q.Requests) > 0 && q.Requests[0].Repair != nil && is(*q.Requests[0].Repair)
 }
 
 func (g Gap) encode() map[string]any {

@@ -19,6 +19,8 @@ const KeylessKey = "repair.keyless.tables"
 type Captured struct {
 	Topic string
 	Keyed bool // its records have a key
+	// Obstacle is a clause that says why the source forbids a repair, or "".
+	Obstacle string
 }
 
 // Repairer turns the gaps of a queue into requests, and runs those with the worker. A source reads their chunks as for a signal:
@@ -88,10 +90,18 @@ func (r *Repairer) Allows(table string) bool {
 	return ok && r.obstacle(Gap{Table: table}, t) == ""
 }
 
+// Recovers reports whether a repair follows the lost changes of a table, so that a snapshot need not read it.
+func (r *Repairer) Recovers(table string) bool {
+	t, ok := r.find(table)
+	return ok && r.queue.has(table, Lost) && r.obstacle(Gap{Table: table, Kind: Lost}, t) == ""
+}
+
 // obstacle returns why a gap must not be repaired, or "".
 func (r *Repairer) obstacle(g Gap, t Captured) string {
 	mode, skipped := r.config.String("snapshot.mode"), r.config.List("skipped.operations")
 	switch {
+	case t.Obstacle != "":
+		return t.Obstacle
 	case r.isOutbox(t.Topic):
 		return "that would send the events of an outbox again"
 	case slices.Contains([]string{"no_data", "never", "schema_only", "recovery", "schema_only_recovery"}, mode):

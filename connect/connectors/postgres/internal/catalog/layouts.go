@@ -24,9 +24,10 @@ func (c *Catalog) Layouts(ctx context.Context) (l *continuity.Layouts, truncates
 	for _, key := range []string{"table.include.list", "table.exclude.list", "schema.include.list", "schema.exclude.list"} {
 		l.Filters = crc32.Update(l.Filters, crc32.IEEETable, []byte(c.String(key)+"\n"))
 	}
-	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubowner, hashtext((to_jsonb(p) - 'pubowner')::text), pubtruncate, pubviaroot,
+	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubowner, hashtext((to_jsonb(p) - 'pubowner')::text), pubviaroot,
+		NOT (pubinsert AND pubupdate AND pubdelete AND pubtruncate), pubtruncate,
 		pg_snapshot_xmin(pg_current_snapshot())::xid FROM pg_publication p WHERE pubname = $1`, c.Publication).
-		Scan(&l.Publication, &l.Version, &l.Owner, &l.Options, &truncates, &l.ViaRoot, &l.Oldest)
+		Scan(&l.Publication, &l.Version, &l.Owner, &l.Options, &l.ViaRoot, &l.Partial, &truncates, &l.Oldest)
 	if client.IsNoRows(err) {
 		return nil, false, nil
 	}

@@ -160,7 +160,7 @@ func snapshotKeys() []plugin.Key {
 			Name: "snapshot.mode", Default: Initial, Importance: plugin.High,
 			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded},
 			Doc: "When existing rows are snapshotted: once (initial), on every start (always), " +
-				"also after changes were lost, followed by a repair (when_needed), once without streaming (initial_only), or never (no_data).",
+				"once, with a repair after changes were lost (when_needed), once without streaming (initial_only), or never (no_data).",
 		},
 	}...)
 }

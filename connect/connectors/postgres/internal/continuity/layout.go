@@ -26,6 +26,7 @@ type Layouts struct {
 	Gone        []string  `json:"g,omitempty"`  // names that had a table, and may still have copies
 
 	ViaRoot bool   `json:"-"` // partitions are published under the name of their root
+	Partial bool   `json:"-"` // the publication omits an operation
 	Oldest  XID    `json:"-"` // every earlier transaction had ended before the check
 	Next    XID    `json:"-"` // no later transaction had ended after it
 	LSN     uint64 `json:"-"` // the end of the WAL after it
