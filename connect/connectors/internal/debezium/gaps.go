@@ -17,6 +17,7 @@ type Gap struct {
 
 	obstacle string    // why it is not repaired, or ""
 	retryAt  time.Time // its repair has failed, and is not tried before this time
+	failures int
 }
 
 // GapKind says what may be done about a gap. Of two gaps that merge, the greater kind remains. Offsets store the numbers.
@@ -85,6 +86,11 @@ func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 		log.Info("a table may have changed without records", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
 	}
 	q.merge(gap)
+	for i := range q.Gaps { // the change may have removed the cause of a failure
+		if gap.Scope == nil && q.Gaps[i].Table == gap.Table {
+			q.Gaps[i].retryAt = time.Time{}
+		}
+	}
 }
 
 // postpone turns the running repair into a gap again.
@@ -114,7 +120,7 @@ func (q *Queue) merge(gap Gap) {
 			gap.Cause = old.Cause
 		}
 		if gap.Kind = max(gap.Kind, old.Kind); old.retryAt.After(gap.retryAt) {
-			gap.obstacle, gap.retryAt = old.obstacle, old.retryAt
+			gap.obstacle, gap.retryAt, gap.failures = old.obstacle, old.retryAt, old.failures
 		}
 	}
 	if at < 0 {

@@ -132,10 +132,10 @@ func (q *Queue) ResumeAfter(key, columns []string) {
 	}
 }
 
-// The delays before a failed repair is tried again. One that has begun may send its first rows again each time.
+// A failed repair is tried again after retryDelay, which doubles up to maxDoublings times. Each attempt may send the first rows again.
 const (
-	retryDelay      = 10 * time.Second
-	begunRetryDelay = time.Hour
+	retryDelay   = 10 * time.Second
+	maxDoublings = 6
 )
 
 // Finish removes the running request. failure is nil if it was completed.
@@ -147,9 +147,8 @@ func (q *Queue) Finish(log *slog.Logger, failure error) {
 	case failure != nil && r.Repair != nil:
 		log.Warn("the repair of a table has failed, and will be retried", table, slog.Any("error", failure))
 		gap := *r.Repair
-		if gap.obstacle, gap.retryAt = fmt.Sprint("the last attempt has failed: ", failure), time.Now().Add(retryDelay); r.Key != nil {
-			gap.retryAt = time.Now().Add(begunRetryDelay)
-		}
+		gap.obstacle = fmt.Sprint("the last attempt has failed: ", failure)
+		gap.retryAt, gap.failures = time.Now().Add(retryDelay<<min(gap.failures, maxDoublings)), gap.failures+1
 		q.merge(gap)
 	case failure != nil:
 		log.Warn("incremental snapshot abandoned; fix the cause and send the signal again", table, slog.Any("error", failure))

@@ -226,13 +226,18 @@ func TestFailedRepairIsRetried(t *testing.T) {
 	if n, finished := b.Advance([]*plugin.Record{{}, {Failed: errors.New("NaN")}}, ChunkEnd{Final: true}); n != 0 || !finished {
 		t.Errorf("%d records, finished: %v", n, finished)
 	}
-	b.q.AddGap(b.log, Gap{Table: "s.t"})
+	b.q.AddGap(b.log, Gap{Table: "s.t", Scope: &Scope{}})
 	b.want(b.schedule(), "has failed: NaN")
 	b.want(strings.Join(b.calls, ","), "begin s.t,close")
 	b.now = time.Now().Add(retryDelay)
 	if got := b.schedule(); got != "read s.t, blocking false, truncates false" {
 		t.Error(got)
 	}
+	b.q.Finish(b.log, errors.New("again"))
+	b.now = time.Now().Add(retryDelay)
+	b.want(b.schedule(), "has failed: again")
+	b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "another table has its name"})
+	b.want(b.schedule(), "read s.t")
 }
 
 func TestRepairObeysAKeyThatIsSetMeanwhile(t *testing.T) {
