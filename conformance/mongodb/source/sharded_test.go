@@ -19,6 +19,7 @@ func TestShardedCluster(t *testing.T) {
 		"transaction": transactionAcrossShards,
 		"key":         shardKeyChangesWithinAShard,
 		"move":        documentMovesToAnotherShard,
+		"repair":      droppedShardedCollectionIsRepaired,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixtureOn(t, cluster)
@@ -115,4 +116,14 @@ func shardKeyChangesWithinAShard(t *testing.T, f *fixture) {
 	if got := task.Next(1)[0].Value.Data; got != `{"_id": 1, "k": 2}` {
 		t.Errorf("got %s", got)
 	}
+}
+
+func droppedShardedCollectionIsRepaired(_ *testing.T, f *fixture) {
+	f.moveUpperChunk("s1")
+	f.insert("c", `{_id: 1, k: 1}, {_id: 2, k: 60}, {_id: 3, k: 60}`)
+	m := f.startMirror(nil)
+	m.awaitEqual("c")
+	f.run(`{drop: "c"}`)
+	f.insert("c", `{_id: 2, k: 1}, {_id: 4, k: 1}, {_id: 5, k: 1}`)
+	m.awaitEqual("c")
 }
