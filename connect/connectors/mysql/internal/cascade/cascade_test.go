@@ -27,8 +27,11 @@ func graph(text string) *Graph {
 var unicode = table.Collation{Name: "utf8mb4_general_ci", Charset: &charset.Charset{Name: "utf8mb4"}}
 
 var parent = &table.Table{Database: "d", Name: "a", Columns: []table.Column{
-	{Name: "id", Type: table.Int}, {Name: "raw", Type: table.Binary, Length: 1}, {Name: "text", Type: table.Text, Collation: unicode},
-	{Name: "none", Type: table.Int}, {Name: "name", Type: table.Text, Collation: unicode},
+	{Name: "id", Type: table.Int},
+	{Name: "raw", Type: table.Binary, Length: 1},
+	{Name: "text", Type: table.Text, Collation: unicode},
+	{Name: "none", Type: table.Int},
+	{Name: "name", Type: table.Text, Collation: unicode},
 }}
 
 func TestChangesOfARow(t *testing.T) {
