@@ -247,18 +247,10 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case len(x.key) > 0:
-	case want.SurrogateKey != "":
-		err = x.useKey(ctx, []string{strings.Trim(want.SurrogateKey, `"`)}, "the signal's surrogate-key", want.Key == nil)
-	case want.Repair != nil && !want.Blocking:
-		err = x.useKey(ctx, x.shape.Table.Key, "message.key.columns", want.Key == nil)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
-		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
+	if len(x.key) == 0 {
+		if err := s.findKey(ctx, x, want); err != nil {
+			return nil, err
+		}
 	}
 	if len(x.key) > 0 {
 		s.expectRows(t.OID)
@@ -273,6 +265,19 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 		x.after = want.Key
 	}
 	return x, nil
+}
+
+// findKey gives the scan of a table without a unique index the key that a request allows, if there is one.
+func (s *source) findKey(ctx context.Context, x *scan, want debezium.Request) error {
+	switch {
+	case want.SurrogateKey != "":
+		return x.useKey(ctx, []string{strings.Trim(want.SurrogateKey, `"`)}, "the signal's surrogate-key", want.Key == nil)
+	case want.Repair != nil && !want.Blocking:
+		return x.useKey(ctx, x.shape.Table.Key, "message.key.columns", want.Key == nil)
+	case want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table):
+		return requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
+	}
+	return nil
 }
 
 // newRequestScan is newScan for a request, which a table that has no valid shape only ends.

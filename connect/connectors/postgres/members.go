@@ -73,10 +73,14 @@ func (s *source) checkMembers(ctx context.Context) (*catalog.Membership, error) 
 	s.recordNames(p.Tables)
 	s.logChanges(changes)
 	s.members, s.removed = members, append(s.removed, changes.Removed...)
-	if text := members.Encode(); text != s.at.members && (s.namesTables() || !p.AllTables) {
+	s.storeMembers(p)
+	return p, nil
+}
+
+func (s *source) storeMembers(p *catalog.Membership) {
+	if text := s.members.Encode(); text != s.at.members && (s.namesTables() || !p.AllTables) {
 		s.at.members, s.unsaved = text, true
 	}
-	return p, nil
 }
 
 // publishMissing adds the captured tables to the publication, if the connector maintains it. One that it cannot add gets a condition.

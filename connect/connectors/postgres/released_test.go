@@ -131,8 +131,9 @@ func TestReleasedLayouts(t *testing.T) {
 		if !check.Run() || old.Publication != run.Publication {
 			t.Errorf("no migration was found, or the publication is not %d: %+v", run.Publication, old)
 		}
-		for name, want := range map[string]string{"public.customers": "column name was renamed to title", "public.signals": "",
-			"public.orders": "column state was added with a default"} {
+		for name, want := range map[string]string{
+			"public.customers": "column name was renamed to title", "public.orders": "column state was added with a default", "public.signals": "",
+		} {
 			if got := now.ByName(name).Cause; got != want {
 				t.Errorf("%s has the gap %q, want %q", name, got, want)
 			}

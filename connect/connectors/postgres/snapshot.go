@@ -246,21 +246,8 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 		return true, nil
 	}
 	if n.scan == nil {
-		if n.scan, err = client.Detached(ctx, func(ctx context.Context) (*scan, error) {
-			return s.scanTable(ctx, &n.tables[i])
-		}); err != nil {
+		if err := s.beginTable(ctx, &n.tables[i]); err != nil {
 			return false, err
-		}
-		if n.resumed.table == n.tables[i].String() {
-			n.scan.after = n.resumed.key
-		}
-		n.started, n.count = time.Now(), 0
-		if n.lookahead, err = n.scan.next(nil); err != nil {
-			return false, s.readError(&n.tables[i], err)
-		}
-		s.scanned(&n.tables[i], n.lookahead == nil)
-		if r := s.blockingRequest(); r != nil && r.Truncates() && n.scan.after == nil {
-			s.out = n.scan.shape.Append(s.out, &change.Moment{Time: n.started, Now: n.started, Snapshot: "false", LSN: n.point}, change.Truncate, nil, nil)
 		}
 	}
 	if row := n.lookahead; row != nil {
@@ -289,6 +276,27 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 	}
 	s.at.tables = &cursor{table: n.tables[i+1].String(), unread: n.unread(i + 1)}
 	return false, err
+}
+
+// beginTable starts the scan of a table, and reads its first row.
+func (s *source) beginTable(ctx context.Context, p *catalog.PublishedTable) (err error) {
+	n := s.snapshot
+	if n.scan, err = client.Detached(ctx, func(ctx context.Context) (*scan, error) { return s.scanTable(ctx, p) }); err != nil {
+		return err
+	}
+	if n.resumed.table == p.String() {
+		n.scan.after = n.resumed.key
+	}
+	if r := s.blockingRequest(); r != nil && r.Truncates() && n.scan.after == nil {
+		now := time.Now()
+		s.out = n.scan.shape.Append(s.out, &change.Moment{Time: now, Now: now, Snapshot: "false", LSN: n.point}, change.Truncate, nil, nil)
+	}
+	n.started, n.count = time.Now(), 0
+	if n.lookahead, err = n.scan.next(nil); err != nil {
+		return s.readError(p, err)
+	}
+	s.scanned(p, n.lookahead == nil)
+	return nil
 }
 
 // marker returns Debezium's source.snapshot value for a row.
