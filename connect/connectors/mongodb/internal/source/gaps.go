@@ -105,11 +105,7 @@ func (s *source) addGap(g gap) {
 
 // gapsOf returns the gaps that events about collections leave. passed has the events that the pipeline has let through.
 func (s *source) gapsOf(ctx context.Context, alterations, passed []change) (found []gap, err error) {
-	hasRecords := func(name string) bool {
-		return s.isCopied(name) && (s.wasSent(name) || s.indexOf(name) >= 0 ||
-			slices.ContainsFunc(found, func(g gap) bool { return g.name == name }) ||
-			slices.ContainsFunc(passed, func(p change) bool { return !p.altersCollection() && namespaceIn(p.event, "ns") == name }))
-	}
+	hasRecords := func(name string) bool { return s.hasRecords(name, found, passed) }
 	for _, c := range alterations {
 		from, to, at := c.namespace("ns"), c.namespace("to"), c.token.time()
 		cause, gains := fmt.Sprint(from, " was dropped at ", at), false
@@ -134,6 +130,13 @@ func (s *source) gapsOf(ctx context.Context, alterations, passed []change) (foun
 		}
 	}
 	return found, nil
+}
+
+// hasRecords reports whether copies may have documents of a namespace, or get them from the gaps and the events of the current batch.
+func (s *source) hasRecords(name string, found []gap, passed []change) bool {
+	return s.isCopied(name) && (s.wasSent(name) || s.indexOf(name) >= 0 ||
+		slices.ContainsFunc(found, func(g gap) bool { return g.name == name }) ||
+		slices.ContainsFunc(passed, func(p change) bool { return !p.altersCollection() && namespaceIn(p.event, "ns") == name }))
 }
 
 // isClone reports whether cloneCollectionAsCapped has filled a new collection: its oldest document has no event. A mongos lacks that command.

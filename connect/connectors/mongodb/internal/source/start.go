@@ -93,13 +93,18 @@ func (s *source) adoptGaps(ctx context.Context) error {
 	return nil
 }
 
-// applySelection repairs the collections of which the settings now select other documents or fields. It needs a server that is known to
-// continue the history, since the user has not asked for deletes.
-func (s *source) applySelection(ctx context.Context, former *settings, restarted bool) error {
-	now, why := s.newOrigin(), s.refusal()
-	if why == "" && s.unverified && s.String(repairKey) != "when_needed" {
-		why = "the server may have been restored"
+// selectionRefusal returns why changed settings start no repair, or "". It needs a server that is known to continue the history, since the
+// user has not asked for deletes.
+func (s *source) selectionRefusal() string {
+	if s.refusal() == "" && s.unverified && s.String(repairKey) != "when_needed" {
+		return "the server may have been restored"
 	}
+	return s.refusal()
+}
+
+// applySelection repairs the collections of which the settings now select other documents or fields.
+func (s *source) applySelection(ctx context.Context, former *settings, restarted bool) error {
+	now, why := s.newOrigin(), s.selectionRefusal()
 	s.conditions.Update(restarted && why != "" && now.startup != startsLatest, plugin.TaskCondition{
 		Code: settingNotApplied, Column: "startup.mode",
 		Text:   "startup.mode or its keys have changed, but the connector has sent records, and continues at its offset.",
