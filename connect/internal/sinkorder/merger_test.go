@@ -63,14 +63,14 @@ func (m *model) send(topic string, partition int, key, op string) {
 func (m *model) change() {
 	id, topic := m.IntN(6), []string{"a", "b"}[m.IntN(2)]
 	key, home := strconv.Itoa(id), func(topic string) int { return (id*7 + m.keyType) % m.partitions[topic] }
-	switch n := m.IntN(40); {
-	case n == 0:
+	switch n := m.IntN(40); n {
+	case 0:
 		m.partitions[topic]++
-	case n == 1:
+	case 1:
 		m.keyType++
-	case n == 2: // the source restarts on a worker whose clock is behind
+	case 2: // the source restarts on a worker whose clock is behind
 		m.epoch, m.clock = m.epoch+1, m.clock-m.Int64N(int64(5*time.Millisecond))
-	case n == 3:
+	case 3:
 		m.send(topic, m.IntN(m.partitions[topic]), "", "t")
 		clear(m.source)
 		clear(m.values)

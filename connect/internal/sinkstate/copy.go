@@ -132,7 +132,7 @@ func (s *Sweep) Scan(keyOf func(*plugin.Record) (string, error), scan func(isSta
 	if s.maxKeys > 0 {
 		limit = s.maxKeys
 	}
-	seed, shares := maphash.MakeSeed(), uint64(s.Count/limit+1) //nolint:gosec // the count is not negative
+	seed, shares := maphash.MakeSeed(), uint64(s.Count/limit+1)
 	var kept []uint64
 	for share := range shares {
 		kept = kept[:0]

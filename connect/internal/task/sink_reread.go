@@ -76,7 +76,9 @@ func (s *Sink) dropOutdatedReplays(ctx context.Context, items []item) error {
 func (p *Pipeline) tryDeletion(topic string) (routed string, deletions []*plugin.Record) {
 	row := &plugin.Schema{Kind: plugin.Object, Name: topic + ".Value", Optional: true}
 	envelope := &plugin.Schema{Kind: plugin.Object, Name: topic + ".Envelope", Fields: []plugin.Field{
-		{Name: "before", Schema: row}, {Name: "after", Schema: row}, {Name: "source", Schema: &plugin.Schema{Kind: plugin.Object}},
+		{Name: "before", Schema: row},
+		{Name: "after", Schema: row},
+		{Name: "source", Schema: &plugin.Schema{Kind: plugin.Object}},
 		{Name: "op", Schema: &plugin.Schema{Kind: plugin.String}},
 	}}
 	for _, value := range []plugin.Value{{}, {Schema: envelope, Data: plugin.Struct{plugin.Struct{}, nil, plugin.Struct{}, "d"}}} {

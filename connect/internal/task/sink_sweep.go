@@ -334,7 +334,8 @@ func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offset
 // sweep has the sink delete the rows that a mark shows to be gone.
 func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, repeated bool) error {
 	_, deletions := s.tryDeletion(m.Topic)
-	if s.StaleRows == "keep" || len(deletions) == 0 {
+	target, isCopy := s.sink.(sinkstate.Copy)
+	if !isCopy || s.StaleRows == "keep" || len(deletions) == 0 {
 		return nil
 	}
 	defer stall.Watch(ctx, "the deletion of the rows that the source no longer has")()
@@ -342,7 +343,7 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 	err := s.describeSweep(ctx, sweep, m, partitions)
 	var deleted int64
 	if err == nil {
-		deleted, err = s.sink.(sinkstate.Copy).Sweep(ctx, sweep)
+		deleted, err = target.Sweep(ctx, sweep)
 	}
 	unknown, isUnknown := errors.AsType[*plugin.TaskError](err)
 	switch {
