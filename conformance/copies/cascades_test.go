@@ -1,16 +1,13 @@
 package copies
 
-import "slices"
-
 // cascade returns a migration that adds rows to tables with foreign keys, and then runs a statement whose effects MySQL's binlog lacks.
 // The statement gets the name of the parent table, that of a tree, and the id of a row in each.
 func cascade(statement string) func(*database, *table) bool {
 	return func(d *database, _ *table) bool {
-		if !slices.ContainsFunc(d.tables, func(t *table) bool { return t.related }) {
+		if d.family == nil {
 			d.addFamily()
 		}
-		family := slices.DeleteFunc(slices.Clone(d.tables), func(t *table) bool { return !t.related })
-		parent, child, grandchild, orphan, tree := family[0].name, family[1].name, family[2].name, family[3].name, family[4].name
+		parent, child, grandchild, orphan, tree := d.family[0], d.family[1], d.family[2], d.family[3], d.family[4]
 		var n int
 		for range 2 { // the first rows stay
 			d.lastID += 3
@@ -30,7 +27,7 @@ func cascade(statement string) func(*database, *table) bool {
 func (d *database) addFamily() {
 	add := func(second, constraint string, args ...any) string {
 		t := &table{name: d.newName("t"), related: true, columns: []column{{name: id, kind: "int"}, {name: second, kind: "int"}}}
-		d.tables = append(d.tables, t)
+		d.tables, d.family = append(d.tables, t), append(d.family, t.name)
 		d.run("CREATE TABLE `%[1]s` (id int PRIMARY KEY, "+second+" int, "+constraint+")", append([]any{t.name}, args...)...)
 		return t.name
 	}
@@ -40,4 +37,17 @@ func (d *database) addFamily() {
 	add("parent", refers+"`%[2]s` (id) ON DELETE CASCADE", child)
 	add("parent", refers+"`%[2]s` (code) ON DELETE SET NULL ON UPDATE "+pick(d.rand, []string{"CASCADE", "SET NULL"}), parent)
 	add("parent", refers+"`%[1]s` (id) ON DELETE CASCADE")
+}
+
+// cascadeByText deletes a row of a parent that is not captured. Its key is text, which in MySQL also matches in the other case.
+func (d *database) cascadeByText(*table) bool {
+	parent := d.newName("parent")
+	t := &table{name: d.newName("t"), related: true, columns: []column{{name: id, kind: "int"}, {name: "parent", kind: "name"}}}
+	d.tables = append(d.tables, t)
+	d.run("CREATE TABLE `%s` (id varchar(9) PRIMARY KEY)", parent)
+	d.run("CREATE TABLE `%s` (id int PRIMARY KEY, parent varchar(9), FOREIGN KEY (parent) REFERENCES `%s` (id) ON DELETE CASCADE)", t.name, parent)
+	d.run("INSERT INTO `%s` VALUES ('a'), ('b')", parent)
+	d.run("INSERT INTO `%s` VALUES (1, 'a'), (2, '%s'), (3, 'b')", t.name, d.either("a", "A"))
+	d.run("DELETE FROM `%s` WHERE id = 'a'", parent)
+	return true
 }

@@ -29,6 +29,7 @@ type database struct {
 	differing *table    // the last one that was not equal
 
 	tables  []*table
+	family  []string        // the names of the tables that cascades change
 	stops   map[string]stop // what the migrations allow, by the names of the tables in lower case
 	label   string          // of the enum
 	names   int             // counts the tables, columns and indexes

@@ -69,6 +69,7 @@ var migrations = []migration{
 	{name: "cascade-delete", apply: cascade("DELETE FROM `%[1]s` WHERE id = %[3]d"), captured: true},
 	{name: "cascade-key", apply: cascade("UPDATE `%[1]s` SET id = -id WHERE id = %[3]d"), captured: true},
 	{name: "cascade-unique", apply: cascade("UPDATE `%[1]s` SET code = -code WHERE id = %[3]d"), captured: true},
+	{name: "cascade-by-text", apply: (*database).cascadeByText, captured: true},
 	{name: "cascade-in-table", apply: cascade("DELETE FROM `%[2]s` WHERE id = %[3]d"), captured: true},
 }
 

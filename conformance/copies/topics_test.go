@@ -182,7 +182,7 @@ func (b *bench) configureTopic(name string, pairs ...string) {
 }
 
 // age does to the tables' topics what a week would do, with more topic configs. Records expire, or older ones of a key are removed.
-// A broker compacts only segments that it has closed, so each table gets a new row.
+// A broker compacts only segments that it has closed, and removes a tombstone in a later pass, so each table gets new rows.
 func (s *site) age(configs ...string) {
 	before := map[*table]topic{}
 	for _, t := range s.tables {
@@ -194,12 +194,17 @@ func (s *site) age(configs ...string) {
 	}
 	for _, t := range s.freeTables() {
 		s.insert(t)
+		s.awaitTopics()
+		s.differing = t
+		s.await(func() string {
+			problem := notAged(before[t], s.topicOf(t), len(configs) > 0)
+			if problem != "" {
+				s.insert(t)
+			}
+			return problem
+		})
 	}
 	s.awaitTopics()
-	for _, t := range s.tables {
-		s.differing = t
-		s.await(func() string { return notAged(before[t], s.topicOf(t), len(configs) > 0) })
-	}
 }
 
 // notAged names a partition that still has records which should be gone.
