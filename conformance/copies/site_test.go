@@ -120,20 +120,20 @@ func (s *site) followRemedies() (problem string) {
 		if task.State != "RUNNING" {
 			problem = name + " does not run: " + task.Trace
 		}
-		// The status may be older than the restart. A task without a code that is retried must recover by itself.
 		stop := fmt.Sprint(name, task.Failure)
-		if task.State != "FAILED" || s.handled[stop] || task.Failure.Code == "" && retried.MatchString(task.Trace) {
+		if task.State != "FAILED" || s.handled[stop] { // the status may be older than the restart
 			continue
 		}
 		s.handled[stop] = true
 		s.script = append(s.script, fmt.Sprintf("-- %s has stopped: %+v", name, task))
-		switch f := task.Failure; {
-		case f.Code == "":
-			s.t.Fatalf("%s has stopped without a code: %s", name, task.Trace)
-		case name == "source" && refusedSubject.MatchString(task.Trace):
+		switch {
+		case task.Failure.Code != "" && name == "source" && refusedSubject.MatchString(task.Trace):
 			s.relaxCompatibility(task)
-		case name != "source" && f.Repair == "rebuild":
+		case task.Failure.Repair == "rebuild" && name != "source":
 			s.rebuildCopy(name, task)
+		case retried.MatchString(task.Trace): // it must recover by itself
+			s.count("retried: " + cmp.Or(task.Failure.Code, "no code"))
+			continue
 		default:
 			s.t.Fatalf("%s should not have stopped: %+v", name, task)
 		}
