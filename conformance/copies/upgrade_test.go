@@ -73,7 +73,7 @@ func upgrade(d *database, old string, isLast bool) *site {
 	records, keys, forms := s.topicOf(t).records(), map[string]bool{}, map[string]bool{}
 	for _, r := range records {
 		c := s.decode(r)
-		keys[string(r.Key)], forms[fmt.Sprint(c.schema, c.fields["price"])] = true, true
+		keys[string(r.Key)], forms[fmt.Sprint(c.schema, c.fields["price"].text("money"))] = true, true
 	}
 	if len(records) != 6 || len(keys) != 3 || isLast && len(forms) != 1 {
 		d.t.Errorf("the topic has %d records, want 6 with 3 keys and one form of values: %v\n%v", len(records), keys, forms)

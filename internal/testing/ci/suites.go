@@ -80,7 +80,7 @@ func connectSuites() []suite {
 			{name: "debezium", run: "^TestDebezium$", needs: debezium, fullOnly: true},
 		}},
 		{dir: "copies", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
-			{name: "sql", run: "^TestCopyEqualsSource$", seeds: 50, perUnit: 50},
+			{name: "sql", run: "^TestCopyEqualsSource$", seeds: 50, perUnit: 25},
 			{name: "command", run: "^TestCommand", components: "copy", seeds: 5, perUnit: 5, fullOnly: true},
 			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
 			{name: "collections", run: "^TestCopyOfMongoDB", components: "mongodb", needs: "mongodb", seeds: 50, perUnit: 50, notNewer: true},
