@@ -110,7 +110,7 @@ func copyWithForeignKeys(t *testing.T, replica string) {
 		} else {
 			equal(t, db.rows("SELECT v FROM c"), "v=7")
 		}
-		wantNote(t, note, "table p is the parent of foreign keys that cascade to c")
+		wantNote(t, note, map[string]string{"false": "table p is the parent of foreign keys that cascade to c"}[replica])
 	})
 }
 
@@ -121,7 +121,7 @@ func TestForeignKeyFromAnotherDatabase(t *testing.T) {
 		"CREATE TABLE c (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES "+db.name+".p (id) ON DELETE CASCADE)")
 	for d, want := range map[*database]string{db: "cascade to " + other.name + ".c", other: ""} {
 		var e events
-		s, note := d.notingSink(debeziumSink(nil))
+		s, note := d.notingSink(debeziumSink(map[string]string{"write.as.replica": "false"}))
 		s.apply(e.row("p", 0, "c", 1, 0))
 		wantNote(t, note, want)
 	}
@@ -132,8 +132,10 @@ func TestReplicaRunsNoTriggers(t *testing.T) {
 	db.run("CREATE TABLE t (id int PRIMARY KEY, v int)", "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.v = 0; RETURN NEW; END'",
 		"CREATE TRIGGER stamp BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION stamp()")
 	var e events
-	s, note := db.notingSink(debeziumSink(nil))
-	s.apply(e.row("t", 0, "c", 1, 1))
+	first := e.row("t", 0, "c", 1, 1)
+	wantWords(t, db.sink(debeziumSink(nil)).sink.Write(t.Context(), []*plugin.Record{first}), "table t has triggers", "write.as.replica")
+	s, note := db.notingSink(debeziumSink(map[string]string{"write.as.replica": "false"}))
+	s.apply(first)
 	wantNote(t, note, "table t has triggers")
 
 	s, note = db.notingSink(debeziumSink(map[string]string{"write.as.replica": "true"}))

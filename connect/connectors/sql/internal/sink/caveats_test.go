@@ -32,10 +32,6 @@ func TestStatusNotes(t *testing.T) {
 		"decimal as text":    {values: []string{`"id":1,"v":"M6o="`}, want: "base64 form of a decimal"},
 		"unpadded decimal":   {values: []string{`"id":1,"v":"AYag"`, `"id":2,"v":"AeJA"`}, want: "base64 form of a decimal"},
 		"words":              {values: []string{`"id":1,"v":"Anna"`, `"id":2,"v":"PAID"`, `"id":3,"v":"a=b="`, `"id":4,"v":"iPad"`}},
-		"update by a column": {
-			ddl: "CREATE TABLE t (v TEXT PRIMARY KEY, id, n)", settings: confluent + "insert.mode=update",
-			values: []string{`"id":1,"n":1`}, want: `no unique index on the key \(id\)`,
-		},
 	} {
 		settings := "table.name.format=t exactly.once=false delete.enabled=false pk.mode=record_value primary.key.mode=record_value pk.fields=id "
 		e := newEventSink(t, c.ddl).start(strings.Fields(settings + c.settings)...)
@@ -65,5 +61,14 @@ func TestUnsupportedNamingIsRefusedOrLogged(t *testing.T) {
 		if e.start(setting); strings.Contains(e.log.String(), "key="+key) != refused {
 			t.Errorf("%s: the log is %q", setting, &e.log)
 		}
+	}
+}
+
+func TestUpdateByAColumnThatIsNotUnique(t *testing.T) {
+	t.Parallel()
+	e := newEventSink(t, "CREATE TABLE t (v TEXT PRIMARY KEY, id, n); INSERT INTO t VALUES ('a', 1, 0), ('b', 1, 0)")
+	e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "insert.mode=update").mustWrite(schemaless(t, `{"id":1}`, `{"n":5}`))
+	if e.dump() != "t(v,id,n): a 1 5; b 1 5" || !strings.Contains(e.log.String(), "no unique index on the key (id)") {
+		t.Errorf("got %s and the log %s", e.dump(), &e.log)
 	}
 }

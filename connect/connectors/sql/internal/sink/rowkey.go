@@ -24,12 +24,11 @@ func (df *definer) checkKey(t *dbtable.Table, r *record) error {
 	}
 	columns := df.catalog.KeyColumns(t, r.key)
 	if t.IsUnique(columns) || r.kind != dbtable.Upsert && t.OwnsKey(columns) {
-		df.report.Resolve(codes.KeyNotUnique, t.Table, "")
 		return nil
 	}
 	exist := !slices.ContainsFunc(columns, func(name string) bool { return df.catalog.Column(t, name) == nil })
 	if exist && !r.captured && df.mode != dbtable.Upsert { // the user may mean to update all rows with a value
-		df.report.Raise(codes.KeyNotUnique, t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, "+
+		df.report.WarnOnce(t.Table, "", "it has no unique index on "+describeKey(r.key)+" of the records, "+
 			"so a record updates or deletes every row that matches")
 		return nil
 	}
