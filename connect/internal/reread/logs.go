@@ -1,5 +1,5 @@
 // Package reread reads the topics of a sink task beside its consumer: to learn what they still hold, to find the keys of a sweep, and
-// to find the records that a replayed dead letter must not replace.
+// to compare them with replayed dead letters and with the documents of a target.
 package reread
 
 import (

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -43,7 +44,7 @@ func uncheckedKey(p *unanchored) string {
 }
 
 // checkDocuments gives anchors to the partitions of a [sinkstate.DocumentLister] that have none, or stops the task if their logs have lost
-// records that the target has documents of; see [lastDocuments]. A partition whose indexes are still unknown, or that has no leader, stays
+// records that the target has documents of; see [reread.LastDocuments]. A partition whose indexes are still unknown, or that has no leader, stays
 // unchecked: it gets no anchor, and the task rejoins before it writes a record of it.
 //
 // The caller holds the task's lock. It is released meanwhile, because a scan can take long, and must not delay a rebalance or a stop.
@@ -185,7 +186,7 @@ func (c *documentCheck) decide(ctx context.Context, p *unanchored) (lost bool, _
 	if p.found.beyondCopy {
 		return true, nil
 	}
-	last, documents := p.next-1, p.found.ahead.sorted()
+	last, documents := p.next-1, p.found.ahead.Sorted()
 	if len(documents) > 0 {
 		last = documents[len(documents)-1].Offset
 		if lost, err := c.isLost(ctx, p, documents); lost || err != nil {
@@ -208,15 +209,15 @@ func (c *documentCheck) isLost(ctx context.Context, p *unanchored, documents []s
 	if err != nil {
 		return false, err
 	}
-	m := documentMatcher{ahead: documents, strict: strict}
+	m := reread.DocumentMatcher{Ahead: documents, Strict: strict}
 	start, err := c.read(ctx, p.tp, documents[0].Offset, func(offset int64, r *plugin.Record, failed bool) bool {
 		id := ""
 		if r != nil {
 			_, id = c.lister.Locate(r)
 		}
-		return m.next(offset, id, failed || r != nil && id == "")
+		return m.Next(offset, id, failed || r != nil && id == "")
 	})
-	d, lost := m.unmatched(start)
+	d, lost := m.Unmatched(start)
 	if err != nil || !lost {
 		return false, err
 	}

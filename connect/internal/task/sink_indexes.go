@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -17,7 +18,7 @@ const sampledRecords = 100
 // foundDocuments is what a scan keeps of a partition's documents.
 type foundDocuments struct {
 	first      int64 // the lowest offset from the log's start on
-	ahead      lastDocuments
+	ahead      reread.LastDocuments
 	beyondCopy bool // there is one from a record of a mirror's source that was not copied
 }
 
@@ -88,7 +89,7 @@ func (c *documentCheck) scanIndex(ctx context.Context, names []string, isOwn boo
 	}
 	for p, f := range found {
 		foreign := false
-		if !isOwn && (f.beyondCopy || len(f.ahead.documents) > 0) {
+		if !isOwn && (f.beyondCopy || len(f.ahead.Sorted()) > 0) {
 			if err := kafka.Retry(ctx, anchorCheckTimeout, func() (err error) {
 				foreign, err = c.isForeign(ctx, names, p, f.first)
 				return err
@@ -98,8 +99,8 @@ func (c *documentCheck) scanIndex(ctx context.Context, names []string, isOwn boo
 		}
 		if !foreign {
 			p.found.beyondCopy = p.found.beyondCopy || f.beyondCopy
-			for _, d := range f.ahead.documents {
-				p.found.ahead.add(d)
+			for _, d := range f.ahead.Sorted() {
+				p.found.ahead.Add(d)
 			}
 		}
 	}
@@ -115,7 +116,7 @@ func (f *foundDocuments) add(p *unanchored, d sinkstate.Document) {
 		f.first = min(f.first, d.Offset)
 	}
 	if d.Offset >= p.next {
-		f.ahead.add(d)
+		f.ahead.Add(d)
 	}
 }
 

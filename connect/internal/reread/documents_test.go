@@ -1,4 +1,4 @@
-package task
+package reread
 
 import (
 	"math/rand/v2"
@@ -10,13 +10,13 @@ import (
 
 func TestOnlyTheLastDocumentsAreKept(t *testing.T) {
 	const documents = 10 * maxLastDocuments
-	var last lastDocuments
+	var last LastDocuments
 	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(2 * documents) { // a scan may visit a document twice
-		if last.add(sinkstate.Document{Offset: int64(i / 2)}); len(last.documents) > 2*maxLastDocuments {
+		if last.Add(sinkstate.Document{Offset: int64(i / 2)}); len(last.documents) > 2*maxLastDocuments {
 			t.Fatalf("%d documents are in memory", len(last.documents))
 		}
 	}
-	if got := last.sorted(); len(got) != maxLastDocuments || got[0].Offset != documents-maxLastDocuments || got[len(got)-1].Offset != documents-1 {
+	if got := last.Sorted(); len(got) != maxLastDocuments || got[0].Offset != documents-maxLastDocuments || got[len(got)-1].Offset != documents-1 {
 		t.Errorf("got %v", got)
 	}
 }
@@ -41,18 +41,18 @@ func TestDocumentsAreMatchedWithRecords(t *testing.T) {
 		{"retention", "ab", "__c", false, false},
 	} {
 		for strict, want := range map[bool]bool{true: c.strict, false: c.lenient} {
-			m := documentMatcher{strict: strict}
+			m := DocumentMatcher{Strict: strict}
 			for offset, id := range c.documents {
 				if id != '.' {
-					m.ahead = append(m.ahead, sinkstate.Document{ID: string(id), Offset: int64(offset)})
+					m.Ahead = append(m.Ahead, sinkstate.Document{ID: string(id), Offset: int64(offset)})
 				}
 			}
 			for offset, id := range c.log {
-				if !strings.ContainsRune("._", id) && !m.next(int64(offset), strings.Trim(string(id), "-!"), id == '!') {
+				if !strings.ContainsRune("._", id) && !m.Next(int64(offset), strings.Trim(string(id), "-!"), id == '!') {
 					break
 				}
 			}
-			if d, got := m.unmatched(int64(strings.Count(c.log, "_"))); got != want {
+			if d, got := m.Unmatched(int64(strings.Count(c.log, "_"))); got != want {
 				t.Errorf("%s, strict %t: got %v, %t", c.name, strict, d, got)
 			}
 		}

@@ -1,4 +1,4 @@
-package task
+package reread
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 // maxLastDocuments is how many documents of a partition are compared with its log.
 const maxLastDocuments = 100
 
-// lastDocuments has the documents of a partition with the highest offsets, from the group's offset on. They stand in for an anchor: a log
+// LastDocuments has the documents of a partition with the highest offsets, from the group's offset on. They stand in for an anchor: a log
 // loses records only at its end, and a restore takes the group back too.
 //
 // The invariant of a target without a restore is that the log writes each of them again. It has the document's record, or else compaction
@@ -22,16 +22,17 @@ const maxLastDocuments = 100
 //
 // Two alternatives were rejected. The highest offset alone cannot tell a restore from a crash or a reset across a change of leader. And a
 // version conflict does not reveal a lost document whose key gets no new record.
-type lastDocuments struct{ documents []sinkstate.Document }
+type LastDocuments struct{ documents []sinkstate.Document }
 
-func (l *lastDocuments) add(d sinkstate.Document) {
+// Add keeps a document if it is among the last.
+func (l *LastDocuments) Add(d sinkstate.Document) {
 	if l.documents = append(l.documents, d); len(l.documents) >= 2*maxLastDocuments {
-		l.documents = append(l.documents[:0], l.sorted()...)
+		l.documents = append(l.documents[:0], l.Sorted()...)
 	}
 }
 
-// sorted returns the documents by ascending offset.
-func (l *lastDocuments) sorted() []sinkstate.Document {
+// Sorted returns the documents by ascending offset.
+func (l *LastDocuments) Sorted() []sinkstate.Document {
 	slices.SortFunc(l.documents, func(a, b sinkstate.Document) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.ID, b.ID))
 	})
@@ -39,39 +40,39 @@ func (l *lastDocuments) sorted() []sinkstate.Document {
 	return l.documents[max(0, len(l.documents)-maxLastDocuments):]
 }
 
-// documentMatcher compares [lastDocuments] with the records of a log.
-type documentMatcher struct {
-	ahead   []sinkstate.Document // whose offsets are yet to come, in ascending order
+// DocumentMatcher compares [LastDocuments] with the records of a log.
+type DocumentMatcher struct {
+	Ahead   []sinkstate.Document // whose offsets are yet to come, in ascending order
 	missing []sinkstate.Document // whose offsets have no record
-	// strict is set if the log has ended, or changed its leader, between the group's offset and the last document, as a restore makes it do.
+	// Strict is set if the log has ended, or changed its leader, between the group's offset and the last document, as a restore makes it do.
 	// Otherwise only a record with another id counts: a second connector may write the records that this one drops.
-	strict bool
+	Strict bool
 }
 
-// next takes the id of the next record, which is "" if a transform drops it, and reports whether more are needed. A record that fails
+// Next takes the id of the next record, which is "" if a transform drops it, and reports whether more are needed. A record that fails
 // matches any document, because its dead letter may have been edited and replayed.
-func (m *documentMatcher) next(offset int64, id string, fails bool) (more bool) {
-	for ; len(m.ahead) > 0 && m.ahead[0].Offset <= offset; m.ahead = m.ahead[1:] {
-		switch d := m.ahead[0]; {
+func (m *DocumentMatcher) Next(offset int64, id string, fails bool) (more bool) {
+	for ; len(m.Ahead) > 0 && m.Ahead[0].Offset <= offset; m.Ahead = m.Ahead[1:] {
+		switch d := m.Ahead[0]; {
 		case d.Offset < offset:
-			if m.strict {
+			if m.Strict {
 				m.missing = append(m.missing, d)
 			}
 		case d.ID == id: // the log is the same up to here, also if a transform drops the tombstone that has removed an earlier record
 			m.missing = nil
-		case !fails && (id != "" || m.strict):
-			m.strict = true
+		case !fails && (id != "" || m.Strict):
+			m.Strict = true
 			return false
 		}
 	}
 	m.missing = slices.DeleteFunc(m.missing, func(d sinkstate.Document) bool { return d.ID == id })
-	return len(m.ahead)+len(m.missing) > 0
+	return len(m.Ahead)+len(m.missing) > 0
 }
 
-// unmatched returns a document that shows a restore. Those below the log start offset prove nothing.
-func (m *documentMatcher) unmatched(start int64) (_ sinkstate.Document, found bool) {
-	for _, d := range slices.Concat(m.ahead, m.missing) {
-		if m.strict && d.Offset >= start {
+// Unmatched returns a document that shows a restore. Those below the log start offset prove nothing.
+func (m *DocumentMatcher) Unmatched(start int64) (_ sinkstate.Document, found bool) {
+	for _, d := range slices.Concat(m.Ahead, m.missing) {
+		if m.Strict && d.Offset >= start {
 			return d, true
 		}
 	}
