@@ -213,7 +213,7 @@ func (s *source) handleTruncate(ctx context.Context, e *binlog.Event, name ddl.N
 	case !s.builder.Skips(debezium.Truncate):
 		return s.emitTruncate(ctx, s.sourceOf(e), name)
 	case !s.history.IsEmpty(name.String()):
-		s.addGap(debezium.Gap{Table: name.String(), Cause: debezium.Truncated})
+		s.addGap(debezium.Gap{Table: name.String(), Cause: debezium.Truncated, Purged: true})
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (s *source) addGap(gap debezium.Gap) {
 }
 
 func gapOf(e history.Effect) debezium.Gap {
-	gap := debezium.Gap{Table: e.Table, Cause: e.Cause}
+	gap := debezium.Gap{Table: e.Table, Cause: e.Cause, Purged: e.Purged}
 	if e.Followed {
 		gap.Kind = debezium.Minor
 	} else if e.Unread {

@@ -157,7 +157,7 @@ func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, err
 	cause, minor, copied := t.Cause, t.Minor, t.Copied
 	past := s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
 	if r.leaf != 0 && !t.HasLeaf(t.OID) && !t.HasLeaf(r.leaf) { // it may have come and gone between two checks
-		t.Suspect(continuity.LeafRemoved)
+		t.Purge(continuity.LeafRemoved)
 	}
 	r.leaf = 0
 	if s.at.last.LSN < t.Seen {
@@ -202,7 +202,7 @@ func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
 // addGap queues the gap of a layout, if it has one.
 func (s *source) addGap(t *continuity.Layout) {
 	cause, minor := t.Gap()
-	gap := debezium.Gap{Table: t.Name, Cause: cause}
+	gap := debezium.Gap{Table: t.Name, Cause: cause, Purged: t.Purged}
 	switch {
 	case cause == "":
 		return
@@ -314,7 +314,8 @@ func (s *source) truncated(oid uint32) {
 	switch {
 	case t == nil:
 	case t.Copied > 0 && s.skipsTruncations():
-		s.suspect(t, debezium.Truncated)
+		t.Purge(debezium.Truncated)
+		s.storeLayouts()
 	case t.Rewritten: // copies have no rows now
 		t.Explain(continuity.XID(s.tx.xid))
 		s.storeLayouts()

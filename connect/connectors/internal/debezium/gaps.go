@@ -14,6 +14,8 @@ type Gap struct {
 	Cause string // a clause for people, such as "column a was renamed to b"
 	Kind  GapKind
 	Scope *Scope // nil for the whole table
+	// Purged is set if the table was truncated, or has lost a partition. An archive keeps such rows, and any repair would delete them.
+	Purged bool
 
 	obstacle string    // why it is not repaired, or ""
 	retryAt  time.Time // its repair has failed, and is not tried before this time
@@ -78,7 +80,7 @@ const SnapshotListKey = "snapshot.include.collection.list"
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change
 		q.Requests = slices.Clone(q.Requests)
-		if q.Requests[0].Outdated = true; gap.Kind == Lost && q.Requests[0].Repair != nil { // it must not go on unasked
+		if q.Requests[0].Outdated = true; (gap.Kind == Lost || gap.Purged) && q.Requests[0].Repair != nil { // it must not go on unasked
 			q.postpone()
 		}
 	}
@@ -119,7 +121,7 @@ func (q *Queue) merge(gap Gap) {
 		if old.Kind >= gap.Kind && gap.retryAt.IsZero() {
 			gap.Cause = old.Cause
 		}
-		if gap.Kind = max(gap.Kind, old.Kind); old.retryAt.After(gap.retryAt) {
+		if gap.Kind, gap.Purged = max(gap.Kind, old.Kind), gap.Purged || old.Purged; old.retryAt.After(gap.retryAt) {
 			gap.obstacle, gap.retryAt, gap.failures = old.obstacle, old.retryAt, old.failures
 		}
 	}
@@ -182,6 +184,9 @@ func (q *Queue) has(table string, kind GapKind) bool {
 
 func (g Gap) encode() map[string]any {
 	fields := map[string]any{"table": g.Table, "cause": g.Cause, "kind": int64(g.Kind)}
+	if g.Purged {
+		fields["purged"] = true
+	}
 	if g.Scope != nil {
 		values := make([]any, len(g.Scope.Values))
 		for i, row := range g.Scope.Values {
@@ -196,8 +201,9 @@ func decodeGap(value any) (g Gap) {
 	fields, _ := value.(map[string]any)
 	g.Table, _ = fields["table"].(string)
 	g.Cause, _ = fields["cause"].(string)
-	if g.Kind = GapKind(DecodeInt(fields["kind"])); fields["kind"] == nil {
-		g.Kind = storedKind(g.Cause)
+	g.Purged, _ = fields["purged"].(bool)
+	if g.Kind = GapKind(DecodeInt(fields["kind"])); fields["kind"] == nil { // it has only the first of its causes
+		g.Kind, g.Purged = storedKind(g.Cause), true
 	}
 	if rows, ok := fields["scope_values"].([]any); ok {
 		g.Scope = &Scope{Columns: DecodeStrings(fields["scope_columns"])}

@@ -83,6 +83,11 @@ func SnapshotKeys() []plugin.Key {
 			Doc: "Whether a table without a key is sent again when it has changed without records. That needs skipped.operations=none, " +
 				"and otherwise fails the task. If false, the table only gets a condition.",
 		},
+		{
+			Name: PurgedKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Doc: "Whether a table is repaired after it was truncated or has lost a partition, which deletes those rows from its copies. " +
+				"If false, it only gets a condition, unless skipped.operations is none.",
+		},
 		{Name: OverridesKey, Type: plugin.Items, Doc: "Tables, as schema.table, that a snapshot reads with a custom SELECT statement."},
 		{
 			Name: OverridesKey + ".*",

@@ -15,6 +15,9 @@ import (
 // KeylessKey decides about the gaps of tables without a key.
 const KeylessKey = "repair.keyless.tables"
 
+// PurgedKey decides about the gaps that are [Gap.Purged].
+const PurgedKey = "repair.purged.tables"
+
 // Captured describes a table for a [Repairer].
 type Captured struct {
 	Topic string
@@ -93,12 +96,21 @@ func (r *Repairer) Allows(table string) bool {
 // Recovers reports whether a repair follows the lost changes of a table, so that a snapshot need not read it.
 func (r *Repairer) Recovers(table string) bool {
 	t, ok := r.find(table)
-	return ok && r.queue.has(table, Lost) && r.obstacle(Gap{Table: table, Kind: Lost}, t) == ""
+	isPurged := slices.ContainsFunc(r.queue.Gaps, func(g Gap) bool { return g.Table == table && g.Purged })
+	return ok && r.queue.has(table, Lost) && r.obstacle(Gap{Table: table, Kind: Lost, Purged: isPurged}, t) == ""
 }
 
 // obstacle returns why a gap must not be repaired, or "".
 func (r *Repairer) obstacle(g Gap, t Captured) string {
-	mode, skipped := r.config.String("snapshot.mode"), r.config.List("skipped.operations")
+	skipped := r.config.List("skipped.operations")
+	if why := r.tableObstacle(g, t, skipped); why != "" || !g.Purged || r.config.Flag(PurgedKey) || slices.Contains(skipped, "none") {
+		return why
+	}
+	return "that may delete rows which an archive keeps, and " + PurgedKey + " is false"
+}
+
+func (r *Repairer) tableObstacle(g Gap, t Captured, skipped []string) string {
+	mode := r.config.String("snapshot.mode")
 	switch {
 	case t.Obstacle != "":
 		return t.Obstacle

@@ -314,3 +314,17 @@ func TestDeleteOfARepair(t *testing.T) {
 		t.Errorf("%d records, with the row %s", len(records), got)
 	}
 }
+
+func TestPurgedRowsOfAnArchiveStay(t *testing.T) {
+	for settings, want := range map[string]string{
+		"": "read s.t", PurgedKey + "=false": "an archive keeps", PurgedKey + "=false skipped.operations=none": "read s.t",
+	} {
+		b := newBench(t, strings.Fields(settings)...)
+		b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "a column was renamed"})
+		b.want(b.schedule(), "read s.t")
+		b.q.AddGap(b.log, Gap{Table: "s.t", Cause: Truncated, Purged: true})
+		b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "it was rewritten"})
+		b.restart()
+		b.want(b.schedule(), want)
+	}
+}

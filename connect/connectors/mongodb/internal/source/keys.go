@@ -51,7 +51,7 @@ func startupKeys() []plugin.Key {
 	return []plugin.Key{
 		{Name: "startup.mode", OneOf: []string{"latest", "timestamp", "copy_existing"}, Importance: plugin.High, Group: group, Doc: "Where a connector without an offset starts; latest by default."},
 		{
-			Name: repairKey, Default: "auto", OneOf: []string{"auto", "when_needed", "never"}, Group: group,
+			Name: repairKey, Default: "auto", Former: "never", OneOf: []string{"auto", "when_needed", "never"}, Group: group,
 			Doc: "When topics are made equal to their collections: after drops, renames and changed settings (auto), also after lost history or a restore (when_needed), or never.",
 		},
 		{Name: "copy.existing", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Group: group, Doc: "Former name of startup.mode=copy_existing."},

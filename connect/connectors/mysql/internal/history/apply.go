@@ -18,6 +18,7 @@ type Effect struct {
 	// Followed says that a sink makes the change itself when it meets the new schema. Only the topic and quiet copies need the rows again.
 	Followed bool
 	Unread   bool // its topic has no rows yet
+	Purged   bool // rows were removed in bulk
 }
 
 // Apply follows a statement other than TRUNCATE, and returns its effects on the captured tables, in order.
@@ -175,7 +176,7 @@ func (a *applier) alter() {
 	effect := t.alter(s)
 	switch {
 	case s.Removes:
-		effect = Effect{Cause: "ALTER TABLE removed rows, such as those of a partition"}
+		effect = Effect{Cause: "ALTER TABLE removed rows, such as those of a partition", Purged: true}
 	case s.DropsKey && !t.KeyKnown: // otherwise the new key is compared with the old one
 		effect = Effect{Cause: "its primary key was dropped or replaced"}
 	case s.Charset != "":

@@ -60,6 +60,7 @@ type Layout struct {
 	// A gap waits here until the stream has reached Seen.
 	Cause     string `json:"gap,omitempty"`
 	Minor     bool   `json:"mn,omitempty"` // see [Layout.Note]
+	Purged    bool   `json:"pg,omitempty"` // see [Layout.Purge]
 	Rewritten bool   `json:"rw,omitempty"` // its rows were replaced, which a streamed TRUNCATE may yet explain
 
 	Doubts []struct{} `json:"q,omitempty"` // only read: earlier releases have stored possible gaps here
@@ -183,6 +184,12 @@ func (t *Layout) Suspect(cause string) bool {
 	return true
 }
 
+// Purge is like [Layout.Suspect], for a cause that has removed rows in bulk.
+func (t *Layout) Purge(cause string) {
+	t.Suspect(cause)
+	t.Purged = true
+}
+
 // Note records the cause of a minor gap: one that a sink follows by itself, or that is not known to change a row.
 func (t *Layout) Note(cause string) {
 	if t.Cause == "" {
@@ -199,7 +206,7 @@ func (t *Layout) Gap() (cause string, minor bool) {
 }
 
 // ClearGap forgets that gap.
-func (t *Layout) ClearGap() { t.Cause, t.Minor, t.Rewritten = "", false, false }
+func (t *Layout) ClearGap() { t.Cause, t.Minor, t.Purged, t.Rewritten = "", false, false, false }
 
 // Explain accounts for a transaction that has emptied the table and its copies. That explains the table's new files, unless a later
 // transaction has written their catalog rows.

@@ -141,7 +141,7 @@ func (c *Check) hasUnsentRows(t *Layout, p Leaf, late bool) bool {
 
 // compare examines a table that has changed. nameWasUsed is about its present name.
 func (c *Check) compare(old, t *Layout, nameWasUsed bool) {
-	t.Cause, t.Minor, t.Rewritten, t.Copied = old.Cause, old.Minor, old.Rewritten, old.Copied
+	t.Cause, t.Minor, t.Purged, t.Rewritten, t.Copied = old.Cause, old.Minor, old.Purged, old.Rewritten, old.Copied
 	if old.Name != t.Name { // it has another topic
 		t.Suspect("it was renamed from " + old.Name)
 		if t.Copied = 0; nameWasUsed {
@@ -222,7 +222,7 @@ func (c *Check) compareLeaves(old, t *Layout) (hasNewFile bool) {
 		}
 	}
 	if len(before) > 0 {
-		t.Suspect(LeafRemoved)
+		t.Purge(LeafRemoved)
 	}
 	return hasNewFile
 }
