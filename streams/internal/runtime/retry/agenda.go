@@ -8,18 +8,28 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/retrylog"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/route"
 	"github.com/weirstream/weir/streams/internal/runtime/sorter"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// ErrClosed is the error in the dead letter of a record that has returned too late.
-var ErrClosed = errors.New("the record has returned after its window had closed, and does not count in it; " +
+// errClosed is the error in the dead letter of a record that has returned too late.
+var errClosed = errors.New("the record has returned after its window had closed, and does not count in it; " +
 	"a longer grace period leaves more time for retries. After a replay, resolve this dead letter, reopen the first (weir dlq resolve --reopen) and reset the app")
 
-// ErrOvertaken is the error in the dead letter of a record that a table has dropped; see [route.Late.ForTable].
-var ErrOvertaken = errors.New("the record has returned to a table that may have had a later change of its row, so it does not count; " +
+// errOvertaken is the error in the dead letter of a record that a table has dropped; see [route.Late.ForTable].
+var errOvertaken = errors.New("the record has returned to a table that may have had a later change of its row, so it does not count; " +
 	"a ToTable with Store and Versioned can tell. After a replay, resolve this dead letter, reopen the first (weir dlq resolve --reopen) and reset the app")
+
+// LateError returns the error for the dead letter of a return that an operator has dropped.
+func LateError(late route.Late) *processor.Error {
+	e := &processor.Error{Operator: late.Operator, Stage: processor.Process, Err: errClosed}
+	if late.ForTable {
+		e.Err = errOvertaken
+	}
+	return e
+}
 
 // The other reasons why a return becomes a dead letter again.
 var (
@@ -140,7 +150,7 @@ func (l *Ledger) taskOf(t *retrylog.Ticket, key []byte) (_ processor.TaskID, pro
 func (l *Ledger) check(f *failed) error {
 	switch t := &f.ticket; {
 	case t.Late:
-		return ErrClosed
+		return errClosed
 	case f.cleared:
 		return errProcessed
 	case t.TopicID != l.o.TopicID(t.Topic) && t.Partitions == l.o.Partitions[t.Topic] && !f.isRepeated() && !l.isUnread(f): // a resize replaces the topic too

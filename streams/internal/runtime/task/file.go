@@ -141,17 +141,12 @@ func (t *Task) outcome(m *processor.Message, failures []*failure) retry.Outcome 
 // fileClosed makes the current record a dead letter if it has returned, and an operator has dropped it as late.
 func (t *Task) fileClosed(m *processor.Message) error {
 	late, ok := t.returns.ledger.Trail.Late()
-	switch {
-	case !ok:
-		return nil
-	case late.Handled:
+	if ok && late.Handled {
 		t.returns.ledger.FileLate(late.Time)
-		return nil
-	case late.ForTable:
-		return t.fileLate(m, &processor.Error{Operator: late.Operator, Stage: processor.Process, Err: retry.ErrOvertaken}, 0)
-	default:
-		return t.fileLate(m, &processor.Error{Operator: late.Operator, Stage: processor.Process, Err: retry.ErrClosed}, late.Time)
+	} else if ok {
+		return t.fileLate(m, retry.LateError(late), late.Time)
 	}
+	return nil
 }
 
 // fileLate writes the dead letter of the current record, which was late by a time, unless an earlier run has.
