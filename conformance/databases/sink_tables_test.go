@@ -111,10 +111,10 @@ func TestOldTablesAreNotAltered(t *testing.T) {
 	t.Parallel()
 	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n bigint, f double precision)")
-		s, log := db.loggingSink(map[string]string{"auto.create": "true", "auto.evolve": "true"})
+		s, log := db.loggingSink(map[string]string{"auto.create": "true", "auto.evolve": "true", "round.values": "true"})
 		s.mustWriteJSON(`{"n": 100, "f": 9007199254740993}`, `{"n": 1.0, "f": 9007199254740995}`)
 		s.wantRecordError(`{"n": 104.99}`, "would round 104.99")
-		for text, want := range map[string]int{"this one keeps its type": 2, "and rounds them": 1, "ALTER TABLE": 0} {
+		for text, want := range map[string]int{"and rounds them": 1, "ALTER TABLE": 0} {
 			if got := strings.Count(log.String(), text); got != want {
 				t.Errorf("the log has %q %d times, want %d:\n%s", text, got, want, log)
 			}

@@ -1,6 +1,7 @@
 package coerce
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -56,12 +57,18 @@ func (c *Column) HasOneSpelling(param any) bool {
 	case integers, booleans, binaries:
 		return true
 	case decimals:
-		return c.base == "numeric" && !strings.ContainsAny(text, ".eE+ ") && (text == "0" || !strings.HasPrefix(strings.TrimPrefix(text, "-"), "0"))
+		return c.base == "numeric" && plainInteger.MatchString(text)
 	case texts:
 		return c.base == "text" || c.base == "character varying" || c.base == "character" && !strings.HasSuffix(text, " ")
 	case dates, timestamps: // any other form is left to the server
 		t, _, ok := parseTimestamp(text)
 		return ok && t.Year() > 0
+	default:
+		return c.base == "uuid" && len(text) == uuidLength && strings.Trim(text, "0123456789abcdef-") == "" &&
+			string([]byte{text[8], text[13], text[18], text[23]}) == "----"
 	}
-	return c.base == "uuid" && len(text) == 36 && strings.Trim(text, "0123456789abcdef-") == "" && text[8] == '-' && text[13] == '-' && text[18] == '-' && text[23] == '-'
 }
+
+const uuidLength = 36
+
+var plainInteger = regexp.MustCompile(`^(0|-?[1-9]\d*)$`)

@@ -224,3 +224,9 @@ func (c *Column) DropsPrefix(data any) bool {
 	_, isNumber := parseNumber(text)
 	return isNumber && c.base != "year" && slices.Contains([]class{integers, decimals, floats, numerics}, c.rule.class)
 }
+
+// KeepsDouble reports whether a double is one that a column of 32-bit floats stores unchanged, and shows with fewer digits only as text.
+func (c *Column) KeepsDouble(data any) bool {
+	f, isDouble := data.(float64)
+	return isDouble && c.rule.class == floats && !c.scaled && float64(float32(f)) == f
+}

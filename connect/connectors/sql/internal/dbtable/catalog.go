@@ -147,6 +147,7 @@ func (ca *Catalog) Exists(ctx context.Context, t database.Table) (bool, error) {
 	return len(columns) > 0, err
 }
 
+// ErrAltered means that a description is stale, so the batch must be planned again.
 var ErrAltered = errors.New("a table is being altered repeatedly while the sink writes to it; the task resumes when that stops")
 
 // resolveByDefinition clears the conditions whose cause a table's definition no longer has.

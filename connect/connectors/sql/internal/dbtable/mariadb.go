@@ -12,7 +12,6 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // WhereTable selects a table in information_schema. Its parameters are the table's name, and its schema twice.
@@ -21,10 +20,11 @@ const WhereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' TH
 // mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct{ database.Dialect }
 
+// MaxMySQLName is the longest name of a table or a column, in characters.
+const MaxMySQLName = 64
+
+// Larger statements are not faster.
 const (
-	ExactText    = sqltypes.ExactText
-	MaxMySQLName = 64 // characters
-	// Larger statements are not faster.
 	maxInserts = 1024
 	maxDeletes = 64
 )

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // offsetsTable stores the offsets of each sink in its target database.
@@ -27,7 +28,7 @@ const (
 func offsetsStatement(db *dbtable.Conn) string {
 	text, end := "", ""
 	if db.Kind.IsMySQL() {
-		text, end = dbtable.ExactText, " ENGINE=InnoDB"
+		text, end = sqltypes.ExactText, " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + offsetsTable + ` (
 	connector VARCHAR(200)` + text + ` NOT NULL,

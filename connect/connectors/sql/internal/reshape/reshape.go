@@ -62,6 +62,7 @@ func (t Table) Retype(ctx context.Context, c *database.Column, declared string) 
 			clause = "ALTER " + name + " DROP NOT NULL, " + clause
 		}
 		return t.Run(ctx, append(discard, t.alter(clause+"NULL"))...)
+	default:
 	}
 	modify := t.alter("MODIFY " + name + " " + declared + null)
 	if err := t.Run(ctx, modify); !isAboutValues(err) {
@@ -107,6 +108,7 @@ func (t Table) setKey(ctx context.Context, deletion string, columns []string) er
 			return err
 		}
 		return t.Run(ctx, deletion, t.alter("DROP CONSTRAINT "+t.DB.Quote(old)+add))
+	default:
 	}
 	// The deletion cannot be undone here, so it waits until the server has objected to nothing but the rows.
 	change := t.alter("DROP PRIMARY KEY" + add)

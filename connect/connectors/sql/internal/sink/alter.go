@@ -46,21 +46,19 @@ func (df *definer) rejectValue(ctx context.Context, t *dbtable.Table, r *record,
 // roundValue widens a column that would round a value, if it is a copy or the sink has made it. Otherwise the record fails, unless the
 // user accepts that, or no type of the database would do better.
 func (df *definer) roundValue(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) error {
-	schema, refused := r.schemas[p.Field], false
-	if first, _ := r.firstType(p.Field); schema != nil && schema != p.Rounds && (t.Owned || first.Created || r.isCopy(p.Field)) {
-		err := df.widen(ctx, t, r, p)
-		if refused = errors.As(err, new(refusedAlterError)); refused {
-			df.report.WarnOnce(t.Table, p.Column.Name, err.Error())
-		} else if err != nil {
+	schema, isSettled := r.schemas[p.Field], r.schemas[p.Field] != nil && r.schemas[p.Field] == p.Rounds
+	mustFollow := false
+	if schema != nil && !isSettled {
+		var err error
+		if mustFollow, err = df.widenRounding(ctx, t, r, p); err != nil {
 			return err
 		}
 	}
-	f, isDouble := r.values[p.Field].(float64)
 	switch {
-	case isDouble && float64(float32(f)) == f && !p.Column.RoundsByDesign(): // a real has fewer digits only as text
+	case p.Column.KeepsDouble(r.values[p.Field]):
 		return nil
-	case schema != nil && schema == p.Rounds, p.Column.IsFinest(), p.Column.RoundsByDesign() && r.captured:
-	case schema != nil && !refused && r.isCopy(p.Field) && df.fitsNewColumn(r, p.Field) && (!df.rounds || r.exact == nil):
+	case isSettled, p.Column.IsFinest(), p.Column.RoundsByDesign() && r.captured:
+	case mustFollow && (!df.rounds || r.exact == nil): // an exact value is more than the connector was set up for
 		return wouldAlter(t, p)
 	case !df.rounds:
 		return lossError(t, p, "round the value; give it a wider type")
@@ -68,6 +66,18 @@ func (df *definer) roundValue(ctx context.Context, t *dbtable.Table, r *record, 
 	p.Rounds = schema
 	df.report.Raise(codes.ValuesRounded, t.Table, p.Column.Name, "has less precision than the values, and rounds them")
 	return nil
+}
+
+// widenRounding tries to widen a column. If there is no wider type, it reports whether the column is a copy, and a new table would keep the value.
+func (df *definer) widenRounding(ctx context.Context, t *dbtable.Table, r *record, p *dbtable.Param) (mustFollow bool, err error) {
+	if first, _ := r.firstType(p.Field); !t.Owned && !first.Created && !r.isCopy(p.Field) {
+		return false, nil
+	}
+	if err = df.widen(ctx, t, r, p); errors.As(err, new(refusedAlterError)) {
+		df.report.WarnOnce(t.Table, p.Column.Name, err.Error())
+		return false, nil
+	}
+	return r.isCopy(p.Field) && df.fitsNewColumn(r, p.Field), err
 }
 
 func lossError(t *dbtable.Table, p *dbtable.Param, what string) error {

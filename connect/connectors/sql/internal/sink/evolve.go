@@ -45,7 +45,7 @@ func (df *definer) ensureTable(ctx context.Context, name database.Table, r *reco
 		return t, err
 	}
 	missing := df.missing(t, r)
-	if len(missing) > 0 && (!df.evolve && (!t.Owned || !r.captured) || r.kind == dbtable.Remove) {
+	if len(missing) > 0 && !df.mayAddColumns(t, r) {
 		return t, fmt.Errorf("table %s has no column %s; add it, set auto.evolve=true, "+
 			"or leave the field out with fields.whitelist or ReplaceField", name, strings.Join(missing, ", "))
 	}
@@ -68,6 +68,10 @@ func (df *definer) ensureTable(ctx context.Context, name database.Table, r *reco
 		t = wider
 	}
 	return t, nil
+}
+
+func (df *definer) mayAddColumns(t *dbtable.Table, r *record) bool {
+	return (df.evolve || t.Owned && r.captured) && r.kind != dbtable.Remove
 }
 
 // missing returns the fields that need a column which the table lacks.

@@ -45,8 +45,7 @@ func (fo *follower) follow(ctx context.Context, b *batch, name database.Table, f
 		return false, err
 	}
 	fo.route = e.AppendSource(fo.route[:0], from)
-	if from.Key.Schema == h.key && slices.Equal(r.key, h.keyColumns) && (r.kind == dbtable.Remove && len(fo.route) == 0 ||
-		string(fo.route) == string(h.source) && (r.kind == dbtable.Remove || e.Row.Schema == h.row && slices.Equal(r.names, h.names))) {
+	if h.agrees(fo.route, from.Key.Schema, e.Row.Schema, r) {
 		return false, nil
 	}
 	seen := &sighting{record: r, table: name, source: string(fo.route), shape: fo.shapeOf(from, e, r), at: stampOf(from, e), replay: from.Origin.Replay}
@@ -78,17 +77,19 @@ func (fo *follower) followRow(ctx context.Context, b *batch, h *tableHistory, se
 	case known.IsNewer(seen.at) && !seen.replay:
 		return false, fo.advance(ctx, b, h, seen, known)
 	}
-	if t == nil || !fo.mirrors(t) {
-		return false, nil
-	}
+	return t != nil && fo.mirrors(t) && fo.outdate(t, seen, known), nil
+}
+
+// outdate removes the fields that a migration has changed from an older row. It reports whether the row has no place under the new key.
+// The source sends it again in both cases.
+func (fo *follower) outdate(t *dbtable.Table, seen *sighting, known *history.Source) bool {
 	for _, f := range seen.shape.Fields {
 		if i := slices.Index(seen.names, f.Name); known.IsOutdated(f) && !slices.Contains(seen.key, f.Name) {
 			seen.without(i)
 			seen.outdated = true
 		}
 	}
-	// The row has no place under the new key, and the source sends it again.
-	return known.HadKey(seen.shape.Key) && fo.definer.checkKey(t, seen.record) != nil, nil
+	return known.HadKey(seen.shape.Key) && fo.definer.checkKey(t, seen.record) != nil
 }
 
 // followDeletion tells the first deletion with a new key from one with a former key. The source sends those for all rows, and then the
@@ -172,11 +173,11 @@ func describeKeySchema(s *plugin.Schema) string {
 	if s == nil {
 		return ""
 	}
-	text := fmt.Sprint(s.Kind, " ", s.Name, " ", s.Optional, " ", s.Default, " ", s.Params)
+	text := fmt.Append(nil, s.Kind, " ", s.Name, " ", s.Optional, " ", s.Default, " ", s.Params)
 	for _, f := range s.Fields {
-		text += " (" + f.Name + " " + describeKeySchema(f.Schema) + ")"
+		text = fmt.Appendf(text, " (%s %s)", f.Name, describeKeySchema(f.Schema))
 	}
-	return text
+	return string(text)
 }
 
 func stampOf(from *plugin.Record, e *changeevent.Event) history.Stamp {

@@ -6,9 +6,11 @@ import (
 	"hash/crc32"
 	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
@@ -25,6 +27,17 @@ type tableHistory struct {
 	row, key   *plugin.Schema
 	names      []string
 	keyColumns []string
+}
+
+// agrees reports whether a row is like the last one that has agreed. Of a deletion only the key counts, and a tombstone has no source.
+func (h *tableHistory) agrees(source []byte, key, row *plugin.Schema, r *record) bool {
+	switch {
+	case key != h.key || !slices.Equal(r.key, h.keyColumns):
+		return false
+	case r.kind == dbtable.Remove:
+		return len(source) == 0 || string(source) == string(h.source)
+	}
+	return string(source) == string(h.source) && row == h.row && slices.Equal(r.names, h.names)
 }
 
 // historian has the histories of the tables.

@@ -33,7 +33,7 @@ func newOffsetSink(ctx context.Context, s *sink) (plugin.Sink, error) {
 
 // UseState implements [sinkstate.User].
 func (k *offsetSink) UseState(ctx context.Context, state sinkstate.Store) error {
-	k.Store.State = state
+	k.State = state
 	return k.sink.UseState(ctx, state)
 }
 
@@ -45,7 +45,7 @@ func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[p
 
 // WriteKept implements plugin.Keeper.
 func (k *offsetSink) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
-	err := k.write(ctx, records, func(tx *sql.Tx) error { return k.Store.Advance(ctx, tx, spans) })
+	err := k.write(ctx, records, func(tx *sql.Tx) error { return k.Advance(ctx, tx, spans) })
 	for i := 0; i < len(spans) && err == nil; i++ {
 		err = k.Mark(ctx, spans[i].Place)
 	}

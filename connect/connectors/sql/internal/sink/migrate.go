@@ -143,17 +143,7 @@ func (m *migration) rekey(ctx context.Context) error {
 		return nil
 	}
 	for _, name := range r.key {
-		var err error
-		switch c, i := fo.catalog.Column(m.table, name), slices.Index(r.names, name); {
-		case c == nil:
-			err = fo.definer.addColumn(ctx, m.table.Table, r, i)
-		case fo.db.Kind.IsMySQL() && (strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob")): // it cannot be indexed
-			err = m.setType(ctx, c, i)
-		}
-		if err == nil {
-			err = m.reload(ctx)
-		}
-		if err != nil {
+		if err := m.prepareKeyColumn(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -167,6 +157,21 @@ func (m *migration) rekey(ctx context.Context) error {
 	}
 	if deleted && !r.read {
 		fo.report.Raise(codes.RowsAwaited, m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
+	}
+	return m.reload(ctx)
+}
+
+// prepareKeyColumn gives a field a column that can be in a key.
+func (m *migration) prepareKeyColumn(ctx context.Context, field string) (err error) {
+	fo := m.follower
+	switch c, i := fo.catalog.Column(m.table, field), slices.Index(m.row.names, field); {
+	case c == nil:
+		err = fo.definer.addColumn(ctx, m.table.Table, m.row, i)
+	case fo.db.Kind.IsMySQL() && (strings.HasSuffix(c.Kind, "text") || strings.HasSuffix(c.Kind, "blob")):
+		err = m.setType(ctx, c, i)
+	}
+	if err != nil {
+		return err
 	}
 	return m.reload(ctx)
 }

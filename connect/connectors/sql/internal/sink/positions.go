@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/roworder"
+	"github.com/weirstream/weir/internal/schema/sqltypes"
 )
 
 // positionsTable has the source of rows (order.go), and the rows that wait (waiting.go). It is written in the same transaction as they are.
@@ -31,7 +32,7 @@ const (
 func positionsStatement(db *dbtable.Conn) string {
 	text, long, end := "", "", ""
 	if db.Kind.IsMySQL() {
-		text, long, end = dbtable.ExactText, "LONG", " ENGINE=InnoDB"
+		text, long, end = sqltypes.ExactText, "LONG", " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + positionsTable + ` (connector VARCHAR(200)` + text + ` NOT NULL, target VARCHAR(200)` + text +
 		` NOT NULL, row_id VARCHAR(32) NOT NULL, input VARCHAR(260) NOT NULL, source TEXT` + text + ` NOT NULL, sent BIGINT NOT NULL, ` +

@@ -41,11 +41,11 @@ func (s *sink) KeyOf(from *plugin.Record) string {
 	if r == nil {
 		return ""
 	}
-	key := from.Topic
+	key := []byte(from.Topic)
 	for _, name := range r.key {
-		key += fmt.Sprintf("\x00%v", r.values[slices.Index(r.names, name)])
+		key = fmt.Appendf(key, "\x00%v", r.values[slices.Index(r.names, name)])
 	}
-	return key
+	return string(key)
 }
 
 // Sweep implements [sinkstate.Copy]. It is one transaction.
@@ -324,10 +324,10 @@ func (w *sweeper) hasKey(ctx context.Context, kept dbtable.KeyTable, waiting str
 	if err = errors.Join(err, keyErr); err != nil || kept.Columns == nil {
 		return false, err
 	}
-	query := "SELECT count(*) FROM " + kept.Name + " WHERE 1 = 1"
+	terms := make([]string, len(columns))
 	for i, column := range columns {
-		query += " AND " + w.db.Quote(column) + " = " + w.db.Placeholder(i+1)
+		terms[i] = w.db.Quote(column) + " = " + w.db.Placeholder(i+1)
 	}
-	count, err := dbtable.QueryText(ctx, w.tx, query, values...)
+	count, err := dbtable.QueryText(ctx, w.tx, "SELECT count(*) FROM "+kept.Name+" WHERE "+strings.Join(terms, " AND "), values...)
 	return count != "0", err
 }
