@@ -104,16 +104,16 @@ func (u *commandUser) awaitEqual() {
 	}
 }
 
-// needsRepair fails the test unless the copy has stopped at a table with another key or type. SQLite cannot widen a column.
-func (u *commandUser) needsRepair(status copycmd.Status) (needed bool) {
-	u.t.Helper()
+// needsRepair reports whether the copy has stopped at a table with another key or type. SQLite cannot widen a column. Any other problem
+// must end by itself.
+func (u *commandUser) needsRepair(status copycmd.Status) bool {
 	for _, p := range status.Problems {
 		allowed := u.target.Server == nil || u.stops[strings.ToLower(p.Table[strings.LastIndexByte(p.Table, '.')+1:])]&otherShape != 0
-		if needed = needed || p.NeedsRepair; p.NeedsRepair && (!allowed || status.State != "failing") {
-			u.t.Fatalf("table %s should need no help, but the status says: %+v", p.Table, status)
+		if p.NeedsRepair && allowed && status.State == "failing" {
+			return true
 		}
 	}
-	return needed
+	return false
 }
 
 func (u *commandUser) tableNamed(qualified string) *table {
@@ -224,7 +224,14 @@ func (u *commandUser) differences() map[*table]string {
 			differences[t] = fmt.Sprintf("table %s: %v", t.name, err)
 		} else if difference := u.differenceOf(t, "copy", rows); difference != "" {
 			differences[t] = difference
+		} else if _, err := conn.ExecContext(u.t.Context(), u.forTarget(fmt.Sprintf("SELECT %s FROM `%s`", qualified(t), t.name))); err != nil {
+			differences[t] = fmt.Sprintf("table %s: %v", t.name, err) // this copy must have even the columns without values
 		}
 	}
 	return differences
+}
+
+// qualified returns the columns of a table with its name, or SQLite would take an unknown one for a string.
+func qualified(t *table) string {
+	return strings.ReplaceAll(" "+names(t.columns), " `", " `"+t.name+"`.`")
 }
