@@ -27,7 +27,7 @@ const sourcesKey = "sources of "
 type tableSources struct {
 	Partitions map[string]int32 `json:"partitions"` // their number, by topic
 
-	// These are known only with truncate.enabled. Rows without a stored position are from the first table, unless Mixed is set: then
+	// The tables are known only with truncate.enabled. Rows without a stored position are from the first, unless Mixed is set: then
 	// the target had rows before.
 	Tables []string `json:"tables,omitempty"`
 	Mixed  bool     `json:"mixed,omitempty"`
@@ -101,16 +101,18 @@ func (le *ledger) orderOf(ctx context.Context, b *batch, name database.Table, fr
 // loadSources finds the topics of a table: those of earlier runs, and those that the configuration merges into it.
 func (le *ledger) loadSources(ctx context.Context, o *tableOrder, from *plugin.Record) error {
 	var stored tableSources
+	hasRows := !le.catalog.LacksRows(ctx, o.name) // this comes first, since another task stores its sources before it writes
 	if err := le.loadState(ctx, sourcesKey+database.QuotedName(o.name), &stored); err != nil {
 		return err
 	}
+	o.Mixed = stored.Mixed || hasRows && len(stored.Partitions) == 0
 	for topic, n := range stored.Partitions {
 		if o.known = append(o.known, topic); le.namer.claims.Subscribed == nil || le.namer.claims.Subscribed.MatchString(topic) {
 			o.addTopic(topic, n)
 		}
 	}
 	if o.unsaved = !le.truncates && len(stored.Tables) > 0; le.truncates {
-		o.Tables, o.Mixed = stored.Tables, stored.Mixed
+		o.Tables = stored.Tables
 	}
 	mayMerge := len(le.names.Mapped) > 0 || !strings.Contains(le.names.Format, "${topic}")
 	if !mayMerge || len(le.names.SourceFields) > 0 || from.Topic != from.Origin.SourceTopic {

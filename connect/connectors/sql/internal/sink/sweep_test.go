@@ -86,6 +86,30 @@ func TestSweep(t *testing.T) {
 	}
 }
 
+func TestSweepSparesRowsFromBeforeTheConnector(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string][]string{
+		"without truncations": {"truncate.enabled=false"},
+		"flat rows":           nil,
+		"Confluent's class":   {"connector.class=JdbcSinkConnector", "table.name.format=db_a"},
+	} {
+		for ddl, want := range map[string]string{"": "2 x", "INSERT INTO db_a VALUES (7, 'own')": "1 x; 2 x; 7 own"} {
+			l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT);"+ddl)
+			for id := 1; id <= 2; id++ {
+				r := l.add("a", 0, "c", id, "x")
+				if name != "without truncations" {
+					r.Value, _ = r.Value.Field("after")
+				}
+				e.resume(l, settings...)
+				e.mustWrite(r)
+			}
+			if err := e.sweep(sweepOf(l.sent[1])); e.dump() != "db_a(id,v): "+want || (err == nil) != (ddl == "") {
+				t.Errorf("%s: got %s and %v, want %s", name, e.dump(), err, want)
+			}
+		}
+	}
+}
+
 func TestSweepWaitsForANewKey(t *testing.T) {
 	t.Parallel()
 	l, e := newChangeLog(), newEventSink(t, "CREATE TABLE db_a (id INTEGER, v TEXT PRIMARY KEY); INSERT INTO db_a VALUES (1, 'x')")
