@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxRecent bounds the memory for streamed changes, to about 40 MB. A row whose change is not remembered is sent again.
-	maxRecent  = 750_000
+	maxRecent  = 550_000
 	changeSize = 16
 )
 
@@ -20,14 +20,24 @@ type comparison struct {
 	applied int64           // bytes of the backlog
 	ready   bool            // the backlog is applied; until then, the plan belongs to its job
 
-	recent map[keyindex.Hash]uint64 // digests of streamed changes
-	void   bool                     // the index proves no row
+	recent   map[keyindex.Hash]change // streamed changes
+	changes  int64                    // how many there were
+	absences absences                 // among them, with their numbers for times
+	void     bool                     // the index proves no row
+}
+
+// change is a streamed record.
+type change struct {
+	digest uint64
+	number int64
 }
 
 // noteChange notes a streamed record.
-func (c *comparison) noteChange(p *plan, key keyindex.Hash, digest uint64) error {
+func (c *comparison) noteChange(p *plan, key keyindex.Hash, r row) error {
+	c.changes++
+	c.absences.note(r.fields.Schema, c.changes)
 	if _, known := c.recent[key]; known || len(c.recent) < maxRecent {
-		c.recent[key] = digest
+		c.recent[key] = change{r.digest, c.changes}
 	}
 	if c.ready {
 		_, err := p.see(key)
@@ -59,21 +69,22 @@ func (c *comparison) catchUp(p *plan) (bool, error) {
 // forgetAll says that no record so far proves that copies have a row.
 func (c *comparison) forgetAll() {
 	if c.void = true; len(c.recent) > 0 {
-		c.recent = map[keyindex.Hash]uint64{} // clear would take as long as the map was ever large
+		c.recent = map[keyindex.Hash]change{} // clear would take as long as the map was ever large
 	}
 }
 
 // has notes a row of a chunk, and reports whether the last record of its key is equal to it.
-func (c *comparison) has(p *plan, key keyindex.Hash, digest uint64) (bool, error) {
+func (c *comparison) has(p *plan, key keyindex.Hash, r row) (bool, error) {
 	last, err := p.see(key)
+	lacked := c.absences.last(r.fields)
 	if streamed, known := c.recent[key]; known {
-		if streamed != digest {
+		if streamed.digest != r.digest {
 			delete(c.recent, key)
 		}
-		return streamed == digest && digest != 0, err
+		return streamed.digest == r.digest && r.digest != 0 && streamed.number > lacked, err
 	}
 	// The delete of a stale key may have removed this row from a copy. The topic remembers that across a restart.
-	return !c.void && digest != 0 && last.Row == digest && last.Time > p.staleDeletedAt, err
+	return !c.void && lacked == 0 && r.digest != 0 && last.Row == r.digest && last.Time > max(p.staleDeletedAt, p.index.absences.last(r.fields)), err
 }
 
 // lastOf returns the last of a key's entries, of which it has several if partitions were added. Those of the same millisecond have

@@ -40,6 +40,7 @@ type topicIndex struct {
 	log        string
 	ends       []int64
 	readAt     time.Time
+	absences   absences
 	key, scope *plugin.Schema // for which the entries were made
 }
 
@@ -94,7 +95,7 @@ func (r *run) makePlan() error {
 	}
 	r.log.Info("the repair sends all rows, since it cannot compare with the topic", slog.String("topic", p.topic.Name), slog.Any("reason", reason))
 	p.widened = p.widened || r.table.Scope != nil && r.table.Scope.Fold != nil // a sink compares by its own collation
-	if len(state.Ends) == 0 { // no copy has a row of the table
+	if len(state.Ends) == 0 {                                                  // no copy has a row of the table
 		return nil
 	}
 	if p.keepsRows = r.route.deletes && !r.route.removes; !r.route.removes {
@@ -188,6 +189,7 @@ func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) er
 	if err != nil {
 		return err
 	}
+	r.plan.index.absences.note(row.fields.Schema, record.Timestamp.UnixMilli())
 	return r.plan.index.Add(record.Key, from.noteOf(record).String(), keyindex.Entry{
 		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted,
 		Stale: !bytes.Equal(again, record.Key),

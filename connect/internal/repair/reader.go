@@ -30,6 +30,7 @@ type reader struct {
 type row struct {
 	deleted       bool
 	digest, scope uint64
+	fields        plugin.Value // zero unless they are columns with a schema
 }
 
 // outage returns a converter's error if it says nothing about the record, and otherwise nil.
@@ -61,6 +62,9 @@ func (r *reader) row(ctx context.Context, record *kgo.Record) (row, error) {
 	}
 	var found row
 	if r.table.Content == nil && isObject(v) {
+		if _, isStruct := v.Data.(plugin.Struct); isStruct {
+			found.fields = v
+		}
 		eachField(v, func(name string, field plugin.Value) {
 			// A column that was added is null in old rows, whose records lack it.
 			if field.Data != nil && !slices.Contains(r.route.eventFields, name) {

@@ -174,7 +174,7 @@ func (r *run) start() (step, error) {
 	r.route = probe(pipeline.Transforms(), c.Values, &r.table)
 	r.reader = &reader{pipeline: pipeline, table: &r.table, route: &r.route}
 	if r.route.keepsKeys && !r.route.shared {
-		r.compared = &comparison{backlog: c.Space.NewSpool(), recent: map[keyindex.Hash]uint64{}}
+		r.compared = &comparison{backlog: c.Space.NewSpool(), recent: map[keyindex.Hash]change{}}
 	}
 	r.log.Info("repair started")
 	c.Task.Progress(r.title(), 0, max(r.table.Rows, 1))
@@ -369,18 +369,16 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed
 		r.distrust("a key cannot be converted, or its transforms change some keys")
 		return true, outage(err)
 	}
-	var digest uint64
+	var found row
 	if result != nil {
-		row, err := r.reader.row(r.ctx, result)
-		if err != nil {
+		if found, err = r.reader.row(r.ctx, result); err != nil {
 			return false, err
 		}
-		digest = row.digest
 	}
 	if !isRow {
-		return true, r.compared.noteChange(&r.plan, keyindex.HashOf(key), digest)
+		return true, r.compared.noteChange(&r.plan, keyindex.HashOf(key), found)
 	}
-	known, err := r.compared.has(&r.plan, keyindex.HashOf(key), digest)
+	known, err := r.compared.has(&r.plan, keyindex.HashOf(key), found)
 	return !known, err
 }
 

@@ -457,6 +457,36 @@ func TestMarksMakeACopyEqualIfTheTopicCannotAnswer(t *testing.T) {
 	}
 }
 
+// A sink empties a column in all rows at the first record without it.
+func TestARepairSendsTheValuesOfAColumnThatWasMissing(t *testing.T) {
+	for _, duringRepair := range []bool{false, true} {
+		inWorld(t, "converter=JsonConverter", func(t *testing.T, w *world) {
+			for id := range int64(3) {
+				w.db.Write(id, &tableRow{Secret: "s"})
+			}
+			w.settle()
+			if w.db.Gap(func(map[int64]tableRow) {}); duringRepair {
+				if err := w.read(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.db.Write(0, &tableRow{Narrow: true})
+			w.db.Write(0, &tableRow{Secret: "s"})
+			resent := map[int64]bool{}
+			for _, m := range w.settle() {
+				resent[m.id] = true
+			}
+			w.db.Gap(func(map[int64]tableRow) {})
+			if len(resent) != 3 {
+				t.Errorf("during the repair: %t; only the rows %v have a record after the one without the column", duringRepair, resent)
+			}
+			if sent := w.settle(); len(sent) > 1 { // row 0 has the same timestamp as that record
+				t.Errorf("during the repair: %t; a false alarm has sent %d records", duringRepair, len(sent))
+			}
+		})
+	}
+}
+
 func TestARepairDeletesNothingInDoubt(t *testing.T) {
 	const byName = "transforms=unwrap transforms.unwrap.type=ExtractNewRecordState transforms.unwrap."
 	broken := func(w *world) { w.db.Gap(func(rows map[int64]tableRow) { rows[2] = tableRow{Broken: true} }) }

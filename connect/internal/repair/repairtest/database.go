@@ -23,6 +23,7 @@ type Row struct {
 	Parent       int32
 	Exact        string // the exact value of the key
 	Broken       bool   // its record fails
+	Narrow       bool   // its record lacks the column secret
 }
 
 // entry is an entry of the database's log: a change, or a gap.
@@ -286,6 +287,11 @@ func (s *Source) records(e entry, isRead bool) []*plugin.Record {
 		return []*plugin.Record{r, {Topic: Topic, Partition: plugin.AnyPartition, Key: r.Key}}
 	case e.after.Broken:
 		r.Key, r.Failed = plugin.Value{}, errors.New("the row cannot be converted")
+	case e.after.Narrow:
+		envelope, row := *of.envelope, *of.envelope.Fields[1].Schema
+		row.Fields, envelope.Fields = slices.Delete(slices.Clone(row.Fields), 2, 3), slices.Clone(envelope.Fields)
+		envelope.Fields[0].Schema, envelope.Fields[1].Schema = &row, &row
+		r.Value = plugin.Value{Schema: &envelope, Data: plugin.Struct{nil, plugin.Struct{id, e.after.Name, e.after.Parent}, plugin.Struct{"1", s.clock}, op, s.clock}}
 	case e.after.Exact != "":
 		r.SetExact(map[string]string{"id": e.after.Exact}, nil)
 	}
@@ -310,7 +316,7 @@ func RowOf(r *plugin.Record) *Row {
 	var row Row
 	row.Name, _ = fields[1].(string)
 	row.Secret, _ = fields[2].(string)
-	row.Parent, _ = fields[3].(int32)
+	row.Parent, _ = fields[len(fields)-1].(int32)
 	exact, _ := r.Exact()
 	row.Exact = exact["id"]
 	return &row
