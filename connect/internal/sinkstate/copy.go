@@ -30,6 +30,15 @@ func Target(address, name string) string {
 	return fmt.Sprintf("%08x/%s", crc32.ChecksumIEEE([]byte(address[strings.LastIndexAny(address, "@")+1:])), name)
 }
 
+// WritesKey is a key of a [Store]. It is followed by a topic that the connector writes to a target.
+func WritesKey(target string) string { return "target " + target + " has " }
+
+// Neighbors is the [Store] of a worker.
+type Neighbors interface {
+	// OtherTopics returns the topics that the other connectors of the workers have written to a target.
+	OtherTopics(ctx context.Context, target string) ([]string, error)
+}
+
 // Copy is an [Overwriter] whose target has one row for each key.
 type Copy interface {
 	Overwriter

@@ -119,18 +119,15 @@ func (s *Sink) saveSweeps(ctx context.Context, topic string, st *sweepState) err
 	return nil
 }
 
-// writesKey is followed by a topic that some connector writes to a target.
-func writesKey(target string) string { return "target " + target + " has " }
-
 // storeTarget tells the sweeps of all connectors that a target has the rows of a topic.
 func (s *Sink) storeTarget(ctx context.Context, topic, target string) error {
 	if target == "" || !s.sweeps() {
 		return nil
 	}
-	if stored, err := s.State.Get(ctx, writesKey(target)+topic); stored != "" || err != nil {
+	if stored, err := s.State.Get(ctx, sinkstate.WritesKey(target)+topic); stored != "" || err != nil {
 		return err
 	}
-	return s.State.Set(ctx, writesKey(target)+topic, "true")
+	return s.State.Set(ctx, sinkstate.WritesKey(target)+topic, "true")
 }
 
 // checkResumed finds out whether the offset at which a partition resumes calls for a sweep.
@@ -362,12 +359,12 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 // describeSweep gives a sweep its records, and the other topics of its target.
 func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *marks.Entry, partitions []plugin.Place) error {
 	if target := s.order.targets[m.Topic]; target != "" {
-		keys, err := s.StateKeys(ctx, writesKey(target))
+		keys, err := s.StateKeys(ctx, sinkstate.WritesKey(target))
 		if err != nil {
 			return err
 		}
 		for _, key := range keys {
-			if other := strings.TrimPrefix(key, writesKey(target)); other != m.Topic && !slices.Contains(sweep.Others, other) {
+			if other := strings.TrimPrefix(key, sinkstate.WritesKey(target)); other != m.Topic && !slices.Contains(sweep.Others, other) {
 				sweep.Others = append(sweep.Others, other)
 			}
 		}

@@ -86,6 +86,24 @@ func (s sinkState) Set(ctx context.Context, key, value string) error {
 	return s.w.ownOffsets().write(ctx, s.connector, []plugin.Position{at})
 }
 
+// OtherTopics implements [sinkstate.Neighbors].
+func (s sinkState) OtherTopics(ctx context.Context, target string) (topics []string, _ error) {
+	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	s.w.state.withLock(func(c *state.Configs, o *state.Offsets, _ *state.Statuses) {
+		for _, name := range c.Names() {
+			for _, p := range o.Positions(name) {
+				key, _ := p.Partition["sink_state"].(string)
+				if topic, found := strings.CutPrefix(key, sinkstate.WritesKey(target)); found && name != s.connector {
+					topics = append(topics, topic)
+				}
+			}
+		}
+	})
+	return topics, nil
+}
+
 // GroupTopics implements [sinkstate.Store].
 func (s sinkState) GroupTopics(ctx context.Context) ([]string, error) {
 	cl, err := s.cluster.Client(ctx)

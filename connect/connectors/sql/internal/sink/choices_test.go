@@ -17,7 +17,10 @@ import (
 type memoryState struct {
 	values map[string]string
 	topics []string
+	others []string // the topics of other connectors
 }
+
+func (m *memoryState) OtherTopics(context.Context, string) ([]string, error) { return m.others, nil }
 
 func (m *memoryState) Get(_ context.Context, key string) (string, error) { return m.values[key], nil }
 

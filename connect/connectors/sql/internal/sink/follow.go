@@ -105,11 +105,14 @@ func (fo *follower) followDeletion(ctx context.Context, b *batch, h *tableHistor
 	case known.Key.Equal(key) && seen.at == known.Since:
 		return false, fo.migrate(ctx, b, h, seen, &known.Last)
 	case known.Key.Equal(key):
-	case known.HadKey(key) && len(h.Sources) == 1:
+	case known.HadKey(key):
+		if shared, err := fo.isShared(ctx, b, h, seen); shared || err != nil {
+			return false, err
+		}
 		t, err := fo.catalog.LookUp(ctx, seen.table)
 		seen.hasFormerKey = t != nil && t.IsUnique(fo.catalog.KeyColumns(t, known.Key.Names))
 		return seen.hasFormerKey && !fo.mayHaveKey(t, seen.record), err
-	case known.IsNewer(seen.at) && !seen.replay && !known.HadKey(key):
+	case known.IsNewer(seen.at) && !seen.replay:
 		seen.shape = known.WithKey(seen.shape)
 		return false, fo.advance(ctx, b, h, seen, known)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/plugin"
@@ -109,6 +110,30 @@ func TestNewSettingIsNoMigration(t *testing.T) {
 		e.resume(newChangeLog(), setting)
 		if err := e.Write(t.Context(), records[2:]); !strings.HasPrefix(e.dump(), "db_t(id,v): 1 a; 2") {
 			t.Errorf("%s: got %s and %v", setting, e.dump(), err)
+		}
+	}
+}
+
+func TestMigrationSparesTheRowsOfAQuietSource(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		stored string
+		others []string
+		want   string
+	}{
+		"another topic":          {stored: `{"partitions":{"db.t":1,"db.u":1}}`, want: "1 -; 7 theirs"},
+		"another connector":      {others: []string{"db.u"}, want: "1 -; 7 theirs"},
+		"another with the topic": {others: []string{"db.t"}, want: "1 -; 7 -"},
+	} {
+		e := newEventSink(t, "CREATE TABLE db_t (id INT PRIMARY KEY, v TEXT); INSERT INTO db_t VALUES (7, 'theirs')")
+		e.resume(newChangeLog())
+		e.state.values[`sources of "db_t"`], e.state.others = c.stored, c.others
+		records := script("r *id=1 v=a", "u *id=1")
+		for _, r := range records {
+			r.Time = time.UnixMilli(1000)
+		}
+		if e.bisect(records); e.dump() != "db_t(id,v): "+c.want {
+			t.Errorf("%s: got %s, want %s", name, e.dump(), c.want)
 		}
 	}
 }

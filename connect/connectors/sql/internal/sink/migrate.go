@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/report"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/reshape"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -29,8 +30,11 @@ type migration struct {
 
 // migrate applies a migration to a table that mirrors one source table. Others stay as they are, and stop the task if a record does not fit.
 func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen *sighting, steps *history.Migration) error {
-	if steps.IsEmpty() || len(h.Sources) > 1 {
+	if steps.IsEmpty() {
 		return nil
+	}
+	if shared, err := fo.isShared(ctx, b, h, seen); shared || err != nil {
+		return err
 	}
 	if b.index > 0 {
 		return errMigrates
@@ -48,6 +52,20 @@ func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen
 		return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
 	}
 	return err
+}
+
+// isShared reports whether a table may have the rows of another source table. The history alone lacks one that has been quiet since an
+// upgrade or a change of the settings, and those of other connectors.
+func (fo *follower) isShared(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (bool, error) {
+	if o := b.orders[seen.table]; len(h.Sources) > 1 || o != nil && o.isMerged() {
+		return true, nil
+	}
+	neighbors, ok := fo.state.(sinkstate.Neighbors)
+	if !ok {
+		return false, nil
+	}
+	topics, err := neighbors.OtherTopics(ctx, sinkstate.Target(fo.address, database.QuotedName(seen.table)))
+	return slices.ContainsFunc(topics, func(topic string) bool { return topic != seen.at.Topic }), err
 }
 
 func (m *migration) apply(ctx context.Context, steps *history.Migration) error {
