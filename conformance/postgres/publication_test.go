@@ -78,6 +78,18 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 	})
 }
 
+// TestNewTableWithAnOldName expects a filtered publication to get a new table, although a former member had its name.
+func TestNewTableWithAnOldName(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(config{"publication.autocreate.mode": "filtered", "status.update.interval.ms": 100})
+	db.run("ALTER TABLE a RENAME TO b")
+	x.awaitNote("public.b (")
+	db.run("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (2)")
+	x.awaitNote("public.a (")
+	x.wantInsert(db, 3)
+}
+
 // TestPublicationThatChanges expects only a warning for changes that may be intended.
 func TestPublicationThatChanges(t *testing.T) {
 	t.Parallel()

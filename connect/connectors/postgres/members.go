@@ -54,7 +54,7 @@ func (s *source) checkMembers(ctx context.Context) (*catalog.Membership, error) 
 		return nil, err
 	}
 	members, changes := s.members.Update(p.OID, p.Tables)
-	if err := s.checkRepairable(changes); err != nil {
+	if err := s.checkRepairable(changes, p.Tables); err != nil {
 		return nil, err
 	}
 	if s.offered != p.Version || len(changes.Removed) > 0 && s.filtered() {
@@ -147,12 +147,15 @@ func (s *source) recordNames(tables []continuity.Table) {
 }
 
 // checkRepairable fails if a configured table has missed changes outside the publication, and must not be repaired.
-func (s *source) checkRepairable(c continuity.Changes) error {
-	missed := c.Readded
-	if s.filtered() { // the task is about to add them again
-		missed = slices.Concat(missed, c.Removed)
+// A table that has only taken a member's name is new, which the layouts report once it is published.
+func (s *source) checkRepairable(c continuity.Changes, tables []continuity.Table) error {
+	missed := slices.Clone(c.Readded)
+	for _, t := range tables {
+		if s.filtered() && slices.Contains(c.Removed, t.Name) && s.members.Has(t.OID) { // the task is about to add it again
+			missed = append(missed, t.Name)
+		}
 	}
-	if missed = slices.DeleteFunc(slices.Clone(missed), s.repairer.Allows); len(missed) > 0 && s.namesTables() && !s.resnapshots() {
+	if missed = slices.DeleteFunc(missed, s.repairer.Allows); len(missed) > 0 && s.namesTables() && !s.resnapshots() {
 		return gapf("%s was out of publication %s (if that is intended, exclude it in the connector's table filters)", nameList(missed), s.Publication)
 	}
 	return nil
