@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
+	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
@@ -28,13 +29,19 @@ type capture struct {
 	adm *kadm.Client
 }
 
-func startCapture(t *testing.T, broker string, more map[string]string) *capture {
+func clientOf(t *testing.T, broker string) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(broker))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
+	return cl
+}
+
+func startCapture(t *testing.T, broker string, more map[string]string) *capture {
+	t.Helper()
+	cl := clientOf(t, broker)
 	c := &capture{db: repairtest.NewDatabase(), cl: cl, adm: kadm.NewClient(cl)}
 	for id := range int64(3) {
 		c.db.Write(id, &repairtest.Row{Name: fmt.Sprint("row ", id)})
@@ -72,12 +79,19 @@ func (c *capture) repair(want string) {
 	}
 }
 
-func (c *capture) marks() []marks.Entry {
+func (c *capture) marks() []marks.Entry { return c.readMarks().Marks(repairtest.Topic) }
+
+func (c *capture) origin() marks.Origin {
+	origin, _ := c.readMarks().Origin(repairtest.Topic)
+	return origin
+}
+
+func (c *capture) readMarks() *marks.Reader {
 	var r marks.Reader
 	if err := r.Refresh(c.t.Context(), c.cl); err != nil {
 		c.t.Fatal(err)
 	}
-	return r.Marks(repairtest.Topic)
+	return &r
 }
 
 func (c *capture) wantSettings(want string) {
@@ -226,4 +240,76 @@ func TestRepairsSayWhatToGrant(t *testing.T) {
 	if found := c.marks(); len(found) != 1 || found[0].Open() {
 		t.Errorf("got the marks %v, want a finished one", found)
 	}
+}
+
+func TestOnlyAConnectorThatBeganWithItsTopicsTakesANewOneToHoldEveryRow(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(u *capture) // between two runs
+		first  bool
+	}{
+		"restarted": {first: true, change: func(*capture) {}},
+		"reset":     {first: true, change: func(u *capture) { u.want(200, "DELETE", "/connectors/c/offsets", nil) }},
+		"set offsets": {change: func(u *capture) {
+			u.want(200, "PATCH", "/connectors/c/offsets", map[string]any{"offsets": []any{
+				map[string]any{"partition": map[string]any{"server": "shop"}, "offset": map[string]any{"next": 1, "gap": -1}},
+			}})
+		}},
+		"another prefix": {change: func(u *capture) {
+			u.want(200, "PUT", "/connectors/c/config", map[string]string{"connector.class": "table", "topic.prefix": "shop"})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at := startBroker(t)
+			u := &capture{db: repairtest.NewDatabase(), cl: clientOf(t, at), adm: admin(t, at)}
+			u.restClient = startWorker(t, at, nil, u.db.Connector())
+			u.db.SetKey(plugin.Int32) // an offset, and no record
+			u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "table"})
+			u.waitUntil("the offset", func() bool {
+				return strings.Contains(fmt.Sprint(u.want(200, "GET", "/connectors/c/offsets", nil)), `"gap":-1`)
+			})
+			u.want(204, "PUT", "/connectors/c/stop", nil)
+			u.waitForStatus("c", `"tasks":[]`)
+			c.change(u)
+			before := u.db.Repairs()
+			u.db.Gap(func(rows map[int64]repairtest.Row) { rows[1] = repairtest.Row{} })
+			u.want(202, "PUT", "/connectors/c/resume", nil)
+			u.waitUntil("the repair", func() bool { return u.db.Repairs() > before && len(u.keys()) == 1 })
+			if got := u.origin(); got.Log == "" || got.First != c.first || len(u.marks()) == 0 != c.first {
+				t.Errorf("got %+v and the marks %v, want first or else a mark: %t", got, u.marks(), c.first)
+			}
+		})
+	}
+}
+
+func TestATopicThatIsDeletedDuringTheFirstRunGetsAMark(t *testing.T) {
+	c := startCapture(t, startBroker(t), nil)
+	if _, err := c.adm.DeleteTopic(t.Context(), repairtest.Topic); err != nil {
+		t.Fatal(err)
+	}
+	c.db.Gap(func(rows map[int64]repairtest.Row) { clear(rows) })
+	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })
+	if got := c.origin(); got.First || len(c.marks()) != 1 {
+		t.Errorf("got %+v and the marks %v, want a mark", got, c.marks())
+	}
+}
+
+func TestAWorkerThatMustNotCreateItsTopicsAsksForThatOfTheMarks(t *testing.T) {
+	at := startBroker(t)
+	first := startWorker(t, at, nil)
+	first.want(200, "GET", "/connectors", nil)
+	first.stop()
+	c := &capture{db: repairtest.NewDatabase(), cl: clientOf(t, at), adm: admin(t, at)}
+	c.restClient = startWorker(t, at, map[string]string{"internal.topics.automatic.creation.enable": "false"}, c.db.Connector())
+	c.db.Write(1, &repairtest.Row{})
+	c.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "table"})
+	c.waitUntil("the row", func() bool { return len(c.keys()) == 1 })
+	if got := c.origin(); got.Log != "" {
+		t.Fatalf("the worker has created the topic, for %+v", got)
+	}
+	c.db.Gap(func(rows map[int64]repairtest.Row) { clear(rows) })
+	c.waitForStatus("c", `"code":"marks_missing"`)
+	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, marks.Topic); err != nil {
+		t.Fatal(err)
+	}
+	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })
 }

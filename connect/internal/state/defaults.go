@@ -10,6 +10,9 @@ type Defaults struct {
 	Class string `json:"class"`
 	// Former has a key's former value, or "" if the connector began after the change. A key that is missing is newer than the record.
 	Former map[string]string `json:"former"`
+	// Began is a digest of the keys that name and fill the topics of a source of tables, as they were when it began without offsets.
+	// It is "" if the source has continued from somebody else's offsets, or with other such keys.
+	Began string `json:"began,omitempty"`
 }
 
 func (c *Configs) applyDefaults(name string, value []byte) error {

@@ -127,9 +127,11 @@ func (w *Worker) hasOffsets(ctx context.Context, name string, config map[string]
 
 // changeDefaults returns the record that stores d, unless it is stored already.
 func changeDefaults(c *state.Configs, name string, d state.Defaults) []state.Record {
-	if stored := c.Defaults(name); stored.Class == d.Class && maps.Equal(stored.Former, d.Former) {
+	stored := c.Defaults(name)
+	if stored.Class == d.Class && maps.Equal(stored.Former, d.Former) {
 		return nil
 	}
+	d.Began = stored.Began
 	return []state.Record{state.SetDefaults(name, d)}
 }
 

@@ -97,6 +97,9 @@ func (w *Worker) alterOffsets(ctx context.Context, name string, config map[strin
 	if err := w.checkOffsets(name, config, to); err != nil {
 		return err
 	}
+	if err := w.setBegan(ctx, name, ""); err != nil {
+		return err
+	}
 	return w.alterSourceOffsets(ctx, name, config, to)
 }
 

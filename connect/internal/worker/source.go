@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -51,8 +50,7 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
 		timeout = time.Duration(ms) * time.Millisecond
 	}
-	var isNew atomic.Bool // the connector had no offsets when the task was opened
-	topics, release := w.newTableTopics(ctx, cluster, values, info, isNew.Load)
+	topics, release := w.newTableTopics(ctx, cluster, values, info)
 	defer release()
 	s := &task.Source{
 		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval, JoinFor: joinFor(values),
@@ -66,12 +64,12 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			if err != nil {
 				return nil, err
 			}
-			isNew.Store(len(positions) == 0)
-			return connector.Source(ctx, info)
+			topics.isNew.Store(len(positions) == 0)
+			return topics.openSource(ctx, connector, info)
 		},
 		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(info.Connector, p) },
 		Topic: func(ctx context.Context, topic string) error {
-			if isNew.Load() && topic != policy.DLQTopic && w.isInherited(ctx, connector, values, topic) {
+			if topics.isNew.Load() && topic != policy.DLQTopic && w.isInherited(ctx, connector, values, topic) {
 				found.Raise(plugin.TaskCondition{
 					Code: conditions.TopicInherited, Table: topic, Text: "The topic " + topic + " had records before this connector first wrote to it.",
 				})

@@ -1,13 +1,11 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +18,6 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -31,20 +28,21 @@ type tableTopics struct {
 	connector string
 	values    map[string]string
 	log       *slog.Logger
-	isNew     func() bool                 // the connector had no offsets when the task was opened
 	client    func() (*kgo.Client, error) // of the producer's user
 
-	mu     sync.Mutex // a repair runs beside the stream
-	marks  marks.Reader
-	warned bool
+	isNew atomic.Bool // the connector had no offsets when the task was opened
+	began atomic.Bool // see [Worker.followBeginning]
+
+	mu      sync.Mutex // a repair runs beside the stream
+	marks   marks.Reader
+	warned  bool
+	claimed map[string]bool // the topics that this task has found, by name
 }
 
 // newTableTopics connects at the first use, so other sources pay nothing.
-func (w *Worker) newTableTopics(
-	ctx context.Context, cluster kafka.Cluster, values map[string]string, info plugin.Task, isNew func() bool,
-) (t *tableTopics, release func()) {
+func (w *Worker) newTableTopics(ctx context.Context, cluster kafka.Cluster, values map[string]string, info plugin.Task) (t *tableTopics, release func()) {
 	var opened atomic.Pointer[kgo.Client]
-	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, isNew: isNew}
+	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, claimed: map[string]bool{}}
 	t.client = sync.OnceValues(func() (*kgo.Client, error) {
 		cl, err := cluster.Client(ctx)
 		opened.Store(cl)
@@ -138,6 +136,7 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		first := t.isFirst(topic, &f, written)
 		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
 	}
+	t.claimed[topic.Name] = true
 	if origin.Shared = origin.Shared || origin.From != topic.From; origin != old {
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
 			return f, marks.Origin{Shared: origin.Shared}, t.tolerate(err)
@@ -147,18 +146,11 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 }
 
 // isFirst reports whether a log will have every key of a table. If the table has had another log, or sends only some rows, copies may
-// have keys that this one never hears of.
+// have keys that this one never hears of. A table that is added later gets its rows from a repair, which skipped.operations forbids.
 func (t *tableTopics) isFirst(topic repair.Topic, f *topicFacts, written bool) bool {
-	return slices.Max(f.ends) == 0 && (!written || t.isNew()) && topic.KeepsRows && !omitsRows(t.values, topic.From)
-}
-
-// omitsRows reports whether Debezium's keys keep rows of a table out of its topic. Its copies may then have been filled from a dump.
-func omitsRows(values map[string]string, topic string) bool {
-	table := strings.TrimPrefix(topic, values["topic.prefix"]+cmp.Or(values["topic.delimiter"], "."))
-	mode, included := strings.ToLower(strings.TrimSpace(values["snapshot.mode"])), values["snapshot.include.collection.list"]
-	return !slices.Contains([]string{"", "initial", "initial_only", "always", "when_needed"}, mode) ||
-		included != "" && !matches(included, table) || matches(values["snapshot.select.statement.overrides"], table) ||
-		slices.Contains(config.SplitList(values["skipped.operations"]), "c")
+	snapshots := t.isNew.Load() && !t.claimed[topic.Name]
+	continues := t.began.Load() && !written && t.values["skipped.operations"] == ""
+	return slices.Max(f.ends) == 0 && (snapshots || continues) && topic.KeepsRows && !omitsRows(t.values, topic.From)
 }
 
 // history returns the origin that was recorded last for a topic's name, and whether a source is known to have written to that name.
@@ -176,7 +168,7 @@ func (t *tableTopics) history(ctx context.Context, topic string) (origin marks.O
 
 // tolerate lets a task run that may not use the topic of the marks. It needs that only to delete rows.
 func (t *tableTopics) tolerate(err error) error {
-	if !marks.Denied(err) && !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+	if !marks.Denied(err) && !errors.Is(err, errNoMarks) && !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return err
 	}
 	if !t.warned {
@@ -195,14 +187,16 @@ func (t *tableTopics) Inspect(ctx context.Context, topic repair.Topic) (s repair
 		return s, err
 	}
 	f, err := t.describe(ctx, topic.Name)
-	if err != nil || f.log == "" && !written {
+	if err != nil || f.log == "" && !written && t.began.Load() {
 		return repair.TopicState{Whole: true}, err
 	}
 	f, origin, err := t.claim(ctx, topic, true)
 	if err != nil {
 		return s, err
 	}
-	if f.log == "" {
+	if f.log == "" && !written { // no sink can have read it
+		return repair.TopicState{Whole: true}, nil
+	} else if f.log == "" {
 		return s, fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
 	}
 	// A sink that has obeyed a mark lacks rows that the topic still has.
@@ -247,8 +241,20 @@ func (t *tableTopics) WriteMarks(ctx context.Context, records ...*kgo.Record) er
 	if err != nil {
 		return err
 	}
+	if !t.worker.settings.flag(createInternalTopics) {
+		if found, err := kafka.DescribeTopics(ctx, cl, []string{marks.Topic}); err != nil {
+			return fmt.Errorf("topic %s: %w", marks.Topic, err)
+		} else if len(found) == 1 && errors.Is(kerr.ErrorForCode(found[0].ErrorCode), kerr.UnknownTopicOrPartition) {
+			return &plugin.TaskError{
+				Code: "marks_missing", Cause: errNoMarks, Repair: plugin.Configure,
+				Remedy: "create it with one partition and cleanup.policy=compact",
+			}
+		}
+	}
 	return marks.Write(ctx, cl, records...)
 }
+
+var errNoMarks = errors.New("topic " + marks.Topic + " does not exist, and " + createInternalTopics + " is false")
 
 // sourcesOf returns the source connectors of which a topic is an active topic.
 func (w *Worker) sourcesOf(topic string) []string {
