@@ -10,7 +10,7 @@ import (
 const (
 	// maxRecent bounds the memory for streamed changes, to about 40 MB. A row whose change is not remembered is sent again.
 	maxRecent  = 550_000
-	changeSize = 16
+	changeSize = 24
 )
 
 // comparison follows the last record of each key during a repair: it is in the plan's index, unless the stream has sent a later one.
@@ -33,19 +33,20 @@ type change struct {
 }
 
 // noteChange notes a streamed record.
-func (c *comparison) noteChange(p *plan, key keyindex.Hash, r row) error {
+func (c *comparison) noteChange(p *plan, key keyID, r row) error {
 	c.changes++
 	c.absences.note(r.fields.Schema, c.changes)
-	if _, known := c.recent[key]; known || len(c.recent) < maxRecent {
-		c.recent[key] = change{r.digest, c.changes}
+	if _, known := c.recent[key.exact]; known || len(c.recent) < maxRecent {
+		c.recent[key.exact] = change{r.digest, c.changes}
 	}
 	if c.ready {
 		_, err := p.see(key)
 		return err
 	}
 	var data [changeSize]byte
-	binary.LittleEndian.PutUint64(data[:], key[0])
-	binary.LittleEndian.PutUint64(data[8:], key[1])
+	binary.LittleEndian.PutUint64(data[:], key.exact[0])
+	binary.LittleEndian.PutUint64(data[8:], key.exact[1])
+	binary.LittleEndian.PutUint64(data[16:], key.group)
 	return c.backlog.Append(data[:])
 }
 
@@ -56,7 +57,8 @@ func (c *comparison) catchUp(p *plan) (bool, error) {
 		return false, err
 	}
 	for c.applied += int64(len(data)); len(data) > 0; data = data[changeSize:] {
-		if _, err := p.see(keyindex.Hash{binary.LittleEndian.Uint64(data), binary.LittleEndian.Uint64(data[8:])}); err != nil {
+		word := binary.LittleEndian.Uint64
+		if _, err := p.see(keyID{keyindex.Hash{word(data), word(data[8:])}, word(data[16:])}); err != nil {
 			return false, err
 		}
 	}
@@ -74,17 +76,18 @@ func (c *comparison) forgetAll() {
 }
 
 // has notes a row of a chunk, and reports whether the last record of its key is equal to it.
-func (c *comparison) has(p *plan, key keyindex.Hash, r row) (bool, error) {
+func (c *comparison) has(p *plan, key keyID, r row) (bool, error) {
 	last, err := p.see(key)
 	lacked := c.absences.last(r.fields)
-	if streamed, known := c.recent[key]; known {
+	if streamed, known := c.recent[key.exact]; known {
 		if streamed.digest != r.digest {
-			delete(c.recent, key)
+			delete(c.recent, key.exact)
 		}
 		return streamed.digest == r.digest && r.digest != 0 && streamed.number > lacked, err
 	}
-	// The delete of a stale key may have removed this row from a copy. The topic remembers that across a restart.
-	return !c.void && lacked == 0 && r.digest != 0 && last.Row == r.digest && last.Time > max(p.staleDeletedAt, p.index.absences.last(r.fields)), err
+	// The delete of a stale key or a twin may have removed this row from a copy. The topic remembers that across a restart.
+	undone := c.void || p.index.twins.isUndone(last.Ordinal)
+	return !undone && lacked == 0 && r.digest != 0 && last.Row == r.digest && last.Time > max(p.staleDeletedAt, p.index.absences.last(r.fields)), err
 }
 
 // lastOf returns the last of a key's entries, of which it has several if partitions were added. Those of the same millisecond have

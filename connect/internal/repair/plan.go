@@ -37,11 +37,19 @@ type plan struct {
 type topicIndex struct {
 	*keyindex.Index
 
+	twins      *twinIndex
 	log        string
 	ends       []int64
 	readAt     time.Time
 	absences   absences
 	key, scope *plugin.Schema // for which the entries were made
+}
+
+// Close frees the disk space.
+func (x *topicIndex) Close() {
+	if x.Index.Close(); x.twins != nil {
+		x.twins.groups.Close()
+	}
 }
 
 // unanswerableError says why a topic cannot be compared with its table.
@@ -59,8 +67,11 @@ const (
 )
 
 // see notes that a key exists. The first time, it returns the key's last entry.
-func (p *plan) see(key keyindex.Hash) (last keyindex.Entry, err error) {
-	entries, err := p.index.Find(key)
+func (p *plan) see(key keyID) (last keyindex.Entry, err error) {
+	if err := p.index.twins.see(key); err != nil {
+		return last, err
+	}
+	entries, err := p.index.Find(key.exact)
 	if len(entries) > 0 && p.unseen.Has(entries[0].Ordinal) {
 		last = lastOf(entries)
 	}
@@ -128,6 +139,9 @@ func (r *run) readTopic(state TopicState) error {
 	}
 	if p.index == nil {
 		p.index = &topicIndex{Index: c.Space.NewIndex(), log: state.Log, key: r.table.Key, scope: from.scope}
+		if hasText(r.table.Key) {
+			p.index.twins = &twinIndex{groups: c.Space.NewIndex()}
+		}
 	}
 	if err := r.extendIndex(from, state.Ends); marks.Denied(err) {
 		return errDenied
@@ -190,10 +204,23 @@ func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) er
 		return err
 	}
 	r.plan.index.absences.note(row.fields.Schema, record.Timestamp.UnixMilli())
-	return r.plan.index.Add(record.Key, from.noteOf(record).String(), keyindex.Entry{
+	entry := keyindex.Entry{
 		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted,
 		Stale: !bytes.Equal(again, record.Key),
-	})
+	}
+	id := r.idOf(record.Key, key)
+	if entry.Stale { // it may lack a part, and all rows follow its delete anyway
+		id.group = id.exact[0]
+	}
+	return errors.Join(r.plan.index.twins.add(id, entry), r.plan.index.Add(record.Key, from.noteOf(record).String(), entry))
+}
+
+func (r *run) idOf(encoded []byte, key plugin.Value) keyID {
+	id := keyID{exact: keyindex.HashOf(encoded)}
+	if hasText(r.table.Key) {
+		id.group = groupOf(key.Schema, key.Data)
+	}
+	return id
 }
 
 // selectKeys fills the plan's sets.
@@ -203,10 +230,13 @@ func (r *run) selectKeys() error {
 	unseen, live, inScope, stale := x.NewSet(), x.NewSet(), x.NewSet(), x.NewSet()
 	unsure := false // of the scope
 	p.staleDeletedAt = math.MinInt64
+	if err := x.twins.merge(r.ctx); err != nil {
+		return err
+	}
 	err := x.Merge(r.ctx, func(entries []keyindex.Entry) {
 		last := lastOf(entries)
-		// After deletes of stale keys, all rows must follow, even if the repair that sent them was killed.
-		unsure = unsure || last.Stale || !last.Deleted && last.Scope == 0
+		// After deletes of stale keys or twins, rows outside the scope must follow, even if the repair that sent them was killed.
+		unsure = unsure || last.Stale || x.twins.isUndone(last.Ordinal) || !last.Deleted && last.Scope == 0
 		for _, e := range entries {
 			unseen.Add(e.Ordinal)
 			switch {

@@ -59,6 +59,7 @@ type run struct {
 
 	doubt            string // why keys that were not seen may still exist, or ""
 	rejectionsBefore int64
+	again            bool // it has deleted a twin
 
 	began               time.Time
 	read, sent, deleted int64
@@ -324,6 +325,8 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 	}
 	if role.set == r.plan.stale {
 		r.compared.forgetAll()
+	} else if r.plan.index.twins.isTwinned(role.ordinal) {
+		r.again = true
 	}
 	if result != nil {
 		result.Topic, result.Key, result.Partition = r.route.topic, role.key, role.partition
@@ -376,9 +379,9 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed
 		}
 	}
 	if !isRow {
-		return true, r.compared.noteChange(&r.plan, keyindex.HashOf(key), found)
+		return true, r.compared.noteChange(&r.plan, r.idOf(key, original.Key), found)
 	}
-	known, err := r.compared.has(&r.plan, keyindex.HashOf(key), found)
+	known, err := r.compared.has(&r.plan, r.idOf(key, original.Key), found)
 	return !known, err
 }
 
@@ -400,6 +403,8 @@ func (r *run) finish() (step, error) {
 	}
 	r.log.Info("repair finished", slog.Int64("rows_read", r.read), slog.Int64("rows_sent", r.sent), slog.Int64("keys_deleted", r.deleted),
 		slog.Duration("took", time.Since(r.began)))
-	r.Close()
+	if r.Close(); r.again {
+		return step{Action: sourcestate.Again}, nil
+	}
 	return step{Action: sourcestate.Done, Compared: r.compared != nil && r.route.deletes && r.doubt == ""}, nil
 }

@@ -70,6 +70,7 @@ type Scope struct {
 //		case ReadChunk: // read a chunk; when the stream has reached it:
 //			repair.Rows(records, final)
 //			out = append(out, records...)
+//		case Again:     // call Begin again, and read from the first row
 //		case Done:      // remove the gap from the offset that covers out
 //		}
 //	}
@@ -98,6 +99,7 @@ type Action int8
 const (
 	Wait      Action = iota // go on streaming
 	ReadChunk               // read the next chunk
+	Again                   // the repair ends, but the gap needs another
 	Done                    // the repair ends with this step's records
 )
 

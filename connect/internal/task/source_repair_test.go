@@ -213,7 +213,7 @@ func (w *world) read() error {
 
 func (w *world) formOf(r *kgo.Record, key plugin.Value) string {
 	if r.Partition < 0 { // the delete of a repair has the bytes of an earlier record
-		key.Data = plugin.Struct{map[plugin.Kind]any{plugin.Int32: int32(1), plugin.Int64: int64(1)}[key.Schema.Fields[0].Schema.Kind]}
+		key.Data = plugin.Struct{map[plugin.Kind]any{plugin.Int32: int32(1), plugin.Int64: int64(1), plugin.String: "k1"}[key.Schema.Fields[0].Schema.Kind]}
 		form, _ := w.task.EncodeKey(w.t.Context(), r.Topic, key)
 		w.forms[string(r.Key)] = string(form)
 	}

@@ -234,6 +234,8 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 		if step.Read = &want; next.Whole {
 			want.Repair = &Gap{Table: want.Table, Cause: want.Repair.Cause, Kind: want.Repair.Kind}
 		}
+	case sourcestate.Again:
+		r.handle = nil
 	case sourcestate.Done:
 		q.Finish(r.log, nil)
 		r.handle, r.examineTime, step.Finished, step.Compared = nil, time.Time{}, true, next.Compared

@@ -4,8 +4,11 @@ package repairtest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -94,7 +97,8 @@ func (d *Database) Cascade(parent int32) {
 	d.log = append(d.log, entry{gap: true, parents: []int32{parent}})
 }
 
-// SetKey changes the type of the key to Int32 or Int64, which is a gap, or drops it with 0.
+// SetKey changes the type of the key to Int32, Int64 or String, which is a gap, or drops it with 0. As text, the ids 2n and 2n+1 differ
+// only in their case.
 func (d *Database) SetKey(kind plugin.Kind) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -215,6 +219,8 @@ func (s *Source) step(out []*plugin.Record) ([]*plugin.Record, error) {
 	out = append(out, step.Records...)
 	switch step.Action {
 	case sourcestate.Wait:
+	case sourcestate.Again:
+		s.repair = nil
 	case sourcestate.Done:
 		s.repair, s.gapFrom = nil, -1
 		s.db.repairs++
@@ -257,6 +263,8 @@ func (s *Source) records(e entry, isRead bool) []*plugin.Record {
 	var id any = int32(e.id)
 	if e.key == plugin.Int64 {
 		id = e.id
+	} else if e.key == plugin.String {
+		id = fmt.Sprintf("%c%d", "kK"[e.id%2], e.id/2)
 	}
 	image := func(r *Row) any {
 		if r == nil {
@@ -301,6 +309,10 @@ func (s *Source) records(e entry, isRead bool) []*plugin.Record {
 // ID returns the number in a key of the source.
 func ID(key plugin.Value) int64 {
 	id, _ := key.Field("id")
+	if text, _ := id.Data.(string); text != "" {
+		n, _ := strconv.ParseInt(text[1:], 10, 64)
+		return 2*n + int64(strings.Count(text, "K"))
+	}
 	narrow, _ := id.Data.(int32)
 	wide, _ := id.Data.(int64)
 	return int64(narrow) + wide

@@ -149,6 +149,8 @@ func (s *source) mend(ctx context.Context) error {
 		return err
 	case step.Action == sourcestate.ReadChunk:
 		return s.repairChunk(ctx, at)
+	case step.Action == sourcestate.Again:
+		m.abandon()
 	case step.Action == sourcestate.Done:
 		s.endRepair(step.Compared)
 	}
