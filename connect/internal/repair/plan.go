@@ -197,7 +197,11 @@ func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) er
 	}
 	again, err := from.pipeline.EncodeKey(r.ctx, record.Topic, key)
 	if err != nil {
-		return fmt.Errorf("key.converter: %w", err)
+		cause := fmt.Errorf("key.converter: %w", err)
+		if _, hasCode := errors.AsType[*plugin.TaskError](err); hasCode || outage(err) != nil {
+			return cause
+		}
+		return &plugin.TaskError{Code: "record_failed", Table: r.table.Name, Topic: r.table.Topic, Cause: cause} // as a row with this key would
 	}
 	row, err := from.row(r.ctx, record)
 	if err != nil {

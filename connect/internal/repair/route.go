@@ -17,6 +17,7 @@ import (
 type route struct {
 	topic       string
 	shared      bool // another table has the same topic
+	byContent   bool // a field of each row names its topic
 	keepsKeys   bool
 	keepsFields bool // the fields of a row keep their names and values
 	deletes     bool // a delete reaches the topic in some form
@@ -89,7 +90,7 @@ func (r *route) describe(s *catalog.Stage, values map[string]string) {
 	}
 	switch s.Class[strings.LastIndexByte(s.Class, '.')+1:] {
 	case "ExtractNewRecordState":
-		r.flattens = true
+		r.flattens, r.byContent = true, r.byContent || values[prefix+"route.by.field"] != ""
 		r.eventFields, r.eventHeaders = append(r.eventFields, added("add.fields")...), append(r.eventHeaders, added("add.headers")...)
 		r.keepsFields = r.keepsFields && values[prefix+"drop.fields.header.name"] == ""
 	case "InsertField$Value":

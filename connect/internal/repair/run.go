@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -173,6 +174,11 @@ func (r *run) start() (step, error) {
 		return step{}, err
 	}
 	r.route = probe(pipeline.Transforms(), c.Values, &r.table)
+	if r.route.byContent {
+		if err := r.cannotDelete(manyTopics); err != nil {
+			return step{}, err
+		}
+	}
 	r.reader = &reader{pipeline: pipeline, table: &r.table, route: &r.route}
 	if r.route.keepsKeys && !r.route.shared {
 		r.compared = &comparison{backlog: c.Space.NewSpool(), recent: map[keyindex.Hash]change{}}
@@ -195,7 +201,9 @@ func (r *run) prepare() (step, error) {
 			r.compared.backlog.Close()
 		}
 		if r.compared, r.phase = nil, r.readRows; r.plan.keepsRows {
-			r.distrust("its transforms turn deletes into rows, which only a comparison can send")
+			if err := r.cannotDelete("its transforms turn deletes into rows, which only a comparison with the topic can send"); err != nil {
+				return step{}, err
+			}
 		}
 		return r.readRows()
 	})
@@ -339,7 +347,9 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 func (r *run) observe(original *plugin.Record, result *kgo.Record, isRow, failed bool) (send bool, err error) {
 	switch {
 	case result != nil && result.Topic != r.route.topic:
-		r.distrust("its transforms choose a topic for each row")
+		if err := r.cannotDelete(manyTopics); err != nil {
+			return false, fmt.Errorf("repair of %s: %w", r.table.Name, err)
+		}
 		send = true
 	case r.compared != nil:
 		if send, err = r.compare(original, result, isRow, failed); err != nil {
@@ -368,9 +378,12 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed
 		return true, nil
 	}
 	key, err := r.reader.pipeline.EncodeKey(r.ctx, r.route.topic, original.Key)
-	if err != nil || result != nil && !bytes.Equal(key, result.Key) {
-		r.distrust("a key cannot be converted, or its transforms change some keys")
+	if err != nil {
+		r.distrust("a key cannot be converted")
 		return true, outage(err)
+	}
+	if result != nil && !bytes.Equal(key, result.Key) {
+		return true, r.cannotDelete("its transforms change some keys")
 	}
 	var found row
 	if result != nil {
@@ -385,6 +398,21 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed
 	return !known, err
 }
 
+const manyTopics = "its transforms choose a topic for each row"
+
+// cannotDelete is distrust for a reason that lies in the configuration, and so holds for every repair.
+func (r *run) cannotDelete(reason string) error {
+	if r.distrust(reason); !r.table.MustDelete || !r.route.deletes {
+		return nil
+	}
+	return &plugin.TaskError{
+		Code: "deletes_impossible", Table: r.table.Name, Topic: r.table.Topic, Repair: plugin.Configure,
+		Cause:  errors.New("the rows that are gone cannot be deleted from its copies: " + reason),
+		Remedy: "set " + sourcestate.MustDeleteKey + "=false to send its other rows, and delete those yourself",
+	}
+}
+
+// distrust keeps the repair from deleting. It goes on, as errors.tolerance or a filter has asked.
 func (r *run) distrust(reason string) {
 	if r.doubt == "" {
 		r.doubt = reason

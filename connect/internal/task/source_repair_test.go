@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
@@ -29,6 +30,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/schema/exact"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
 )
@@ -534,6 +536,61 @@ func TestARepairDeletesNothingInDoubt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARepairStopsBeforeItsRowsIfTransformsKeepItFromDeleting(t *testing.T) {
+	const unwrap = "transforms=unwrap transforms.unwrap.type=ExtractNewRecordState transforms.unwrap."
+	for name, c := range map[string]struct {
+		settings         string
+		trimmed, emptied bool
+		stops            bool
+	}{
+		"a topic for each row":      {settings: unwrap + "route.by.field=name", stops: true},
+		"and no row is left":        {settings: unwrap + "route.by.field=name", emptied: true, stops: true},
+		"flagged deletes":           {settings: unwrap + "delete.tombstone.handling.mode=rewrite"},
+		"flagged deletes and marks": {settings: unwrap + "delete.tombstone.handling.mode=rewrite", trimmed: true, stops: true},
+		"dropped deletes and marks": {settings: unwrap + "delete.tombstone.handling.mode=drop", trimmed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, c.settings, func(t *testing.T, w *world) {
+				w.fill(10)
+				w.trimmed, w.source.MustDelete = c.trimmed, true
+				w.db.Gap(func(rows map[int64]tableRow) {
+					maps.DeleteFunc(rows, func(id int64, _ tableRow) bool { return c.emptied || id == 1 })
+				})
+				err := w.try()
+				failure, _ := errors.AsType[*plugin.TaskError](err)
+				if (err != nil) != c.stops || c.stops && (failure == nil || failure.Code != "deletes_impossible" || len(w.all) != 10) {
+					t.Fatalf("got %v after %d records, want a stop with a code and no record: %t", err, len(w.all), c.stops)
+				}
+				w.kill()
+				if w.settle(); len(w.found.All()) > 0 != c.stops {
+					t.Errorf("without the demand, got the conditions %v", w.found.All())
+				}
+			})
+		})
+	}
+}
+
+// refusingKeys is a pipeline whose registry refuses the schema of the keys.
+type refusingKeys struct{ repair.Pipeline }
+
+func (refusingKeys) EncodeKey(context.Context, string, plugin.Value) ([]byte, error) {
+	return nil, schemaformat.ErrRefused
+}
+
+func TestARefusedKeyStopsARepairWithACode(t *testing.T) {
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.fill(3)
+		working := w.task.Repairs.NewPipeline
+		w.task.Repairs.NewPipeline = func() (repair.Pipeline, error) { p, err := working(); return refusingKeys{p}, err }
+		w.task.openTables(t.Context())
+		w.db.Gap(func(map[int64]tableRow) {})
+		err := w.try()
+		if failure, ok := errors.AsType[*plugin.TaskError](err); !ok || failure.Code != "record_failed" || !errors.Is(err, schemaformat.ErrRefused) {
+			t.Errorf("got %v, want the refusal with the code of a record's", err)
+		}
+	})
 }
 
 func TestARowThatLooksLikeTheTextOfAnEventIsCompared(t *testing.T) {

@@ -78,7 +78,11 @@ func TestOnlyTheRowOfAnotherSpellingIsSentAgainWhereverTheTaskIsKilled(t *testin
 				w.db.Write(2*id, &tableRow{})
 			}
 			before := len(w.settle())
-			w.db.Gap(func(rows map[int64]tableRow) { delete(rows, 2); delete(rows, 4); rows[5], rows[6] = tableRow{}, tableRow{Name: "new"} })
+			w.db.Gap(func(rows map[int64]tableRow) {
+				delete(rows, 2)
+				delete(rows, 4)
+				rows[5], rows[6] = tableRow{}, tableRow{Name: "new"}
+			})
 			for range reads {
 				if err := w.read(); err != nil {
 					t.Fatal(err)

@@ -29,7 +29,9 @@ type GapKind int
 const (
 	// Minor is a gap that a copy is not known to need repaired, as after a column was dropped, which a sink follows by itself.
 	// Where no repair is possible, it is forgotten.
-	Minor GapKind = iota - 1
+	Minor GapKind = iota - 2
+	// Suspected is a gap in which rows may have changed or not. Where no repair is possible, it gets a condition, and stops no task.
+	Suspected
 	// Changed is an ordinary gap in the history that the connector has read.
 	Changed
 	// Unread is that of a table whose topic has none of its rows. A table without a key then needs no truncation.

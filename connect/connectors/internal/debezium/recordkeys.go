@@ -3,6 +3,7 @@ package debezium
 import (
 	"strings"
 
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -82,6 +83,10 @@ func SnapshotKeys() []plugin.Key {
 			Name: KeylessKey, Type: plugin.Flag, Default: "true", Former: "false",
 			Doc: "Whether a table without a key is sent again when it has changed without records. That needs skipped.operations=none, " +
 				"and otherwise fails the task. If false, the table only gets a condition.",
+		},
+		{
+			Name: sourcestate.MustDeleteKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Doc: "Whether the task fails if transforms keep a repair from deleting the rows that are gone. If false, the table only gets a condition.",
 		},
 		{
 			Name: PurgedKey, Type: plugin.Flag, Default: "true", Former: "false",

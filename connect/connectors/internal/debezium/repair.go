@@ -173,12 +173,15 @@ func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err 
 	if g.obstacle, g.retryAt = r.obstacle(*g, t), (time.Time{}); g.obstacle == "" && r.worker == nil {
 		g.obstacle = "the task runs without a worker"
 	}
+	truncates := slices.Contains(r.config.List("skipped.operations"), "none")
 	switch {
 	case g.Kind == Minor && (g.obstacle != "" || !t.Keyed):
 		return true, nil
 	case g.obstacle != "":
 		g.Scope = nil // it would only grow
-	case !t.Keyed && g.Kind != Unread && !slices.Contains(r.config.List("skipped.operations"), "none"):
+	case !t.Keyed && g.Kind == Suspected && !truncates:
+		g.obstacle = "it has no key, and skipped.operations is not none"
+	case !t.Keyed && g.Kind != Unread && !truncates:
 		return false, &plugin.TaskError{
 			Code: "keyless_table_changed", Table: g.Table, Repair: plugin.Configure,
 			Cause: fmt.Errorf("%s has changed without records (%s), and without a key no record can replace or delete its rows", g.Table, g.Cause),
@@ -217,6 +220,7 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 		if err != nil {
 			return Step{}, err
 		}
+		table.MustDelete = (want.Repair.Kind == Changed || want.Repair.Kind == Lost) && r.config.Flag(sourcestate.MustDeleteKey)
 		r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), want.Repair, table.Key, time.Time{}
 	}
 	if now.Before(r.waitEnd) {

@@ -25,6 +25,7 @@ type bench struct {
 	status *Status
 	now    time.Time
 
+	table sourcestate.Table // of the last Begin
 	calls []string
 	step  sourcestate.Step
 	err   error
@@ -50,7 +51,7 @@ func newBench(t *testing.T, settings ...string) *bench {
 type benchRepair struct{ *bench }
 
 func (b *bench) Begin(t sourcestate.Table) sourcestate.Repair {
-	b.calls = append(b.calls, "begin "+t.Name)
+	b.table, b.calls = t, append(b.calls, "begin "+t.Name)
 	return benchRepair{b}
 }
 
@@ -124,6 +125,10 @@ func TestWhichGapsAreRepaired(t *testing.T) {
 		{"s.dropped", Changed, "", ""},
 		{"s.keyless", Changed, "", "keyless_table_changed"},
 		{"s.keyless", Minor, "", ""},
+		{"s.t", Suspected, "", repaired},
+		{"s.t", Suspected, "snapshot.mode=no_data", "snapshot.mode is no_data"},
+		{"s.keyless", Suspected, "", "it has no key"},
+		{"s.keyless", Suspected, "skipped.operations=none", "blocking true, truncates true"},
 		{"s.keyless", Unread, "", "blocking true, truncates false"},
 		{"s.keyless", Changed, "skipped.operations=none", "blocking true, truncates true"},
 		{"s.keyless", Changed, KeylessKey + "=false", "it has no key"},
@@ -327,4 +332,34 @@ func TestPurgedRowsOfAnArchiveStay(t *testing.T) {
 		b.restart()
 		b.want(b.schedule(), want)
 	}
+}
+
+func TestARepairMustDeleteIfRowsAreLikelyGone(t *testing.T) {
+	for kind, want := range map[GapKind]bool{Minor: false, Suspected: false, Changed: true, Unread: false, Lost: true} {
+		for _, required := range []bool{true, false} {
+			b := newBench(t, "snapshot.mode=when_needed", fmt.Sprint(sourcestate.MustDeleteKey, "=", required))
+			b.q.AddGap(b.log, Gap{Table: "s.t", Kind: kind})
+			b.schedule()
+			if b.next(); b.table.MustDelete != (want && required) {
+				t.Errorf("kind %d, required %t: got %t", kind, required, b.table.MustDelete)
+			}
+		}
+	}
+}
+
+func TestARepairBeginsAgainAtTheFirstRowIfTheWorkerAsks(t *testing.T) {
+	b := newBench(t)
+	b.q.AddGap(b.log, Gap{Table: "s.t"})
+	b.schedule()
+	b.next()
+	b.Advance(nil, ChunkEnd{Last: []string{"7"}, Columns: []string{"id"}})
+	b.step.Action = sourcestate.Again
+	if step := b.next(); step.Finished || step.Read != nil {
+		t.Errorf("got %+v, want to wait", step)
+	}
+	b.step.Action = sourcestate.ReadChunk
+	if step := b.next(); step.Read == nil || step.Read.Key != nil {
+		t.Errorf("got %+v, want the first chunk", step.Read)
+	}
+	b.want(strings.Join(b.calls, ", "), "begin s.t, rows 0 false, begin s.t")
 }
