@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/big"
 	"net/url"
 	"regexp"
@@ -260,9 +261,7 @@ func (c change) row(t *table) row {
 			r[name] = f.text(t.kindOf(name))
 		}
 	}
-	for name, text := range c.exact {
-		r[name] = text
-	}
+	maps.Copy(r, c.exact)
 	return r
 }
 
