@@ -115,6 +115,9 @@ func runSeeds(t *testing.T, routeOf func(seed uint64) route) {
 // play migrates and writes, while the process that makes the copy is stopped, killed and started. incident needs that process, and
 // returns the name of what it has done.
 func play(d *database, process *rig.Process, awaitEqual func(), incident func() string) {
+	if d.seed%6 != 1 { // or the first snapshot meets the steps
+		awaitEqual()
+	}
 	running := true
 	for range *length {
 		step := "write"

@@ -105,11 +105,18 @@ func neutralTime(value string) string {
 
 func formatTime(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
-var isoInterval = regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(.*))?$`)
+var (
+	isoInterval = regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
+	// The JDBC source sends PostgreSQL's usual text.
+	textInterval = regexp.MustCompile(`^(?:(-?\d+) years? ?)?(?:(-?\d+) mons? ?)?(?:(-?\d+) days? ?)?(?:(\d+):(\d+):([\d.]+))?$`)
+)
 
 // neutralInterval keeps months, days and the time apart, since each adds something else to a date.
 func neutralInterval(value string) string {
 	m := isoInterval.FindStringSubmatch(value)
+	if m == nil {
+		m = textInterval.FindStringSubmatch(value)
+	}
 	if m == nil {
 		return value
 	}
@@ -117,10 +124,7 @@ func neutralInterval(value string) string {
 		n, _ := strconv.Atoi(text) // a part that is left out is zero
 		return n
 	}
-	var clock time.Duration
-	for _, part := range regexp.MustCompile(`[-.\d]+[HMS]`).FindAllString(m[4], -1) {
-		span, _ := time.ParseDuration(strings.ToLower(part))
-		clock += span
-	}
+	seconds, _ := time.ParseDuration(m[6] + "s")
+	clock := time.Duration(60*number(m[4])+number(m[5]))*time.Minute + seconds
 	return fmt.Sprintf("%d months %d days %v", 12*number(m[1])+number(m[2]), number(m[3]), clock)
 }
