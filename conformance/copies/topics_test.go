@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -96,7 +97,7 @@ func (s *site) topicDifference() string {
 		if topic.name != "" && !topic.compacted {
 			s.t.Fatalf("topic %s is not compacted, so it will lose rows", topic.name)
 		}
-		s.checkRepeats(topic)
+		s.checkRepeats(t, topic)
 		var rows []row
 		for _, r := range topic.lastRecords() {
 			if c := s.decode(r); c.fields != nil {
@@ -118,9 +119,10 @@ func (s *site) awaitTopics() {
 	})
 }
 
-// checkRepeats fails the test if a repair has sent a row that the topic already had. There are two reasons for that: the user has asked
-// for a new snapshot, or keys of an older form were deleted, which a sink may take for the same rows.
-func (s *site) checkRepeats(t topic) {
+// checkRepeats fails the test if a repair has sent a row that the topic already had. There are three reasons for that: the user has asked
+// for a new snapshot; keys of an older form were deleted, which a sink may take for the same rows; or the table has had another schema
+// in between, for which a sink may have emptied a column.
+func (s *site) checkRepeats(of *table, t topic) {
 	keySchemas := map[string]bool{}
 	for _, r := range t.records() {
 		keySchemas[s.keyForm(r.Key)] = true
@@ -128,7 +130,7 @@ func (s *site) checkRepeats(t topic) {
 	if s.snapshotAgain || len(keySchemas) > 1 {
 		return
 	}
-	last := map[string]string{}
+	last, sent := map[string]string{}, map[string]time.Time{}
 	for _, r := range t.records() {
 		c := s.decode(r)
 		delete(c.fields, operationField)
@@ -136,10 +138,14 @@ func (s *site) checkRepeats(t topic) {
 		for _, name := range slices.Sorted(maps.Keys(c.fields)) { // without a schema, 7 may have become "7"
 			content += fmt.Sprintf(" %s:%T", name, c.fields[name].value)
 		}
-		if c.operation == "r" && last[string(r.Key)] == content {
-			s.t.Fatalf("a false alarm has sent a row again, at offset %d of %s-%d: %v", r.Offset, t.name, r.Partition, c.row(&table{}))
+		if c.operation == "r" && last[string(r.Key)] == content && !slices.ContainsFunc(t.records(), func(between *kgo.Record) bool {
+			other := s.decode(between)
+			return other.fields != nil && other.schema != c.schema && !between.Timestamp.Before(sent[string(r.Key)]) && !between.Timestamp.After(r.Timestamp)
+		}) {
+			s.differing = of
+			s.t.Fatalf("a false alarm has sent a row again, at offset %d of partition %d\n%s", r.Offset, r.Partition, s.latestRecords())
 		}
-		last[string(r.Key)] = content
+		last[string(r.Key)], sent[string(r.Key)] = content, r.Timestamp
 	}
 }
 

@@ -224,7 +224,11 @@ func (m *MongoDB) initialize() error {
 	defer disconnect(client)
 	run := func(command bson.D) error {
 		return RetryFor(context.Background(), time.Minute, func(ctx context.Context) error {
-			return client.Database("admin").RunCommand(ctx, command).Err()
+			err := client.Database("admin").RunCommand(ctx, command).Err()
+			if refusal, ok := errors.AsType[mongo.CommandError](err); ok && refusal.Name == "AlreadyInitialized" {
+				return nil // an attempt that timed out has succeeded
+			}
+			return err
 		})
 	}
 	if m.replicated {
