@@ -56,6 +56,7 @@ func TestCopyFollowsItsSource(t *testing.T) {
 		"archive":               {"delete.enabled=false", []string{"d *id=1 v=a", "t"}, "db_t(id,v): 1 a; 2 b", codes.RowsNotDeleted},
 		"log":                   {"delete.enabled= insert.mode=insert", []string{"d *id=1 v=a"}, "db_t(id,v): 1 a; 2 b", codes.RowsNotDeleted},
 		"dropped":               {"", []string{"u *id=1"}, "db_t(id,v): 1 -; 2 -", ""},
+		"dropped, upgraded":     {"clear.dropped.columns=false", []string{"u *id=1", "c *id=3"}, "db_t(id,v): 1 a; 2 b; 3 -", ""},
 		"dropped, own table":    {created, []string{"u *id=1"}, "db_t(id,v): 1 -; 2 -", ""},
 		"renamed":               {"", []string{"c *id=3 w=c", "r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b; 3 - c", ""},
 		"renamed, own table":    {created, []string{"r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b", ""},

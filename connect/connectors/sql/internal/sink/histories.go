@@ -12,7 +12,6 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -95,7 +94,7 @@ func (hi *historian) hasCreated(ctx context.Context, name database.Table) (bool,
 // clearsDropped reports whether a captured row clears the columns that its source has dropped.
 func (hi *historian) clearsDropped(name database.Table) bool {
 	h := hi.histories[name]
-	return hi.deletes && hi.missingFields != sinkkeys.KeepMissing && (hi.evolve || hi.adopts && h != nil && h.Created)
+	return hi.deletes && !hi.keepsDropped && (hi.evolve || hi.adopts && h != nil && h.Created)
 }
 
 // adopt stores that the sink creates a table.

@@ -33,6 +33,7 @@ type mapping struct {
 	redacts     bool // record errors omit their details
 
 	missingFields string
+	keepsDropped  bool // the values of a column that the source has dropped
 
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known
@@ -55,6 +56,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond, missingFields: sinkkeys.Enum(c, sinkkeys.Missing),
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: newcolumn.EpochTime, Optional: true},
 	}
+	m.keepsDropped = m.missingFields == sinkkeys.KeepMissing || !c.Flag(sinkkeys.Dropped)
 	if m.mode == "multi" {
 		m.mode = dbtable.Insert
 	}

@@ -148,7 +148,7 @@ func (m *migration) drop(ctx context.Context, c *database.Column, clears bool) e
 			return err
 		}
 	}
-	if !clears {
+	if !clears || m.follower.keepsDropped {
 		return nil
 	}
 	return m.update(ctx, c, "NULL", "IS NOT NULL")

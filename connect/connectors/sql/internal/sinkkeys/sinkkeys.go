@@ -15,6 +15,7 @@ const (
 	Round   = "round.values"
 	Replica = "write.as.replica"
 	Missing = "missing.fields"
+	Dropped = "clear.dropped.columns"
 )
 
 // The values of insert.mode.
@@ -144,6 +145,10 @@ func dataKeys() []plugin.Key {
 			Doc: "What an upsert or an update does with the column of a field that its record lacks: clear sets it to its default or null, " +
 				"keep leaves it, and auto clears it for MongoDB's documents and in a copy that evolves.",
 		}, AutoMissing, ClearMissing, KeepMissing),
+		{
+			Name: Dropped, Type: plugin.Flag, Default: "true", Former: "false", Importance: plugin.Low,
+			Doc: "Whether a copy that evolves empties a column that its source has dropped or renamed, unless missing.fields is keep.",
+		},
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
 			Name: "timestamp.precision.mode", Default: "microseconds", Importance: plugin.Low,
