@@ -57,6 +57,11 @@ func (*memoryCopy) Close() error                   { return nil }
 func (*memoryCopy) TargetOf(string) (string, bool) { return "rows", true }
 func (*memoryCopy) KeyOf(r *plugin.Record) string  { return fmt.Sprint(r.Key.Data) }
 
+func (c *memoryCopy) MayHaveRows(context.Context, string) (found bool) {
+	c.with(func() { found = len(c.rows) > 0 })
+	return found
+}
+
 func (k memoryCopyTask) Write(_ context.Context, records []*plugin.Record) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -308,6 +313,31 @@ func TestSweepOfASharedTopicNeedsADecision(t *testing.T) {
 			return equal
 		})
 	}
+}
+
+func TestSweepOfATargetThatHadRowsNeedsADecision(t *testing.T) {
+	t.Parallel()
+	r := newCopyRig(t, 1, nil)
+	r.rows["own"] = "1"
+	r.set("a", "1", "b", "2")
+	r.start()
+	r.waitUntil("the rows", func() (written bool) {
+		r.with(func() { written = len(r.rows) == 3 })
+		return written
+	})
+	r.resend(false, func(key, _ string) bool { return key == "a" })
+	r.waitUntil("the sweep", func() (ended bool) {
+		_, status := r.request("GET", "/connectors/c/status", nil)
+		r.with(func() { ended = len(r.rows) < 3 })
+		return ended || strings.Contains(status, "had rows before")
+	})
+	r.with(func() {
+		if len(r.rows) != 3 {
+			t.Errorf("got %v", r.rows)
+		}
+	})
+	r.start("stale.rows=delete")
+	r.waitUntilEqual()
 }
 
 func TestSweepIsRepeatedAfterTheOffsetsGoBack(t *testing.T) {

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,6 +37,18 @@ func (s *sink) KeyOf(r *plugin.Record) string {
 	}
 	text, _ := appendValue([]byte(s.mapping.prefixOf(r.Topic)), r.Key) // such a record fails when it is written
 	return string(text)
+}
+
+// MayHaveRows implements [sinkstate.Prober].
+func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
+	found := errors.New("found") // it ends the scan
+	_, err := s.deleteFunc(ctx, s.mapping.prefixOf(topic), func(key string) (bool, error) {
+		if strings.HasPrefix(key, offsetsPrefix) {
+			return false, nil
+		}
+		return false, found
+	})
+	return err != nil
 }
 
 // Sweep implements [sinkstate.Copy]. All keys of the sink's type under the topic's prefix count as its rows.

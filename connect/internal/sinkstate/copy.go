@@ -49,6 +49,13 @@ type Copy interface {
 	Sweep(ctx context.Context, s *Sweep) (deleted int64, err error)
 }
 
+// Prober is a [Copy] for which the worker notes whether a target had rows before the connector wrote any. A sweep must not take those
+// for stale ones.
+type Prober interface {
+	// MayHaveRows reports whether the target of a topic has rows, or cannot be asked. The topic is the one after the transforms.
+	MayHaveRows(ctx context.Context, topic string) bool
+}
+
 // StaleRowsKey is the key with which a user decides about sweeps.
 const StaleRowsKey = "stale.rows"
 
@@ -66,6 +73,7 @@ type Sweep struct {
 	Scope   *sourcestate.Scope // nil for the whole table
 	Others  []string           // the other topics that are known to have the same target
 	Mixed   bool               // the topic also has the rows of other tables or writers
+	HadRows bool               // see [Prober]
 	Passed  bool               // the sink has got all rows that the source has sent again
 	Forced  bool               // the user has said that all rows of the target are the table's
 	// StateKeys returns the keys with a prefix in the [Store] of any sink.
@@ -125,6 +133,8 @@ func (s *Sweep) CheckOthers(target string) error {
 		return s.Shared(target, "the topic also has those of other tables or connectors")
 	case len(s.Others) > 0:
 		return s.Shared(target, "it also has those of "+strings.Join(s.Others, ", "))
+	case s.HadRows:
+		return s.Shared(target, "it had rows before this connector wrote any")
 	}
 	return nil
 }

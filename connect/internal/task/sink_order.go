@@ -111,7 +111,7 @@ func (s *Sink) targetOf(ctx context.Context, topic string) (target string, order
 		return "", false, nil
 	}
 	s.order.targets[topic] = target
-	return target, true, s.storeTarget(ctx, topic, target)
+	return target, true, s.storeTarget(ctx, topic, routed, target)
 }
 
 // merge gives the fetched records of a batch to the merger, and the batch those whose turn it is.

@@ -119,15 +119,31 @@ func (s *Sink) saveSweeps(ctx context.Context, topic string, st *sweepState) err
 	return nil
 }
 
-// storeTarget tells the sweeps of all connectors that a target has the rows of a topic.
-func (s *Sink) storeTarget(ctx context.Context, topic, target string) error {
+// hadRows is the value of a [sinkstate.WritesKey] if the target had rows before the connector had offsets.
+const hadRows = "had rows"
+
+// storeTarget tells the sweeps of all connectors that a target has the rows of a topic, which the transforms route to another.
+func (s *Sink) storeTarget(ctx context.Context, topic, routed, target string) error {
 	if target == "" || !s.sweeps() {
 		return nil
 	}
-	if stored, err := s.State.Get(ctx, sinkstate.WritesKey(target)+topic); stored != "" || err != nil {
+	key := sinkstate.WritesKey(target) + topic
+	if stored, err := s.State.Get(ctx, key); stored != "" || err != nil {
 		return err
 	}
-	return s.State.Set(ctx, sinkstate.WritesKey(target)+topic, "true")
+	if prober, ok := s.sink.(sinkstate.Prober); !ok || !prober.MayHaveRows(ctx, routed) {
+		return s.State.Set(ctx, key, "true")
+	}
+	if stored, err := s.State.Get(ctx, key); stored != "" || err != nil { // the rows are those of another task
+		return err
+	}
+	switch read, err := s.State.GroupTopics(ctx); {
+	case err != nil:
+		return err
+	case slices.Contains(read, topic): // by an earlier release
+		return s.State.Set(ctx, key, "true")
+	}
+	return s.State.Set(ctx, key, hadRows)
 }
 
 // checkResumed finds out whether the offset at which a partition resumes calls for a sweep.
@@ -369,6 +385,10 @@ func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *mar
 			}
 		}
 		slices.Sort(sweep.Others)
+		stored, err := s.State.Get(ctx, sinkstate.WritesKey(target)+m.Topic)
+		if sweep.HadRows = stored == hadRows; err != nil {
+			return err
+		}
 	}
 	sweep.Mixed, sweep.Passed = m.Shared, s.hasWritten(ctx, partitions, m.End)
 	spans := make([]plugin.Span, len(partitions))

@@ -46,6 +46,12 @@ func (s *sink) KeyOf(r *plugin.Record) string {
 	return string(document.AppendIdentity([]byte(w.Namespace.String()+" "), w.ID))
 }
 
+// MayHaveRows implements [sinkstate.Prober].
+func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
+	n, err := s.server.collection(s.namespaceOf(topic)).CountDocuments(ctx, bson.M{}, options.Count().SetLimit(1))
+	return n > 0 || err != nil
+}
+
 // Sweep implements [sinkstate.Copy].
 func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64, _ error) {
 	topic := sweep.Deletions[0].Topic
