@@ -53,9 +53,13 @@ func (k KeyTable) Insert(values []any) *Change {
 
 // HasRow returns the condition that a row of the table has one of the keys.
 func (k KeyTable) HasRow() string {
-	s, terms := k.composer, make([]string, len(k.Columns))
+	s, own, terms := k.composer, make([]string, len(k.Columns)), make([]string, len(k.Columns))
 	for i, column := range k.Columns {
-		terms[i] = k.Name + "." + s.Db.Quote(column) + " = " + database.Quoted(s.Db, k.of.Table) + "." + s.Db.Quote(column)
+		own[i] = database.Quoted(s.Db, k.of.Table) + "." + s.Db.Quote(column)
+		terms[i] = k.Name + "." + s.Db.Quote(column) + " = " + own[i]
+	}
+	if s.Db.Kind == database.SQLite { // its temporary columns lose their collation, and IN builds an index with that of its left side
+		return "CASE WHEN (" + strings.Join(own, ", ") + ") IN (SELECT " + database.QuotedList(s.Db, k.Columns) + " FROM " + k.Name + ") THEN 1 ELSE 0 END"
 	}
 	return "EXISTS (SELECT 1 FROM " + k.Name + " WHERE " + strings.Join(terms, " AND ") + ")"
 }

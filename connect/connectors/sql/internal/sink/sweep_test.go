@@ -144,3 +144,24 @@ func TestSweepFindsARowByItsExactKey(t *testing.T) {
 		t.Errorf("got %q and %v", e.dump(), err)
 	}
 }
+
+func TestSweepComparesKeysByTheCollationOfTheTarget(t *testing.T) {
+	t.Parallel()
+	spelled := func(name, v string) *plugin.Record {
+		text := func(s string) plugin.Value { return plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: s} }
+		return &plugin.Record{
+			Topic: "db.a", Origin: plugin.Origin{SourceTopic: "db.a"},
+			Key: structOf("x.Key", "id", text(name)), Value: structOf("x.Value", "id", text(name), "v", text(v)),
+		}
+	}
+	e := newEventSink(t, "CREATE TABLE db_a (id TEXT COLLATE NOCASE PRIMARY KEY, v TEXT)")
+	e.resume(newChangeLog())
+	renamed := spelled("A", "new")
+	for i, r := range []*plugin.Record{spelled("a", "old"), spelled("b", "gone"), renamed} {
+		r.Origin.Offset = int64(i)
+		e.mustWrite(r)
+	}
+	if err := e.sweep(sweepOf(renamed)); err != nil || strings.ToLower(e.dump()) != "db_a(id,v): a new" {
+		t.Errorf("got %q and %v", e.dump(), err)
+	}
+}
