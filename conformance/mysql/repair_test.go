@@ -161,12 +161,11 @@ func TestAddedTablesAndLostChangesAreRepaired(t *testing.T) {
 	x := d.capture(c)
 	x.want("a")
 	restart := func(include string, meanwhile func()) {
-		x.worker.Request("PUT", "/connectors/capture/stop", nil)
-		rig.Wait(t, "the stop", func() bool { return strings.Contains(x.worker.Status("capture"), `"tasks":[]`) })
-		meanwhile()
-		c["table.include.list"] = include
-		x.worker.Create("capture", d.source(c))
-		x.worker.Request("PUT", "/connectors/capture/resume", nil)
+		x.whileStopped(func() {
+			meanwhile()
+			c["table.include.list"] = include
+			x.worker.Create("capture", d.source(c))
+		})
 	}
 	restart("own.[abc]", func() { d.run("INSERT INTO c VALUES (2)", "DELETE FROM b WHERE id > 10") })
 	x.want("abc")
@@ -249,6 +248,52 @@ func TestCascadesAreRepaired(t *testing.T) {
 	x.step("INSERT INTO q VALUES ('Z'); INSERT INTO e VALUES (3, 'z'); DELETE FROM q WHERE id = 'z'", "e", "ec ed")
 	x.step("INSERT INTO q VALUES ('e'); INSERT INTO e VALUES (4, 'é'); DELETE FROM q WHERE id = 'e'", "e", "ec ed er")
 	x.step("SET binlog_format = 'STATEMENT'; DELETE FROM q", "e", "ed ed")
+}
+
+// whileStopped runs a function while the connector has no task.
+func (x *topics) whileStopped(meanwhile func()) {
+	x.worker.Request("PUT", "/connectors/capture/stop", nil)
+	rig.Wait(x.d.t, "the stop", func() bool { return strings.Contains(x.worker.Status("capture"), `"tasks":[]`) })
+	meanwhile()
+	x.worker.Request("PUT", "/connectors/capture/resume", nil)
+}
+
+func TestACascadeOfAKeyThatIsDroppedInABacklogIsReportedWithoutARepair(t *testing.T) {
+	t.Parallel()
+	d := openOn(t, startServer(t))
+	d.run("CREATE TABLE p (id int PRIMARY KEY)", "INSERT INTO p VALUES (1), (2)")
+	for _, name := range []string{"a", "b"} { // they have no key
+		d.run("CREATE TABLE "+name+" (p int, CONSTRAINT "+name+"p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE)", "INSERT INTO "+name+" VALUES (1), (2)")
+	}
+	x := d.capture(nil)
+	x.want("ab")
+	x.step("ALTER TABLE b DROP FOREIGN KEY bp", "ab", "") // the task has known this one
+	x.whileStopped(func() { d.run("DELETE FROM p WHERE id = 1", "ALTER TABLE a DROP FOREIGN KEY ap", "INSERT INTO b VALUES (3)") })
+	rig.Wait(t, "the end of the backlog", func() bool { x.poll(); return len(x.records) > 0 })
+	rig.Wait(t, "the condition", func() bool { return strings.Contains(x.worker.Status("capture"), "copy_differs") })
+	if status := x.worker.Status("capture"); !strings.Contains(status, "own.a") || strings.Contains(status, "FAILED") {
+		t.Errorf("got %s, want a condition of own.a", status)
+	}
+}
+
+func TestWhenNeededLosesNoEventOfAnOutbox(t *testing.T) {
+	t.Parallel()
+	d := openOn(t, startServer(t))
+	d.run("CREATE TABLE a (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload text)", "INSERT INTO a VALUES (1, 'order', '7', 'sent')")
+	x := d.capture(config{"snapshot.mode": "when_needed", "transforms": "x", "transforms.x.type": "io.debezium.transforms.outbox.EventRouter"})
+	reader := x.worker.Reader("outbox.event.order")
+	records := reader.Next(1)
+	x.want("")
+	x.whileStopped(func() {
+		d.run("INSERT INTO a VALUES (2, 'order', '7', 'lost')", "FLUSH BINARY LOGS")
+		purgeOldFiles(d)
+	})
+	var got []string
+	for _, r := range append(records, reader.Next(2)...) {
+		got = append(got, string(r.Value))
+	}
+	cdc.Equal(t, got, `"sent"`, `"sent"`, `"lost"`)
+	rig.Wait(t, "the condition", func() bool { return strings.Contains(x.worker.Status("capture"), "copy_differs") })
 }
 
 // A topic with transformed keys cannot be compared, so the repairs send marks, and the sink finds the rows that are gone.

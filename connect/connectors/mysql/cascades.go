@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/cascade"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
@@ -28,7 +29,8 @@ const (
 type cascadeState struct {
 	foreignKeys []cascade.Key
 	graph       *cascade.Graph
-	newParents  bool // the reader omits some of the graph's tables
+	graphAt     binlog.Position // the end of the binlog after the graph was read
+	newParents  bool            // the reader omits some of the graph's tables
 	cascaded    []cascade.Change
 }
 
@@ -36,6 +38,9 @@ type cascadeState struct {
 func (s *source) loadCascades(ctx context.Context, changed []ddl.Name) error {
 	keys, err := s.server.Catalog.Cascades(ctx, s.Captures, changed)
 	if err != nil {
+		return err
+	}
+	if s.graphAt, err = binlog.Current(ctx, s.db); err != nil {
 		return err
 	}
 	graph := cascade.New(keys)
@@ -51,12 +56,16 @@ func (s *source) loadCascades(ctx context.Context, changed []ddl.Name) error {
 
 // followForeignKeys accounts for a statement that may change foreign keys. The graph may have been read after the statement, while the
 // stream was before it. Then it has missed the cascades of a key that was dropped, or of a parent that had another name.
-func (s *source) followForeignKeys(ctx context.Context, statement *ddl.Statement) error {
+func (s *source) followForeignKeys(ctx context.Context, statement *ddl.Statement, txn *binlog.Transaction) error {
 	named := func(k cascade.Key) bool {
 		return slices.Contains(statement.Tables, k.Child) || slices.Contains(statement.Tables, k.Parent) || statement.Database == k.Child.Database
 	}
 	if !statement.References && len(statement.Renames) == 0 && !slices.ContainsFunc(s.foreignKeys, named) && !statement.Unlinks {
 		return nil
+	}
+	kind := debezium.Minor
+	if s.graphAt.Includes(txn) {
+		kind = debezium.Suspected
 	}
 	if err := s.loadCascades(ctx, statement.Tables); err != nil {
 		return err
@@ -70,7 +79,7 @@ func (s *source) followForeignKeys(ctx context.Context, statement *ddl.Statement
 	}
 	for _, c := range missed {
 		if s.hasRows(c.Table) {
-			s.addGap(debezium.Gap{Table: c.Table, Cause: "a foreign key was dropped, or its parent renamed", Kind: debezium.Minor})
+			s.addGap(debezium.Gap{Table: c.Table, Cause: "a foreign key was dropped, or its parent renamed", Kind: kind})
 		}
 	}
 	return s.reportFilters(ctx)

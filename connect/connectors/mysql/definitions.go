@@ -182,7 +182,7 @@ func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 }
 
 // followDDL applies a statement to the history, and reports the rows that it changed.
-func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error {
+func (s *source) followDDL(ctx context.Context, statement *ddl.Statement, txn *binlog.Transaction) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	s.lookahead.Pass()
@@ -207,7 +207,7 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		return err
 	}
 	if statement.Kind != ddl.AlterTable {
-		return s.followForeignKeys(ctx, statement)
+		return s.followForeignKeys(ctx, statement, txn)
 	}
 	name := statement.Tables[0]
 	if t := s.history.Tables[name.String()]; t != nil && !t.Empty && (statement.Rekeys || s.history.HasUnknownFill(name)) {
@@ -216,7 +216,7 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		}
 		s.history.AbandonFills(name)
 	}
-	return s.followForeignKeys(ctx, statement)
+	return s.followForeignKeys(ctx, statement, txn)
 }
 
 // checkNewNames fails if a statement has given two tables the same topic, and they still have it.

@@ -186,7 +186,7 @@ func (s *source) handleDDL(ctx context.Context, e *binlog.Event) error {
 			delete(s.tables, mapped)
 		}
 	}
-	if err := s.followDDL(ctx, &e.Statement); err != nil {
+	if err := s.followDDL(ctx, &e.Statement, e.Txn); err != nil {
 		return err
 	}
 	if indirectEngine.MatchString(e.Query) {
