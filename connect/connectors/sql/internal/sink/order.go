@@ -114,16 +114,21 @@ func (le *ledger) loadSources(ctx context.Context, o *tableOrder, from *plugin.R
 	if o.unsaved = !le.truncates && len(stored.Tables) > 0; le.truncates {
 		o.Tables = stored.Tables
 	}
+	le.addMergedTopics(o, from)
+	return nil
+}
+
+// addMergedTopics adds the assigned topics that the configuration writes into a table.
+func (le *ledger) addMergedTopics(o *tableOrder, from *plugin.Record) {
 	mayMerge := len(le.names.Mapped) > 0 || !strings.Contains(le.names.Format, "${topic}")
 	if !mayMerge || len(le.names.SourceFields) > 0 || from.Topic != from.Origin.SourceTopic {
-		return nil
+		return
 	}
 	for topic, n := range le.assigned.Get() {
 		if t, _ := le.names.Table(topic, &changeevent.Event{}); t == o.name && topic != le.retryTopic {
 			o.addTopic(topic, n)
 		}
 	}
-	return nil
 }
 
 func (o *tableOrder) addTopic(topic string, partitions int32) {
