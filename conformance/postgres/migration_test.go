@@ -361,3 +361,19 @@ func TestLockedTableIsExaminedLater(t *testing.T) {
 		t.Errorf("the status is %q", x.Conditions)
 	}
 }
+
+// TestCheckWithinAChunk lets a chunk meet a new column. The check that follows samples a rewritten table, and must not end the
+// transaction that holds the chunk's lock and timeouts.
+func TestCheckWithinAChunk(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO a SELECT generate_series(1, 5)")
+	x := db.watching(config{"incremental.snapshot.chunk.size": 1, "max.batch.size": 1, "status.update.interval.ms": 10000})
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.Next(1)
+	db.run("ALTER TABLE a ADD note text", "VACUUM FULL b")
+	x.Next(4)
+	if log := x.Log.String(); strings.Contains(log, "transaction in progress") {
+		t.Error(log)
+	}
+}

@@ -35,6 +35,15 @@ func (c *Catalog) WithConn(db *pgx.Conn) *Catalog {
 	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types, Keys: c.Keys}
 }
 
+// localScope returns the statements that enclose a query and its SET LOCAL. They keep an open transaction, whose locks a reader of
+// rows relies on.
+func (c *Catalog) localScope() (begin, end string) {
+	if c.DB.PgConn().TxStatus() != 'I' {
+		return "SAVEPOINT scope", "ROLLBACK TO scope; RELEASE scope"
+	}
+	return "BEGIN READ ONLY", "ROLLBACK"
+}
+
 // Describe returns a table with the columns that its records can have.
 func (c *Catalog) Describe(ctx context.Context, p *PublishedTable) (*change.Table, error) {
 	known, err := c.columns(ctx, p.OID)

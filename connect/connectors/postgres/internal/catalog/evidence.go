@@ -17,14 +17,15 @@ func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.
 	if err := c.DB.QueryRow(ctx, "SELECT $1::oid::regclass::text", oid).Scan(&name); err != nil {
 		return rows, err
 	}
-	_, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '2s'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
+	begin, end := c.localScope()
+	_, err = c.DB.Exec(ctx, begin+"; SET LOCAL lock_timeout = '2s'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
 	if err == nil { // the age of a very old row has wrapped around
 		query := fmt.Sprintf(`SELECT CASE bool_or(age(xmin) NOT BETWEEN 0 AND age('%d'::xid)) WHEN true THEN %d WHEN false THEN %d ELSE %d END
 			FROM (SELECT xmin FROM ONLY %s LIMIT 10000) sample`, before, continuity.OlderRows, continuity.NewerRows, continuity.NoRows, name)
 		err = c.DB.QueryRow(ctx, query, pgx.QueryExecModeExec).Scan(&rows)
 	}
-	_, end := c.DB.Exec(ctx, "ROLLBACK")
-	return rows, errors.Join(err, end)
+	_, ended := c.DB.Exec(ctx, end)
+	return rows, errors.Join(err, ended)
 }
 
 // captureSteps is a query for whether a step after its creation has brought the new table $1 into publication $2 or into the filters. Such a

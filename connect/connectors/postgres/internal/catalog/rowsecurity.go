@@ -68,10 +68,7 @@ func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem stri
 // hidesRows reads a table with EXPLAIN ANALYZE, which counts the rows that a policy removes. An index or a pruned partition
 // would skip rows without counting them.
 func (c *Catalog) hidesRows(ctx context.Context, r Restriction) (hides bool, err error) {
-	begin, end := "BEGIN", "ROLLBACK"
-	if c.DB.PgConn().TxStatus() != 'I' {
-		begin, end = "SAVEPOINT policies", "ROLLBACK TO policies; RELEASE policies"
-	}
+	begin, end := c.localScope()
 	results, err := c.DB.PgConn().Exec(ctx, begin+`; SET LOCAL enable_indexscan = off; SET LOCAL enable_indexonlyscan = off;
 		SET LOCAL enable_bitmapscan = off; SET LOCAL enable_tidscan = off; SET LOCAL enable_partition_pruning = off;
 		SET LOCAL constraint_exclusion = off; SET LOCAL max_parallel_workers_per_gather = 0;
