@@ -269,6 +269,26 @@ func TestLostSlotSendsOnlyDifferences(t *testing.T) {
 	}
 }
 
+func TestWhenNeededLosesNoEventOfAnOutbox(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload text)", "INSERT INTO a VALUES (1, 'order', '7', 'sent')")
+	f, _ := db.repairing(config{"snapshot.mode": "when_needed", "transforms": "x", "transforms.x.type": "io.debezium.transforms.outbox.EventRouter"}, "a")
+	reader := f.w.Reader("outbox.event.order")
+	records := reader.Next(1)
+	f.w.Request("PUT", "/connectors/cdc/stop", nil)
+	db.awaitStreams(0)
+	db.dropSlot()
+	db.run("INSERT INTO a VALUES (2, 'order', '7', 'lost')")
+	f.w.Request("PUT", "/connectors/cdc/resume", nil)
+	var got []string
+	for _, r := range append(records, reader.Next(2)...) {
+		got = append(got, string(r.Value))
+	}
+	cdc.Equal(t, got, `"sent"`, `"sent"`, `"lost"`)
+	f.awaitStatus("copy_differs")
+}
+
 // TestPublicationWithoutDeletesIsAnArchive rewrites a table whose deleted row the topic must keep.
 func TestPublicationWithoutDeletesIsAnArchive(t *testing.T) {
 	t.Parallel()
