@@ -239,8 +239,7 @@ func (r *run) selectKeys() error {
 	}
 	err := x.Merge(r.ctx, func(entries []keyindex.Entry) {
 		last := lastOf(entries)
-		// After deletes of stale keys or twins, rows outside the scope must follow, even if the repair that sent them was killed.
-		unsure = unsure || last.Stale || x.twins.isUndone(last.Ordinal) || !last.Deleted && last.Scope == 0
+		unsure = unsure || x.defeatsScope(last)
 		for _, e := range entries {
 			unseen.Add(e.Ordinal)
 			switch {
@@ -265,6 +264,12 @@ func (r *run) selectKeys() error {
 		p.doomed = inScope
 	}
 	return nil
+}
+
+// defeatsScope reports whether the last entry of a key needs a repair of the whole table. After deletes of stale keys or twins, rows
+// outside the scope must follow, even if the repair that sent them was killed.
+func (x *topicIndex) defeatsScope(last keyindex.Entry) bool {
+	return last.Stale || x.twins.isUndone(last.Ordinal) || !last.Deleted && last.Scope == 0
 }
 
 func scopeDigests(scope *sourcestate.Scope, schema *plugin.Schema) map[uint64]bool {

@@ -44,12 +44,9 @@ func groupOf(s *plugin.Schema, data any) (digest uint64) {
 	return digestOf(s, data)
 }
 
-// letters has what the usual collations take for equal, but Unicode does not decompose. Some take ß for s, and others for ss.
-var letters = strings.NewReplacer("ß", "s", "ss", "s", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ð", "d", "ħ", "h") //nolint:gochecknoglobals // constant
-
 // loosely removes the case, accents, spaces and kind of kana from a text. It may remove too much, which costs a record.
 func loosely(text string) string {
-	return letters.Replace(strings.Map(func(r rune) rune {
+	text = strings.Map(func(r rune) rune {
 		switch {
 		case r <= ' ', r > unicode.MaxASCII && unicode.In(r, unicode.Mn, unicode.Cf, unicode.Zs):
 			return -1
@@ -57,7 +54,15 @@ func loosely(text string) string {
 			return r - 'ァ' + 'ぁ'
 		}
 		return unicode.ToLower(unicode.ToUpper(r))
-	}, norm.NFKD.String(text)))
+	}, norm.NFKD.String(text))
+	// Unicode does not decompose these. Some collations take ß for s, and others for ss.
+	for _, same := range [...][2]string{{"ß", "s"}, {"æ", "ae"}, {"œ", "oe"}, {"ø", "o"}, {"ł", "l"}, {"đ", "d"}, {"ð", "d"}, {"ħ", "h"}} {
+		text = strings.ReplaceAll(text, same[0], same[1])
+	}
+	for strings.Contains(text, "ss") {
+		text = strings.ReplaceAll(text, "ss", "s")
+	}
+	return text
 }
 
 // twinIndex has the records of a [topicIndex], with the same ordinals, by the group of their key. An entry's Row stands for its key.

@@ -173,15 +173,15 @@ func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err 
 	if g.obstacle, g.retryAt = r.obstacle(*g, t), (time.Time{}); g.obstacle == "" && r.worker == nil {
 		g.obstacle = "the task runs without a worker"
 	}
-	truncates := slices.Contains(r.config.List("skipped.operations"), "none")
+	inexpressible := !t.Keyed && g.Kind != Unread && !slices.Contains(r.config.List("skipped.operations"), "none")
 	switch {
 	case g.Kind == Minor && (g.obstacle != "" || !t.Keyed):
 		return true, nil
 	case g.obstacle != "":
 		g.Scope = nil // it would only grow
-	case !t.Keyed && g.Kind == Suspected && !truncates:
+	case inexpressible && g.Kind == Suspected:
 		g.obstacle = "it has no key, and skipped.operations is not none"
-	case !t.Keyed && g.Kind != Unread && !truncates:
+	case inexpressible:
 		return false, &plugin.TaskError{
 			Code: "keyless_table_changed", Table: g.Table, Repair: plugin.Configure,
 			Cause: fmt.Errorf("%s has changed without records (%s), and without a key no record can replace or delete its rows", g.Table, g.Cause),
@@ -220,9 +220,13 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 		if err != nil {
 			return Step{}, err
 		}
-		table.MustDelete = (want.Repair.Kind == Changed || want.Repair.Kind == Lost) && r.config.Flag(sourcestate.MustDeleteKey)
-		r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), want.Repair, table.Key, time.Time{}
+		r.begin(want.Repair, table)
 	}
+	return r.proceed(now, want)
+}
+
+// proceed takes the next step of a repair that has begun.
+func (r *Repairer) proceed(now time.Time, want Request) (Step, error) {
 	if now.Before(r.waitEnd) {
 		return Step{}, nil
 	}
@@ -241,10 +245,15 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 	case sourcestate.Again:
 		r.handle = nil
 	case sourcestate.Done:
-		q.Finish(r.log, nil)
+		r.queue.Finish(r.log, nil)
 		r.handle, r.examineTime, step.Finished, step.Compared = nil, time.Time{}, true, next.Compared
 	}
 	return step, nil
+}
+
+func (r *Repairer) begin(g *Gap, table sourcestate.Table) {
+	table.MustDelete = (g.Kind == Changed || g.Kind == Lost) && r.config.Flag(sourcestate.MustDeleteKey)
+	r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), g, table.Key, time.Time{}
 }
 
 func (r *Repairer) mayBegin(want Request) bool {

@@ -264,7 +264,8 @@ func (s *Source) records(e entry, isRead bool) []*plugin.Record {
 	var id any = int32(e.id)
 	if e.key == plugin.Int64 {
 		id = e.id
-	} else if e.key == plugin.String {
+	}
+	if e.key == plugin.String {
 		id = fmt.Sprintf("%c%d", "kK"[e.id%2], e.id/2)
 	}
 	image := func(r *Row) any {
