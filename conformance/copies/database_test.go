@@ -31,6 +31,7 @@ type database struct {
 	tables  []*table
 	family  []string        // the names of the tables that cascades change
 	stops   map[string]stop // what the migrations allow, by the names of the tables in lower case
+	freed   string          // the last name that a renamed table has given up
 	label   string          // of the enum
 	names   int             // counts the tables, columns and indexes
 	lastID  int

@@ -239,7 +239,7 @@ func (d *database) renameTable(t *table) bool {
 	name := d.newName("t")
 	d.alter(t, "RENAME TO `%s`", name)
 	earlier := d.stops[strings.ToLower(t.name)]
-	t.name = name
+	d.freed, t.name = t.name, name
 	d.allow(t, earlier)
 	return true
 }

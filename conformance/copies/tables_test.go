@@ -134,8 +134,15 @@ func (d *database) create(name string, t *table, partitioned bool) string {
 	return key
 }
 
+// addTable creates a table. If the route can follow that, it takes the name that a rename has freed.
 func (d *database) addTable() bool {
-	t := d.createTable(d.newName("t"))
+	name := d.newName("t")
+	if d.freed != "" && d.mode == capture && !d.unattended {
+		name, d.freed = d.freed, ""
+		d.allow(&table{name: name}, anyStop)
+		d.count("reuse-name")
+	}
+	t := d.createTable(name)
 	d.tables = append(d.tables, t)
 	d.insert(t)
 	return true
