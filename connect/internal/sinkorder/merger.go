@@ -6,7 +6,8 @@
 //
 // The invariant is that a record is taken only if no partition of its target can still bring an older one. A partition cannot if it has
 // a newer record waiting, or if it has been read up to an end offset that was listed after the record was fetched. That offset is the
-// high watermark and not the last stable one, since the markers of a transaction reach its partitions one after the other.
+// high watermark and not the last stable one, since the markers of a transaction reach its partitions one after the other. Once all
+// records up to those offsets are taken, the record goes whatever the times say, so a wrong clock cannot starve its partition.
 //
 // For example, partition 1 brings an update, and partition 0 has nothing waiting. The task lists the end offsets, and finds that
 // partition 0 has ten more records. The update waits for those, among which is the insert of its row from before partition 1 was added.
@@ -63,9 +64,19 @@ type queue struct {
 	idleTo int64 // there are no records from next up to here
 	listed int   // how many of the records were fetched before the last listing
 
+	// The first records, as many as bound says, follow no others than those before the ends in after.
+	bound int
+	after []listing
+
 	head               plugin.Record // the first record, converted
 	at                 position
 	located, converted bool // at and head are valid
+}
+
+// listing is the end offset of a partition at some time.
+type listing struct {
+	queue *queue
+	end   int64
 }
 
 // New returns a merger without partitions. convert applies the converters, and reports whether they have succeeded.
@@ -105,7 +116,7 @@ func (m *Merger) grow(topic string, partitions int) (added bool) {
 
 func (g *group) relist() {
 	for _, q := range g.queues {
-		q.listed = 0
+		q.listed, q.bound = 0, 0
 	}
 }
 
@@ -133,6 +144,11 @@ func (m *Merger) Revoke(p plugin.Place) {
 func (m *Merger) Rewind(p plugin.Place, next int64) {
 	if q := m.queues[p]; q != nil {
 		m.bytes -= q.bytes
+		if next < q.position() { // older records come again
+			for _, other := range m.topics[p.Topic].queues {
+				other.bound = 0
+			}
+		}
 		*q = queue{Place: p, owned: q.owned, paused: q.paused, next: next, end: q.end}
 	}
 }
@@ -184,7 +200,7 @@ func (m *Merger) Take(limit int, take func(from *kgo.Record, converted *plugin.R
 			} else {
 				take(r, nil)
 			}
-			q.records[0], q.records, q.listed = nil, q.records[1:], max(q.listed-1, 0)
+			q.records[0], q.records, q.listed, q.bound = nil, q.records[1:], max(q.listed-1, 0), max(q.bound-1, 0)
 			q.bytes, m.bytes, q.located, q.converted = q.bytes-sizeOf(r), m.bytes-sizeOf(r), false, false
 		}
 	}
@@ -193,8 +209,42 @@ func (m *Merger) Take(limit int, take func(from *kgo.Record, converted *plugin.R
 // CanTake reports whether Take has a record, at least after a listing.
 func (m *Merger) CanTake() bool {
 	return slices.ContainsFunc(m.groups, func(g *group) bool {
-		return slices.ContainsFunc(g.queues, (*queue).holds) && !slices.ContainsFunc(g.queues, m.isAwaited)
+		return slices.ContainsFunc(g.queues, (*queue).holds) && !slices.ContainsFunc(g.queues, m.isAwaited) || slices.ContainsFunc(g.queues, m.isFree)
 	})
+}
+
+// position returns the offset before which all records are taken.
+func (q *queue) position() int64 {
+	if q.holds() {
+		return q.records[0].Offset
+	}
+	return max(q.next, q.idleTo)
+}
+
+// isFree reports whether all records are taken that can have preceded the first of a partition.
+func (m *Merger) isFree(q *queue) bool {
+	for q.bound > 0 && len(q.after) > 0 {
+		if l := q.after[0]; l.queue.owned && l.queue.position() < l.end || !l.queue.owned && m.Alone {
+			return false
+		}
+		q.after = q.after[1:]
+	}
+	return q.bound > 0
+}
+
+// bind notes the latest ends for the records that have none yet.
+func (g *group) bind() {
+	for _, q := range g.queues {
+		if q.bound > 0 || q.listed == 0 {
+			continue
+		}
+		q.bound, q.after = q.listed, make([]listing, 0, len(g.queues))
+		for _, other := range g.queues {
+			if other != q {
+				q.after = append(q.after, listing{other, other.end})
+			}
+		}
+	}
 }
 
 func (q *queue) holds() bool { return len(q.records) > 0 }
@@ -215,7 +265,7 @@ func (m *Merger) choose(g *group) *queue {
 		switch {
 		case !q.holds():
 			awaits = awaits || m.isAwaited(q)
-		case q.records[0].Attrs.IsControl():
+		case q.records[0].Attrs.IsControl(), m.isFree(q):
 			return q
 		case oldest == nil:
 			oldest = q
@@ -295,6 +345,9 @@ func (m *Merger) Listed(ends map[string][]int64) (added bool) {
 				q.end = offsets[q.Partition]
 			}
 		}
+	}
+	for _, g := range m.groups {
+		g.bind()
 	}
 	return added
 }

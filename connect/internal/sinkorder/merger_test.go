@@ -268,3 +268,20 @@ func TestRecordsWithOneTimestamp(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordOfAFastClockIsNotStarved(t *testing.T) {
+	m, now := New(convert), time.Unix(1e9, 0)
+	ahead, busy := plugin.Place{Topic: "t"}, plugin.Place{Topic: "t", Partition: 1}
+	m.Assign(ahead, 0, 2, "")
+	m.Assign(busy, 0, 2, "")
+	m.Add(ahead, []*kgo.Record{{Topic: "t", Value: []byte("ahead"), Timestamp: now.Add(time.Hour)}})
+	var taken []string
+	for offset := range int64(5) { // each listing finds another record
+		m.Add(busy, []*kgo.Record{{Topic: "t", Partition: 1, Offset: offset, Value: fmt.Append(nil, "at", offset), Timestamp: now}})
+		m.Listed(map[string][]int64{"t": {1, offset + 2}})
+		m.Take(10, func(r *kgo.Record, _ *plugin.Record) { taken = append(taken, string(r.Value)) })
+	}
+	if want := []string{"at0", "at1", "ahead", "at2", "at3", "at4"}; !slices.Equal(taken, want) {
+		t.Errorf("got %v, want %v", taken, want)
+	}
+}
