@@ -193,6 +193,7 @@ func (m *Mapper) setRow(w *Write, key document.Value) error {
 	row.OpenIn(&m.valueFields) // the envelope is no longer needed
 	fields := row.Open()
 	m.markUnchanged(fields)
+	m.setExact(fields)
 	fields.Filter(func(f *document.Field) bool { return key.Get(string(f.Name)).Type == 0 })
 	if fields.Index(idName) >= 0 {
 		return errors.New("the row has a column _id that is not in its key; exclude it in the source")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
@@ -165,6 +166,7 @@ func (m *Mapper) parseValue() (err error) {
 	m.value = document.Of(m.buffer[from:])
 	if m.value.OpenIn(&m.valueFields); e.RowDepth == 1 {
 		m.markUnchanged(&m.valueFields)
+		m.setExact(&m.valueFields)
 	}
 	return nil
 }
@@ -177,6 +179,17 @@ func (m *Mapper) markUnchanged(row *document.Fields) {
 	for i := range row.List {
 		if f := &row.List[i]; f.Type == bsoncore.TypeString && m.rules.values.Placeholder.MatchesRaw(bsonjson.Text(f.Value.Value)) {
 			f.Value = document.Unchanged()
+		}
+	}
+}
+
+// setExact stores intervals and zero dates as their text, since BSON has no type for them, and their fields have other values. The other
+// exact values only refine a form that the source's user has chosen.
+func (m *Mapper) setExact(row *document.Fields) {
+	exact, _ := m.record.Exact()
+	for name, text := range exact {
+		if i := row.Index(name); i >= 0 && (strings.HasPrefix(text, "P") || strings.Contains(text[:min(len(text), len(time.DateOnly))], "-00")) {
+			row.List[i].Value = document.String(text)
 		}
 	}
 }

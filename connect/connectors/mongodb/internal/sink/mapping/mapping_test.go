@@ -408,3 +408,14 @@ func TestDeletesFindTheirDocuments(t *testing.T) {
 		{compound + routed + ".value.collection.field=c", `{k: 1}`, nil, "error: in which collection"},
 	})
 }
+
+func TestValuesThatBSONLacksAreText(t *testing.T) {
+	const row = `{day: null, span: 2629800000000, price: 0.1}`
+	for settings, value := range map[string]string{debezium: `{op: "c", after: ` + row + `}`, "": row} {
+		r := record(`{id: 1}`, value)
+		r.SetExact(map[string]string{"day": "2020-00-15", "span": "P1M", "price": "0.10000000000000000001", "hidden": "P1D"}, nil)
+		if got := describe(t, settings, r); !strings.Contains(got, "day:2020-00-15,span:P1M,price:0.1}") {
+			t.Errorf("%s: %s", settings, got)
+		}
+	}
+}
