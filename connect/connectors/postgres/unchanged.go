@@ -16,8 +16,9 @@ func (s *source) unchanged(r *relation, old, cells []change.Cell) bool {
 	}
 	if len(r.compared) != len(t.Columns) {
 		r.compared = make([]bool, len(t.Columns))
-		for i, c := range t.Columns {
-			r.compared[i] = !c.Unsent && (catalog.IncludesColumn(s.Settings, t, c.Name) || slices.Contains(t.Key, c.Name))
+		derives := slices.ContainsFunc(t.Columns, func(c change.Column) bool { return c.Unsent && catalog.IncludesColumn(s.Settings, t, c.Name) })
+		for i, c := range t.Columns { // a generated column may change with any other
+			r.compared[i] = !c.Unsent && (derives || catalog.IncludesColumn(s.Settings, t, c.Name) || slices.Contains(t.Key, c.Name))
 		}
 	}
 	for i, c := range cells {

@@ -139,7 +139,7 @@ func (c *Catalog) table(ctx context.Context, schema, name string, columns, known
 			break
 		}
 	}
-	if err := SetKey(c.Settings, t); err != nil || t.Unique == nil || !c.Flag(config.GeneratedKey) {
+	if err := SetKey(c.Settings, t); err != nil || t.Unique == nil || !c.ReadsGenerated() {
 		return t, err
 	}
 	for i := range known {

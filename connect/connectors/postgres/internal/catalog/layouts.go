@@ -180,7 +180,7 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
 	}
-	custom, readsGenerated := c.customKey(t), c.Flag(config.GeneratedKey) && t.HasOwnKey()
+	custom, readsGenerated := c.customKey(t), c.ReadsGenerated() && t.HasOwnKey()
 	t.Chosen = new(strings.Join(custom, ","))
 	for i := range t.Columns {
 		f, inKey := &t.Columns[i], slices.Contains(t.Key, i+1)

@@ -54,7 +54,7 @@ func (v *Inventory) Omissions(named, keyed func(*Table) bool, gone []string) map
 				Remedy: "Capture it on its own server, or exclude it in the table filters.",
 			})
 		case t.Sent:
-			v.addColumns(t, v.Flag(config.GeneratedKey) && keyed(t), add)
+			v.addColumns(t, v.ReadsGenerated() && keyed(t), add)
 		default:
 			if why, fix := v.leftOut(t, slices.Contains(gone, t.String())); why != "" {
 				add(TableLeftOut, plugin.TaskCondition{Table: t.String(), Text: why + ".", Remedy: fix + "." + excludeInstead})

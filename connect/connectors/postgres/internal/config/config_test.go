@@ -57,3 +57,14 @@ func TestFilters(t *testing.T) {
 		t.Error(wanted, err)
 	}
 }
+
+func TestGeneratedColumnsRevealNoHiddenOneUnasked(t *testing.T) {
+	for values, want := range map[string]bool{
+		"column.include.list public.t.a": true, "column.exclude.list public.t.a": false, "column.mask.with.3.chars public.t.a": false,
+		"column.exclude.list public.t.a " + GeneratedKey + " true": true, GeneratedKey + " false": false,
+	} {
+		if got := configured(t, strings.Fields(values)...).ReadsGenerated(); got != want {
+			t.Errorf("%s: %v", values, got)
+		}
+	}
+}

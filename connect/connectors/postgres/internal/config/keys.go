@@ -149,7 +149,8 @@ func recordKeys() []plugin.Key {
 		},
 		{
 			Name: GeneratedKey, Type: plugin.Flag, Default: "true", Former: "false",
-			Doc: "Whether the generated columns that the server does not send are read from the table, with a query for each new row.",
+			Doc: "Whether the generated columns that the server does not send are read from the table, with a query for each new row. " +
+				"If columns are excluded or masked, it must be set, since a generated one may reveal them.",
 		},
 	}...)
 }

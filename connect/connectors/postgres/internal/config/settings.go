@@ -132,3 +132,9 @@ func (s *Settings) StatusInterval() time.Duration { return s.Duration("status.up
 
 // OwnerComment returns the comment that marks a publication as created by this connector, which may then drop it.
 func (s *Settings) OwnerComment() string { return "made by Weir for the connector " + s.String("name") }
+
+// ReadsGenerated reports whether records have generated columns. One may reveal a hidden column that it is computed from, so the key
+// must be set if there are any. An include list names what may be shown.
+func (s *Settings) ReadsGenerated() bool {
+	return s.Flag(GeneratedKey) && (s.Has(GeneratedKey) || len(s.Edits) == 0 && !s.Has("column.exclude.list"))
+}
