@@ -90,8 +90,8 @@ func SnapshotKeys() []plugin.Key {
 		},
 		{
 			Name: PurgedKey, Type: plugin.Flag, Default: "true", Former: "false",
-			Doc: "Whether a table is repaired after it was truncated or has lost a partition, which deletes those rows from its copies. " +
-				"If false, it only gets a condition, unless skipped.operations is none.",
+			Doc: "Whether a table is repaired after a truncation, a dropped partition or lost changes, which deletes the missing rows from its copies. " +
+				"If false, it gets a condition. With skipped.operations=none, that concerns only lost changes.",
 		},
 		{Name: OverridesKey, Type: plugin.Items, Doc: "Tables, as schema.table, that a snapshot reads with a custom SELECT statement."},
 		{

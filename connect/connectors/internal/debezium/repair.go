@@ -15,7 +15,7 @@ import (
 // KeylessKey decides about the gaps of tables without a key.
 const KeylessKey = "repair.keyless.tables"
 
-// PurgedKey decides about the gaps that are [Gap.Purged].
+// PurgedKey decides about the gaps that are [Gap.Purged] or [Lost].
 const PurgedKey = "repair.purged.tables"
 
 // Captured describes a table for a [Repairer].
@@ -103,10 +103,11 @@ func (r *Repairer) Recovers(table string) bool {
 // obstacle returns why a gap must not be repaired, or "".
 func (r *Repairer) obstacle(g Gap, t Captured) string {
 	skipped := r.config.List("skipped.operations")
-	if why := r.tableObstacle(g, t, skipped); why != "" || !g.Purged || r.config.Flag(PurgedKey) || slices.Contains(skipped, "none") {
+	deletesMany := g.Kind == Lost || g.Purged && !slices.Contains(skipped, "none")
+	if why := r.tableObstacle(g, t, skipped); why != "" || !deletesMany || r.config.Flag(PurgedKey) {
 		return why
 	}
-	return "that may delete rows which an archive keeps, and " + PurgedKey + " is false"
+	return "that may delete rows which only a copy or an archive keeps, and " + PurgedKey + " is false"
 }
 
 func (r *Repairer) tableObstacle(g Gap, t Captured, skipped []string) string {

@@ -112,6 +112,7 @@ func TestWhichGapsAreRepaired(t *testing.T) {
 		{"s.t", Minor, "skipped.operations=none", repaired},
 		{"s.t", Lost, "snapshot.mode=when_needed", repaired},
 		{"s.t", Lost, "", "is not when_needed"},
+		{"s.t", Lost, "snapshot.mode=when_needed skipped.operations=none " + PurgedKey + "=false", "only a copy"},
 		{"s.t", Lost, "snapshot.mode=always", "is not when_needed"},
 		{"s.t", Changed, "snapshot.mode=no_data", "snapshot.mode is no_data"},
 		{"s.t", Minor, "snapshot.mode=no_data", ""},
