@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
-	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
 
