@@ -130,7 +130,7 @@ func (m *mirror) awaitEqual(collections ...string) {
 func TestChangesWithoutEventsAreRepaired(t *testing.T) {
 	for name, c := range map[string]config{
 		"deltas":    nil,
-		"compared":  {"topic.creation.default.partitions": 1, "topic.creation.default.replication.factor": 1},
+		"created":   {"topic.creation.default.partitions": 1, "topic.creation.default.replication.factor": 1},
 		"lookup":    {"change.stream.full.document": "updateLookup"},
 		"documents": {"publish.full.document.only": true, "publish.full.document.only.tombstone.on.delete": true},
 	} {
@@ -161,7 +161,7 @@ func TestChangesWithoutEventsAreRepaired(t *testing.T) {
 			f.run(`{dropDatabase: 1}`)
 			m.awaitEqual("a", "clone", "e")
 			invalidated := slices.ContainsFunc(m.records(t.Context(), "a"), func(r *kgo.Record) bool { return strings.Contains(string(r.Value), "invalidate") })
-			if invalidated != (name == "deltas") {
+			if invalidated == m.holdsDocuments() {
 				t.Errorf("the topic has an event of the type invalidate: %v; want one only in place of deletes", invalidated)
 			}
 			configs, err := kadm.NewClient(m.kafka).DescribeTopicConfigs(t.Context(), f.Name()+".a")

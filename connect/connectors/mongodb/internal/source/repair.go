@@ -47,9 +47,12 @@ func (s *source) UseRepairs(r sourcestate.Repairs) { s.mender.repairs = r }
 // KeepsRows implements [sourcestate.TableSource].
 func (s *source) KeepsRows(topic string) bool {
 	whole := s.postImages == "updateLookup" || s.postImages == "required"
-	return whole && s.stateRefusal() == "" && slices.ContainsFunc(s.sent, func(name string) bool {
+	writes := func(name string) bool {
 		return strings.Contains(name, ".") && s.topicOf(name) == topic && s.copiesNamespace(name)
-	})
+	}
+	// A repair asks before its first record, and finds an empty topic if it was killed after creating that.
+	return whole && s.stateRefusal() == "" &&
+		(slices.ContainsFunc(s.sent, writes) || slices.ContainsFunc(s.pending, func(g gap) bool { return writes(g.name) }))
 }
 
 func (s *settings) topicOf(namespace string) string {

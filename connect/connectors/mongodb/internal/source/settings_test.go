@@ -96,5 +96,8 @@ func TestOnlyAStateIsRepairedAndCompacted(t *testing.T) {
 		if why := s.refusalFor("d.c"); (why == "") != c.repairs || s.KeepsRows("d.c") != c.compact || s.KeepsRows("d") {
 			t.Errorf("%q: the refusal is %q, and the topic is compacted: %v", c.settings, why, s.KeepsRows("d.c"))
 		}
+		if s.sent, s.pending = nil, []gap{{name: "d.c"}}; s.KeepsRows("d.c") != c.compact {
+			t.Errorf("%q: before the first record of its repair, the topic is compacted: %v", c.settings, !c.compact)
+		}
 	}
 }
