@@ -206,7 +206,10 @@ func (r *trialRun) run() {
 		if n := r.IntN(to + 2); n <= to {
 			from = points[n]
 		}
-		r.try(from, points[to])
+		if later := r.try(from, points[to]); !later.IsZero() {
+			r.count("trials that chose a later start", 1)
+			r.try(points[slices.IndexFunc(points, func(p *format.Point) bool { return p.Summary.Time.Equal(later) })], points[to])
+		}
 	}
 	r.tryLive(points[len(points)-1])
 }
@@ -269,7 +272,22 @@ func shortened(report *trial.Report) *trial.Report {
 	return report
 }
 
-func (r *trialRun) try(from, to *format.Point) {
+// laterStart returns the time of the state that a trial from nothing has chosen instead, or zero. It must have had a reason.
+func (r *trialRun) laterStart(from *format.Point, report *trial.Report) time.Time {
+	if from != nil {
+		return time.Time{}
+	}
+	if !report.From.IsZero() && !r.isInexact() {
+		r.t.Fatalf("the trial has not started from nothing:\n%s", shortened(report))
+	}
+	return report.From
+}
+
+// isInexact reports whether rows can differ without a change.
+func (r *trialRun) isInexact() bool { return r.has("MapValuesAsync") || r.overtaken.Load() }
+
+// try judges every row of two trials, unless one has chosen a later start. It then returns that.
+func (r *trialRun) try(from, to *format.Point) (later time.Time) {
 	o := trial.Options{Backup: r.backupDir, To: trial.Point{Number: to.Summary.Number}}
 	if from != nil {
 		o.From.Number = from.Summary.Number
@@ -282,11 +300,38 @@ func (r *trialRun) try(from, to *format.Point) {
 	} else if same.Pending > 0 {
 		r.count("trials with pending rows", 1)
 	}
+	if later = r.laterStart(from, report); !later.IsZero() {
+		return later
+	}
 
-	// want has the rows of production for each key. In a table, a row that has come back to its old value need not be written again.
-	before, after, want, optional := r.written(from), r.written(to), map[string]int{}, map[string]bool{}
-	tombstones := 0 // that the changed version leaves as they are, since they have no value to change
-	if old, now := lastRows(before), lastRows(after); same.ByKey {
+	want, optional, tombstones := r.expected(from, to, same.ByKey)
+	plant := func(fate string) bool {
+		return fate == "changed" || (from == nil || !same.ByKey) && (fate != "added" || r.hasTwins)
+	}
+	report, changed := r.trial(r.version(plant), o)
+	if later = r.laterStart(from, report); !later.IsZero() && (report.Differs() || changed.CannotTell != "") {
+		return later
+	}
+	r.checkPlanted(name, changed, want, optional, plant)
+	if changed.Unknown > 0 && !r.isInexact() {
+		r.t.Errorf("%s: %d planted rows are unknown", name, changed.Unknown)
+	}
+	total := tombstones
+	for _, n := range want {
+		total += n
+	}
+	if int(same.Equal) > total || int(same.Equal+same.Pending) < total || r.t.Failed() {
+		r.t.Fatalf("%s: production has %d rows, of which %d are equal and %d pending:\n%s", name, total, same.Equal, same.Pending, shortened(report))
+	}
+	return later
+}
+
+// expected returns the rows of production for each key. In a table, a row that has come back to its old value need not be written again.
+// The changed version leaves some tombstones as they are, since they have no value to change.
+func (r *trialRun) expected(from, to *format.Point, byKey bool) (want map[string]int, optional map[string]bool, tombstones int) {
+	before, after := r.written(from), r.written(to)
+	want, optional = map[string]int{}, map[string]bool{}
+	if old, now := lastRows(before), lastRows(after); byKey {
 		for key, value := range now {
 			want[key], optional[key] = 1, old[key] == value
 		}
@@ -301,21 +346,7 @@ func (r *trialRun) try(from, to *format.Point) {
 			}
 		}
 	}
-	plant := func(fate string) bool {
-		return fate == "changed" || (from == nil || !same.ByKey) && (fate != "added" || r.hasTwins)
-	}
-	report, changed := r.trial(r.version(plant), o)
-	r.checkPlanted(name, changed, want, optional, plant)
-	if changed.Unknown > 0 && !r.has("MapValuesAsync") && !r.overtaken.Load() { // nothing else could explain them
-		r.t.Errorf("%s: %d planted rows are unknown", name, changed.Unknown)
-	}
-	total := tombstones
-	for _, n := range want {
-		total += n
-	}
-	if int(same.Equal) > total || int(same.Equal+same.Pending) < total || r.t.Failed() {
-		r.t.Fatalf("%s: production has %d rows, of which %d are equal and %d pending:\n%s", name, total, same.Equal, same.Pending, shortened(report))
-	}
+	return want, optional, tombstones
 }
 
 func (r *trialRun) checkPlanted(name string, out trial.Output, want map[string]int, optional map[string]bool, plant func(string) bool) {
