@@ -32,10 +32,34 @@ type excuse struct {
 
 // excuses lists all breaks since the last release.
 func excuses() []excuse {
-	return []excuse{
+	return append(removedConditions(), []excuse{
 		{"docs/reference/service-settings.md", "| `Log` |", "| `Logger` |", "Rename `Config.Log` to `Logger`"},
 		{"docs/reference/connect-keys.md", "| `note` |", "| |", "the code `note` is gone"},
+	}...)
+}
+
+// removedConditions excuses the codes that a page of the reference has lost. An upgrade step must name each.
+func removedConditions() (all []excuse) {
+	const capture = "copy_may_differ deletes_may_be_lost naming_not_applied truncation_skipped "
+	for page, codes := range map[string]string{
+		"connect-keys":                  "partitions_added",
+		"connectors/elasticsearch-sink": "replaced_by_older",
+		"connectors/mysql-source":       capture + "cascades_not_logged",
+		"connectors/postgres-source": capture + `bit_lengths_lost foreign_table_left_out generated_column_left_out identity_not_set key_deferrable
+			operations_not_published publication_not_via_root rows_filtered sent_as_partitions slot_without_failover snapshot_continues`,
+		"connectors/mongo-source": `changes_lost collection_cloned collection_dropped collection_renamed document_incomplete scope_changed
+			selection_changed snapshot_abandoned start_ignored start_in_future`,
+		"connectors/mongo-sink":  "documents_missing key_type_changed removal_unordered shard_has_arbiter update_rejected",
+		"connectors/jdbc-source": "materialized_view numeric_times remote_rows sequence_out_of_order subquery_limit times_unreadable value_changed",
+		"connectors/jdbc-sink": `base64_stored_as_bytes base64_stored_as_text cascades_not_applied hex_or_base64 key_from_value key_not_unique
+			legacy_table_name long_value_uncertain order_not_stored rows_not_truncated rows_out_of_order setting_ignored target_cascades
+			text_stored_as_number topic_replaced truncation_of_older_rows`,
+	} {
+		for code := range strings.FieldsSeq(codes) {
+			all = append(all, excuse{"docs/reference/" + page + ".md", "| `" + code + "` |", "| |", "`" + code + "`"})
+		}
 	}
+	return all
 }
 
 // apply returns the changed text of the file. steps are the upgrade steps since the last release.

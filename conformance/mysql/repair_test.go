@@ -268,7 +268,9 @@ func TestACascadeOfAKeyThatIsDroppedInABacklogIsReportedWithoutARepair(t *testin
 	x := d.capture(nil)
 	x.want("ab")
 	x.step("ALTER TABLE b DROP FOREIGN KEY bp", "ab", "") // the task has known this one
-	x.whileStopped(func() { d.run("DELETE FROM p WHERE id = 1", "ALTER TABLE a DROP FOREIGN KEY ap", "INSERT INTO b VALUES (3)") })
+	x.whileStopped(func() {
+		d.run("DELETE FROM p WHERE id = 1", "ALTER TABLE a DROP FOREIGN KEY ap", "INSERT INTO b VALUES (3)")
+	})
 	rig.Wait(t, "the end of the backlog", func() bool { x.poll(); return len(x.records) > 0 })
 	rig.Wait(t, "the condition", func() bool { return strings.Contains(x.worker.Status("capture"), "copy_differs") })
 	if status := x.worker.Status("capture"); !strings.Contains(status, "own.a") || strings.Contains(status, "FAILED") {

@@ -84,16 +84,6 @@ func (f *fixture) update(collection, id, update string) {
 	f.run(`{update: %q, updates: [{q: {_id: %s}, u: %s}]}`, collection, id, update)
 }
 
-// skipRecords reads all that has happened so far.
-func (f *fixture) skipRecords(task *cdc.Task) {
-	f.t.Helper()
-	f.insert("end", `{}`)
-	for last := ""; last != f.Name()+".end"; {
-		records := task.Next(1)
-		last = records[len(records)-1].Topic
-	}
-}
-
 func eventOf(t *testing.T, r *plugin.Record) bson.Raw {
 	t.Helper()
 	text, _ := r.Value.Data.(string)
