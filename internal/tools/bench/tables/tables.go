@@ -123,6 +123,7 @@ func (r *run) config() map[string]string {
 		Snapshot: {
 			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": r.worker.ID,
 			"database.hostname": "127.0.0.1", "database.port": r.db.Port(), "database.user": "bench", "database.dbname": "postgres",
+			"decimal.handling.mode": "precise", // Debezium's default, which Weir does not assume without schemas
 		},
 		Insert: {"connector.class": "JdbcSinkConnector", "connection.url": r.db.JDBCURL(), "topics": r.topic(), "table.name.format": "orders"},
 		Upsert: {
