@@ -7,7 +7,7 @@
 //   - In a compacted topic, the last records of the keys are the table's rows. The test decodes them with code of its own.
 //   - A repair never sends a row that its topic already has, and an outbox's event is sent once.
 //   - A task may stop only if a registry refuses a schema, a copy has another key or type, or the server has lost its history. The stop
-//     must have a code, and its remedy must make the copy equal. A condition is no excuse.
+//     must have a code, and its remedy must make the copy equal. A condition does not count as equal.
 //
 // The flags -seed and -seeds choose the seeds, and -steps limits them to some migrations and incidents. A seed fixes the route and the
 // statements, but not their timing.

@@ -133,7 +133,7 @@ func list(v any) []any {
 	return l
 }
 
-// jsonFields takes a schema of Kafka Connect, a JSON Schema, or none. A null is no row: ExtractNewRecordState writes a delete so.
+// jsonFields takes a schema of Kafka Connect, a JSON Schema, or none. ExtractNewRecordState writes a delete as null.
 func jsonFields(document, schema map[string]any) map[string]field {
 	if document == nil {
 		return nil

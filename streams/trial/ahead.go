@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/commit"
 )
 
-// catchUp follows the main run. What is due before a record can be committed without that record, so production may have released results
-// that its committed input does not. Both runs then close all; see [trial.closesAll].
+// catchUp follows the main run. A task can commit the results that are due before a record without that record, so production may have
+// results that its committed input does not release. Both runs then close all; see [trial.closesAll].
 func (t *trial) catchUp(ctx context.Context) error {
 	if t.closesAll() || !t.isWorking {
 		return nil
