@@ -122,6 +122,18 @@ func TestARepairSendsOnlyWhatDiffersFromACompactedTopic(t *testing.T) {
 	}
 }
 
+func TestTheOriginSaysBeforeEachRecordWhetherRowsAreSentAgain(t *testing.T) {
+	c := startCapture(t, startBroker(t), nil)
+	for i, resends := range []bool{true, false, true} {
+		c.db.Unrepaired.Store(!resends)
+		c.db.Write(7, &repairtest.Row{})
+		c.waitUntil("the record", func() bool { return len(c.keys()) == 4+i })
+		if got := c.origin(); got.Resends != resends {
+			t.Errorf("got %+v, want Resends %t", got, resends)
+		}
+	}
+}
+
 func TestARepairWritesAMarkIfTheTopicMayLackKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		lose func(c *capture) error

@@ -15,11 +15,14 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+var _ sourcestate.TableSource = (*source)(nil)
+
 // repairState is what a task knows of its tables for the [debezium.Repairer], and of the running repair.
 type repairState struct {
 	repairer    *debezium.Repairer
-	keyedTopics map[string]bool // by the latest records
-	keyedTables map[string]bool // by the catalog, since the last DDL
+	keyedTopics map[string]bool   // by the latest records
+	tableOf     map[string]string // by topic
+	keyedTables map[string]bool   // by the catalog, since the last DDL
 
 	condition string           // selects the rows in the scope of the running repair, or is ""
 	reading   bool             // that repair has asked for a chunk
@@ -34,10 +37,15 @@ func (s *source) KeepsRows(topic string) bool {
 	return s.repairer.KeepsRows(debezium.Captured{Topic: topic, Keyed: s.keyedTopics[topic]})
 }
 
+// Resends implements [sourcestate.TableSource].
+func (s *source) Resends(topic string) bool {
+	return s.repairer.Resends(s.tableOf[topic], debezium.Captured{Topic: topic, Keyed: s.keyedTopics[topic]})
+}
+
 func (s *source) shapeOf(t *table.Table) (*change.Shape, error) {
 	shape, err := s.builder.Shape(t)
 	if err == nil {
-		s.keyedTopics[shape.Topic] = shape.Key() != nil
+		s.keyedTopics[shape.Topic], s.tableOf[shape.Topic] = shape.Key() != nil, t.String()
 	}
 	return shape, err
 }

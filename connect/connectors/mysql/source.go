@@ -98,7 +98,10 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	offset := s.definitions.Offset(t, partition(t.Config))
 	s.naming = config.Strategies().Naming(t.Config, offset)
 	s.status = debezium.NewStatus(&t, s.naming)
-	s.repairState = repairState{repairer: debezium.NewRepairer(&t, &s.queue, s.findCaptured), keyedTopics: map[string]bool{}, keyedTables: map[string]bool{}}
+	s.repairState = repairState{
+		repairer:    debezium.NewRepairer(&t, &s.queue, s.findCaptured),
+		keyedTopics: map[string]bool{}, tableOf: map[string]string{}, keyedTables: map[string]bool{},
+	}
 	s.deferred = map[string]bool{}
 	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)

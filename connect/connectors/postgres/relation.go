@@ -229,7 +229,7 @@ func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i
 		return nil, err
 	}
 	shape.Topic = s.tableTopic(t.Schema, t.Name)
-	if s.keyed[shape.Topic] = shape.Keyed(); layout == nil {
+	if s.keyed[shape.Topic], s.tableOf[shape.Topic] = shape.Keyed(), t.String(); layout == nil {
 		return shape, nil
 	}
 	columns := make([]*continuity.Column, len(t.Columns))

@@ -22,6 +22,11 @@ func (s *source) KeepsRows(topic string) bool {
 	return s.reselects && s.repairer.KeepsRows(debezium.Captured{Topic: topic, Keyed: s.keyed[topic]})
 }
 
+// Resends implements [sourcestate.TableSource].
+func (s *source) Resends(topic string) bool {
+	return !s.layouts.Partial && s.repairer.Resends(s.tableOf[topic], debezium.Captured{Topic: topic, Keyed: s.keyed[topic]})
+}
+
 // findCaptured describes a table for the repairer.
 func (s *source) findCaptured(table string) (debezium.Captured, bool) {
 	t := s.layouts.ByName(table)

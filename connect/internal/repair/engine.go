@@ -33,6 +33,7 @@ type Topic struct {
 	Name      string
 	From      string // its name before the transforms
 	KeepsRows bool   // see [sourcestate.TableSource]
+	Resends   bool   // likewise
 }
 
 // TopicState is a topic at some moment.

@@ -189,7 +189,7 @@ func (r *run) start() (step, error) {
 }
 
 func (r *run) prepare() (step, error) {
-	topic := Topic{Name: r.route.topic, From: r.table.Topic, KeepsRows: r.engine.source.KeepsRows(r.table.Topic)}
+	topic := Topic{Name: r.route.topic, From: r.table.Topic, KeepsRows: r.engine.source.KeepsRows(r.table.Topic), Resends: true}
 	r.plan.topic, r.plan.index = topic, r.engine.indexes[topic.Name]
 	delete(r.engine.indexes, topic.Name)
 	return r.afterJob(r.makePlan, func() (step, error) {

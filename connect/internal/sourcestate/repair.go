@@ -14,6 +14,9 @@ type TableSource interface {
 	// its deletion. It is false for a table without a key, an outbox, heartbeats, and if truncations or partial rows are sent.
 	// The worker calls it after the Read that returned the topic's first record.
 	KeepsRows(topic string) bool
+	// Resends reports whether the source sends the rows of a topic's table again after a migration, such as a new type or key. The worker
+	// calls it after each Read that returned a record of the topic.
+	Resends(topic string) bool
 }
 
 // MustDeleteKey is the key with which a user decides about [Table.MustDelete].

@@ -34,7 +34,7 @@ type tables struct {
 	*repair.Engine
 
 	source sourcestate.TableSource
-	known  map[tableUse]bool // for which TableTopic was called
+	known  map[tableUse]knownUse // for which TableTopic was called
 	last   tableUse
 	// Kafka records that were encoded, and those of them that the machine has got. A commit includes all of the latter.
 	encoded, taken int64
@@ -46,9 +46,15 @@ type tableUse struct {
 	keyless  bool
 }
 
+// knownUse is what TableTopic was told of a use, and the value of encoded at the start of the last batch that has checked it.
+type knownUse struct {
+	resends   bool
+	checkedAt int64
+}
+
 func (s *Source) openTables(ctx context.Context) {
 	if source, ok := s.source.(sourcestate.TableSource); ok {
-		s.tables = &tables{Engine: repair.New(ctx, s.Repairs, source), source: source, known: map[tableUse]bool{}}
+		s.tables = &tables{Engine: repair.New(ctx, s.Repairs, source), source: source, known: map[tableUse]knownUse{}}
 	}
 }
 
@@ -67,14 +73,29 @@ func (s *Source) encodeForTables(ctx context.Context, r, original *plugin.Record
 	if send, err := t.Passes(r, original, to, failed != nil); !send || err != nil || to == nil {
 		return nil, failed, err
 	}
-	use := tableUse{from: original.Topic, to: to.Topic, keyless: to.Key == nil}
-	if use != t.last && !t.known[use] {
-		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from)}
-		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
+	if use := (tableUse{from: original.Topic, to: to.Topic, keyless: to.Key == nil}); use != t.last || earlier == 0 {
+		if err := s.announce(ctx, use); err != nil {
 			return nil, nil, err
 		}
-		t.known[use] = true
+		t.last = use
 	}
-	t.last = use
 	return to, nil, nil
+}
+
+// announce calls TableTopic if a use is new or has changed. It asks the source once in a batch.
+func (s *Source) announce(ctx context.Context, use tableUse) error {
+	t := s.tables
+	before, known := t.known[use]
+	if known && before.checkedAt == t.encoded {
+		return nil
+	}
+	resends := t.source.Resends(use.from)
+	if !known || resends != before.resends {
+		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends}
+		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
+			return err
+		}
+	}
+	t.known[use] = knownUse{resends: resends, checkedAt: t.encoded}
+	return nil
 }

@@ -96,7 +96,7 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 	return err
 }
 
-// prepare is called before the first record that a table sends to a topic, and before its first one without a key.
+// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends has changed.
 func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
 	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
 		return nil
@@ -137,7 +137,8 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
 	}
 	t.claimed[topic.Name] = true
-	if origin.Shared = origin.Shared || origin.From != topic.From; origin != old {
+	origin.Shared = origin.Shared || origin.From != topic.From
+	if origin.Resends = topic.Resends && (origin.Resends || !origin.Shared); origin != old { // of a shared topic, it must hold for all tables
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
 			return f, marks.Origin{Shared: origin.Shared}, t.tolerate(err)
 		}

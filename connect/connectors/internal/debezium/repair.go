@@ -93,6 +93,14 @@ func (r *Repairer) Allows(table string) bool {
 	return ok && r.obstacle(Gap{Table: table}, t) == ""
 }
 
+// Resends helps to implement [sourcestate.TableSource]. It reports whether a repair would follow a migration of a table. A gap that is
+// not repaired rules that out, since the next one merges with it.
+func (r *Repairer) Resends(table string, t Captured) bool {
+	isBlocked := func(g Gap) bool { return g.Table == table && g.Kind != abandoned && r.obstacle(g, t) != "" }
+	return table != "" && (t.Keyed || slices.Contains(r.config.List("skipped.operations"), "none")) &&
+		!isBlocked(Gap{Table: table}) && !slices.ContainsFunc(r.queue.Gaps, isBlocked)
+}
+
 // Recovers reports whether a repair follows the lost changes of a table, so that a snapshot need not read it.
 func (r *Repairer) Recovers(table string) bool {
 	t, ok := r.find(table)

@@ -152,6 +152,19 @@ func TestTopicsThatKeepRows(t *testing.T) {
 	}
 }
 
+func TestTablesThatAreSentAgainAfterAMigration(t *testing.T) {
+	keyed := Captured{Topic: "db.s.t", Keyed: true}
+	for settings, want := range map[string]bool{"": true, "snapshot.mode=no_data": false, "transforms=o transforms.o.type=EventRouter": false} {
+		b := newBench(t, strings.Fields(settings)...)
+		if b.Resends("s.t", keyed) != want || b.Resends("s.keyless", Captured{}) {
+			t.Errorf("%q: want %v with a key, and false without", settings, want)
+		}
+		if b.q.AddGap(b.log, Gap{Table: "s.t", Kind: Lost}); b.Resends("s.t", keyed) || b.Resends("s.u", keyed) != want {
+			t.Errorf("%q: want false only for the table with a gap that is not repaired", settings)
+		}
+	}
+}
+
 func TestGapsOfATableMerge(t *testing.T) {
 	b := newBench(t)
 	add := func(table, column string, values ...string) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/sourcestate"
@@ -41,6 +42,8 @@ type entry struct {
 
 // Database has one table, and a log. It is safe for concurrent use.
 type Database struct {
+	Unrepaired atomic.Bool // its sources say that they do not send rows again
+
 	mu      sync.Mutex
 	rows    map[int64]Row
 	key     plugin.Kind
@@ -158,6 +161,9 @@ func (s *Source) UseRepairs(r sourcestate.Repairs) { s.repairs = r }
 
 // KeepsRows implements [sourcestate.TableSource].
 func (s *Source) KeepsRows(string) bool { return true }
+
+// Resends implements [sourcestate.TableSource].
+func (s *Source) Resends(string) bool { return !s.db.Unrepaired.Load() }
 
 // Close implements [plugin.Source].
 func (s *Source) Close() error { return nil }

@@ -15,6 +15,8 @@ import (
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
+var _ sourcestate.TableSource = (*source)(nil)
+
 // A repair alternates with the change stream, and reads each chunk as it was at the time that the stream has reached. So a document
 // follows all its earlier events, and precedes the later ones. The worker finds out what differs; see [sourcestate.Repair].
 
@@ -54,6 +56,9 @@ func (s *source) KeepsRows(topic string) bool {
 	return whole && s.stateRefusal() == "" &&
 		(slices.ContainsFunc(s.sent, writes) || slices.ContainsFunc(s.pending, func(g gap) bool { return writes(g.name) }))
 }
+
+// Resends implements [sourcestate.TableSource]. A collection has no migrations: a field gets another type in one document at a time.
+func (*source) Resends(string) bool { return false }
 
 func (s *settings) topicOf(namespace string) string {
 	database, collection, _ := strings.Cut(namespace, ".")
