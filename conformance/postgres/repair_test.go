@@ -139,7 +139,6 @@ func TestMigrationsAreRepaired(t *testing.T) {
 			tables := slices.Sorted(maps.Keys(all))
 			f, c := db.repairing(config{
 				"publish.via.partition.root": true, "table.include.list": "public.(" + strings.Join(tables, "|") + ")", "decimal.handling.mode": "string",
-				"repair.keyless.tables": false, // one has no key for a moment
 			}, tables...)
 			if state == "stopped" {
 				f.w.Request("PUT", "/connectors/cdc/stop", nil)

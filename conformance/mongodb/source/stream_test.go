@@ -12,7 +12,7 @@ import (
 func TestUnrepairedDropLeavesANote(t *testing.T) {
 	const onlyInserts = `[{$match: {operationType: "insert", "ns.coll": {$ne: "other"}}}]`
 	for name, c := range map[string]config{
-		"collection": {"collection": "c", "repair.mode": "never"}, "database": {"repair.mode": "never"},
+		"collection": {"collection": "c", "repair.mode": "archive"}, "database": {"repair.mode": "archive"},
 		"collection_pipeline": {"collection": "c", "pipeline": onlyInserts}, "database_pipeline": {"pipeline": onlyInserts},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestDropMattersOnlyWithDocuments(t *testing.T) {
 	f := newFixture(t)
 	f.insert("full", `{_id: 1}`)
 	f.run(`{create: "empty"}`)
-	task := f.streaming(1, config{"repair.mode": "never"})
+	task := f.streaming(1, config{"repair.mode": "archive"})
 	f.runIn("admin", `{renameCollection: "%s.empty", to: "%[1]s.emptyToo"}`, f.Name())
 	f.run(`{dropDatabase: 1}`)
 	task.Next(4)

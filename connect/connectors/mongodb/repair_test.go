@@ -16,10 +16,11 @@ import (
 type resender struct {
 	err   error
 	final bool
+	table sourcestate.Table
 }
 
-func (r *resender) Begin(sourcestate.Table) sourcestate.Repair {
-	r.final = false
+func (r *resender) Begin(t sourcestate.Table) sourcestate.Repair {
+	r.final, r.table = false, t
 	return r
 }
 
@@ -59,10 +60,28 @@ func TestInterruptedRepairBeginsAgain(t *testing.T) {
 }
 
 func TestGapThatNewSettingsCannotRepairIsACondition(t *testing.T) {
-	task := withGap(t, newShop().serve(t), &resender{}, map[string]string{"repair.mode": "never"})
-	task.readUntil(func() bool { return task.offset["repairs"] == nil })
-	if wantConditions(t, task.conditions, "copy_differs shop.orders"); task.orders != nil {
-		t.Errorf("got the orders %v", task.orders)
+	for name, values := range map[string]map[string]string{
+		"an outbox's transform": {"transforms": "o", "transforms.o.type": "io.debezium.transforms.outbox.EventRouter"},
+		"no deletes":            {"publish.full.document.only": "true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			task := withGap(t, newShop().serve(t), &resender{}, values)
+			task.readUntil(func() bool { return task.offset["repairs"] == nil })
+			if wantConditions(t, task.conditions, "copy_differs shop.orders"); task.orders != nil {
+				t.Errorf("got the orders %v", task.orders)
+			}
+		})
+	}
+}
+
+func TestOnlyTheRepairOfAnArchiveMayLeaveDocuments(t *testing.T) {
+	for _, mode := range []string{sourcestate.Auto, sourcestate.Archive} {
+		worker := &resender{}
+		task := withGap(t, newShop().serve(t), worker, map[string]string{"repair.mode": mode})
+		task.readUntil(func() bool { return task.offset["repairs"] == nil })
+		if len(task.orders) != 3 || worker.table.MayLeaveRows != (mode == sourcestate.Archive) {
+			t.Errorf("%s: got the orders %v, and %+v", mode, task.orders, worker.table)
+		}
 	}
 }
 

@@ -34,6 +34,14 @@ func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
 // Denied reports whether an error is due to a missing ACL on a topic.
 func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) }
 
+// ErrMissing says that the topic does not exist, and that the worker must not create it.
+var ErrMissing = errors.New("topic " + Topic + " does not exist")
+
+// Refused reports whether an error says that the connector may not use or create the topic.
+func Refused(err error) bool {
+	return Denied(err) || errors.Is(err, ErrMissing) || errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+}
+
 func explain(err error, operations string) error {
 	switch {
 	case Denied(err):

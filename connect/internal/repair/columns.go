@@ -23,15 +23,15 @@ func (a *absences) note(schema *plugin.Schema, at int64) {
 		a.lacked = map[column]int64{}
 	}
 	for _, f := range schema.Fields {
-		if _, known := a.lacked[column{f.Name, f.Schema.Name}]; !known {
-			a.lacked[column{f.Name, f.Schema.Name}] = a.latest
+		if _, known := a.lacked[column{f.Name, logicalType(f.Schema)}]; !known {
+			a.lacked[column{f.Name, logicalType(f.Schema)}] = a.latest
 		}
 	}
 	if a.latest = max(a.latest, at); len(a.lacked) == len(schema.Fields) {
 		return
 	}
 	for c, before := range a.lacked {
-		if i := schema.Index(c.name); at > before && (i < 0 || schema.Fields[i].Schema.Name != c.kind) {
+		if i := schema.Index(c.name); at > before && (i < 0 || logicalType(schema.Fields[i].Schema) != c.kind) {
 			a.lacked[c] = at
 		}
 	}
@@ -42,7 +42,7 @@ func (a *absences) last(row plugin.Value) (at int64) {
 	values, _ := row.Data.(plugin.Struct)
 	for i, value := range values {
 		f := row.Schema.Fields[i]
-		lacked, known := a.lacked[column{f.Name, f.Schema.Name}]
+		lacked, known := a.lacked[column{f.Name, logicalType(f.Schema)}]
 		if !known {
 			lacked = a.latest
 		}

@@ -23,8 +23,8 @@ type plan struct {
 	topic   Topic
 	widened bool // the table's scope cannot be used
 
-	mark      *marks.Mark
-	keepsRows bool // copies keep deleted rows with a flag, which a mark cannot set
+	mark     *marks.Mark
+	unmarked string // why there is no mark although copies need one, or ""
 
 	index          *topicIndex
 	unseen         *keyindex.Set // last records whose key has had no record during the repair; nil if the topic cannot answer
@@ -109,7 +109,10 @@ func (r *run) makePlan() error {
 	if len(state.Ends) == 0 {                                                  // no copy has a row of the table
 		return nil
 	}
-	if p.keepsRows = r.route.deletes && !r.route.removes; !r.route.removes {
+	if !r.route.removes {
+		if r.route.deletes {
+			p.unmarked = "its transforms turn deletes into rows, which only a comparison with the topic can send"
+		}
 		return nil
 	}
 	p.mark = &marks.Mark{
@@ -119,7 +122,10 @@ func (r *run) makePlan() error {
 	if !p.widened {
 		p.mark.Scope = r.table.Scope
 	}
-	return r.writeMark(p.mark)
+	if err = r.writeMark(p.mark); marks.Refused(err) && !r.mustDelete() {
+		p.mark, p.unmarked, err = nil, "it may not write to the topic "+marks.Topic, nil
+	}
+	return err
 }
 
 // readTopic brings the index up to a state of the topic, and selects its keys.

@@ -200,8 +200,8 @@ func (r *run) prepare() (step, error) {
 		if r.compared != nil {
 			r.compared.backlog.Close()
 		}
-		if r.compared, r.phase = nil, r.readRows; r.plan.keepsRows {
-			if err := r.cannotDelete("its transforms turn deletes into rows, which only a comparison with the topic can send"); err != nil {
+		if r.compared, r.phase = nil, r.readRows; r.plan.unmarked != "" {
+			if err := r.cannotDelete(r.plan.unmarked); err != nil {
 				return step{}, err
 			}
 		}
@@ -347,19 +347,19 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 func (r *run) observe(original *plugin.Record, result *kgo.Record, isRow, failed bool) (send bool, err error) {
 	switch {
 	case result != nil && result.Topic != r.route.topic:
-		if err := r.cannotDelete(manyTopics); err != nil {
-			return false, fmt.Errorf("repair of %s: %w", r.table.Name, err)
-		}
-		send = true
+		send, err = true, r.cannotDelete(manyTopics)
 	case r.compared != nil:
-		if send, err = r.compare(original, result, isRow, failed); err != nil {
-			return false, fmt.Errorf("repair of %s: %w", r.table.Name, err)
-		}
-	case failed, isRow && (result == nil || result.Key == nil): // a sink would take the row for deleted
-		r.distrust("a row has failed, was dropped by a transform, or has no key")
-		fallthrough
+		send, err = r.compare(original, result, isRow, failed)
+	case failed, isRow && result == nil: // a sink would take the row for deleted
+		r.distrust("a row has failed, or was dropped by a transform")
+		send = true
+	case isRow && result.Key == nil:
+		send, err = true, r.cannotDelete("its transforms leave a row without a key")
 	default:
 		send = true
+	}
+	if err != nil {
+		return false, fmt.Errorf("repair of %s: %w", r.table.Name, err)
 	}
 	if send && isRow && result != nil {
 		r.sent++
@@ -402,14 +402,18 @@ const manyTopics = "its transforms choose a topic for each row"
 
 // cannotDelete is distrust for a reason that lies in the configuration, and so holds for every repair.
 func (r *run) cannotDelete(reason string) error {
-	if r.distrust(reason); !r.table.MustDelete || !r.route.deletes {
+	if r.distrust(reason); !r.mustDelete() {
 		return nil
 	}
 	return &plugin.TaskError{
 		Code: "deletes_impossible", Table: r.table.Name, Topic: r.table.Topic, Repair: plugin.Configure,
 		Cause:  errors.New("the rows that are gone cannot be deleted from its copies: " + reason),
-		Remedy: "set " + sourcestate.MustDeleteKey + "=false to send its other rows, and delete those yourself",
+		Remedy: "set " + sourcestate.ModeKey + "=" + sourcestate.Archive + " to send its other rows, and delete those yourself",
 	}
+}
+
+func (r *run) mustDelete() bool {
+	return r.route.deletes && !r.table.MayLeaveRows && !r.table.LostNoRows
 }
 
 // distrust keeps the repair from deleting. It goes on, as errors.tolerance or a filter has asked.
@@ -424,9 +428,9 @@ func (r *run) finish() (step, error) {
 		Code: conditions.RowsLeft, Table: r.table.Name,
 		Text: "Copies of " + r.table.Name + " may have kept rows that are gone. Its repair could not delete them: " + r.doubt + ".",
 	}
-	if found := r.engine.config.Task.Conditions; r.route.deletes && r.doubt != "" {
+	if found := r.engine.config.Task.Conditions; r.route.deletes && r.doubt != "" && !r.table.LostNoRows {
 		found.Raise(left)
-	} else if r.route.deletes && r.table.Scope == nil {
+	} else if r.route.deletes && r.doubt == "" && r.table.Scope == nil {
 		found.Clear(left)
 	}
 	r.log.Info("repair finished", slog.Int64("rows_read", r.read), slog.Int64("rows_sent", r.sent), slog.Int64("keys_deleted", r.deleted),

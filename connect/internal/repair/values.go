@@ -59,10 +59,18 @@ func mix(seed, n uint64) uint64 {
 // so their order does not count.
 func digestOfField(name string, v plugin.Value) uint64 {
 	seed := xxh3.HashString(name)
-	if v.Schema != nil && v.Schema.Name != "" {
-		seed = xxh3.HashStringSeed(v.Schema.Name, seed)
+	if kind := logicalType(v.Schema); kind != "" {
+		seed = xxh3.HashStringSeed(kind, seed)
 	}
 	return mix(seed, digestOf(v.Schema, v.Data))
+}
+
+// logicalType returns the name of a schema, followed by those of the elements of an array or a map.
+func logicalType(s *plugin.Schema) string {
+	if s == nil {
+		return ""
+	}
+	return s.Name + logicalType(s.Elem)
 }
 
 // digestOf returns the hash of a value. The width of a number does not count, so a widened column is no difference.

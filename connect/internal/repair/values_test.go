@@ -73,3 +73,21 @@ func printable(key any) string {
 	fields, _ := key.(plugin.Struct)
 	return fmt.Sprintf("%T %v", fields[0], fields)
 }
+
+func TestTheTypeOfAnArraysElementsCounts(t *testing.T) {
+	array := func(name string) plugin.Value {
+		return plugin.Value{Schema: &plugin.Schema{Kind: plugin.List, Elem: &plugin.Schema{Kind: plugin.String, Name: name}}, Data: []any{"1"}}
+	}
+	if digestOfField("ids", array("")) == digestOfField("ids", array("io.debezium.data.Uuid")) {
+		t.Error("text[] and uuid[] have one digest")
+	}
+	row := func(name string) *plugin.Schema {
+		return &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "ids", Schema: array(name).Schema}}}
+	}
+	var a absences
+	a.note(row(""), 1)
+	a.note(row("io.debezium.data.Uuid"), 2)
+	if got := a.last(plugin.Value{Schema: row(""), Data: plugin.Struct{[]any{"1"}}}); got != 2 {
+		t.Errorf("the column as text[] was last missing at %d, want 2", got)
+	}
+}

@@ -19,9 +19,6 @@ type TableSource interface {
 	Resends(topic string) bool
 }
 
-// MustDeleteKey is the key with which a user decides about [Table.MustDelete].
-const MustDeleteKey = "repair.deletes.required"
-
 // Repairs starts repairs. A task has one at a time, so Begin closes the previous one.
 type Repairs interface {
 	// Begin starts the repair of a table. It does not block.
@@ -42,8 +39,9 @@ type Table struct {
 	// the partition of the key in the topic. It also calls Delete with a made-up key, and discards the result, to see what the transforms do.
 	// Delete is nil for a repair that only sends rows.
 	Delete func(key plugin.Value) []*plugin.Record
-	// MustDelete makes the repair fail before its rows if the transforms keep it from deleting. Otherwise it raises a condition.
-	MustDelete bool
+	// A repair fails before its rows if transforms or missing ACLs keep it from deleting. With MayLeaveRows it raises a condition instead,
+	// and with LostNoRows, which says that the gap has removed no row, it does neither.
+	MayLeaveRows, LostNoRows bool
 	// Content returns the part of a value that is the row, or null if the value says that the row is deleted. The value has passed the
 	// transforms and was decoded by the converter, so it may have lost its schema. For one that it does not understand, or that has
 	// only part of a row, Content returns the value itself. It must be safe for concurrent use. It is nil for Debezium's change events.

@@ -131,10 +131,11 @@ func TestARepairDeletesNothingInDoubt(t *testing.T) {
 		}},
 		"a failed row":              {prepare: broken, left: true},
 		"a failed row and marks":    {prepare: func(w *world) { w.trimmed = true; broken(w) }, left: true},
-		"a topic for each row":      {settings: byName + "route.by.field=name", left: true},
+		"a topic for each row":      {settings: byName + "route.by.field=name", prepare: func(w *world) { w.archive = true }, left: true},
+		"marks that are denied":     {prepare: func(w *world) { w.trimmed, w.archive, w.marksError = true, true, kerr.TopicAuthorizationFailed }, left: true},
 		"dropped deletes":           {settings: byName + "delete.tombstone.handling.mode=drop"},
 		"dropped deletes and marks": {settings: byName + "delete.tombstone.handling.mode=drop", prepare: func(w *world) { w.trimmed = true }},
-		"flagged deletes and marks": {settings: byName + "delete.tombstone.handling.mode=rewrite", prepare: func(w *world) { w.trimmed = true }, left: true},
+		"flagged deletes and marks": {settings: byName + "delete.tombstone.handling.mode=rewrite", prepare: func(w *world) { w.trimmed, w.archive = true, true }, left: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, c.settings, func(t *testing.T, w *world) {
@@ -177,7 +178,7 @@ func TestARepairStopsBeforeItsRowsIfTransformsKeepItFromDeleting(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, c.settings, func(t *testing.T, w *world) {
 				w.fill(10)
-				w.trimmed, w.source.MustDelete = c.trimmed, true
+				w.trimmed = c.trimmed
 				w.db.Gap(func(rows map[int64]tableRow) {
 					maps.DeleteFunc(rows, func(id int64, _ tableRow) bool { return c.emptied || id == 1 })
 				})
@@ -187,8 +188,9 @@ func TestARepairStopsBeforeItsRowsIfTransformsKeepItFromDeleting(t *testing.T) {
 					t.Fatalf("got %v after %d records, want a stop with a code and no record: %t", err, len(w.all), c.stops)
 				}
 				w.kill()
+				w.archive = true
 				if w.settle(); len(w.found.All()) > 0 != c.stops {
-					t.Errorf("without the demand, got the conditions %v", w.found.All())
+					t.Errorf("as an archive, got the conditions %v", w.found.All())
 				}
 			})
 		})

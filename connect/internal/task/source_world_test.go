@@ -44,11 +44,13 @@ type meant struct {
 
 // world is a database, a source task without a producer, a topic in memory, and a copy that a sink keeps.
 type world struct {
-	t      *testing.T
-	db     *repairtest.Database
-	values map[string]string
-	others []string
-	found  conditions.Memory
+	t          *testing.T
+	db         *repairtest.Database
+	values     map[string]string
+	others     []string
+	archive    bool // its repairs may leave rows
+	marksError error
+	found      conditions.Memory
 
 	task    *Source
 	source  *repairtest.Source
@@ -122,6 +124,9 @@ func (w *world) Scan(_ context.Context, _ string, partition int32, from, to int6
 func (w *world) WriteMarks(_ context.Context, records ...*kgo.Record) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.marksError != nil {
+		return w.marksError
+	}
 	var stored struct {
 		Mark  struct{ Start, End []int64 }
 		Scope *struct{ Payload []struct{ Parent int32 } }
@@ -158,7 +163,7 @@ func (w *world) start() {
 		w.t.Fatal(err)
 	}
 	w.source = w.db.Open(w.offset)
-	w.source.Others = w.others
+	w.source.Others, w.source.MayLeaveRows = w.others, w.archive
 	w.task = &Source{
 		Pipeline: p, source: w.source, TableTopic: func(context.Context, repair.Topic, bool) error { return nil },
 		Repairs: repair.Config{

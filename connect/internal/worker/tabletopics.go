@@ -169,12 +169,12 @@ func (t *tableTopics) history(ctx context.Context, topic string) (origin marks.O
 
 // tolerate lets a task run that may not use the topic of the marks. It needs that only to delete rows.
 func (t *tableTopics) tolerate(err error) error {
-	if !marks.Denied(err) && !errors.Is(err, errNoMarks) && !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+	if !marks.Refused(err) {
 		return err
 	}
 	if !t.warned {
 		t.warned = true
-		t.log.Warn("the task cannot record which topics hold every row, and will stop when a table needs a repair", slog.Any("error", err))
+		t.log.Warn("the task cannot record which topics hold every row, so a repair cannot delete rows", slog.Any("error", err))
 	}
 	return nil
 }
@@ -247,15 +247,13 @@ func (t *tableTopics) WriteMarks(ctx context.Context, records ...*kgo.Record) er
 			return fmt.Errorf("topic %s: %w", marks.Topic, err)
 		} else if len(found) == 1 && errors.Is(kerr.ErrorForCode(found[0].ErrorCode), kerr.UnknownTopicOrPartition) {
 			return &plugin.TaskError{
-				Code: "marks_missing", Cause: errNoMarks, Repair: plugin.Configure,
+				Code: "marks_missing", Cause: fmt.Errorf("%w, and %s is false", marks.ErrMissing, createInternalTopics), Repair: plugin.Configure,
 				Remedy: "create it with one partition and cleanup.policy=compact",
 			}
 		}
 	}
 	return marks.Write(ctx, cl, records...)
 }
-
-var errNoMarks = errors.New("topic " + marks.Topic + " does not exist, and " + createInternalTopics + " is false")
 
 // sourcesOf returns the source connectors of which a topic is an active topic.
 func (w *Worker) sourcesOf(topic string) []string {

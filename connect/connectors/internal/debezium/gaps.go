@@ -30,13 +30,13 @@ const (
 	// Minor is a gap that a copy is not known to need repaired, as after a column was dropped, which a sink follows by itself.
 	// Where no repair is possible, it is forgotten.
 	Minor GapKind = iota - 2
-	// Suspected is a gap in which rows may have changed or not. Where no repair is possible, it gets a condition, and stops no task.
+	// Suspected is a gap in which rows may have changed or not. A table without a key gets a condition for it, and stops no task.
 	Suspected
 	// Changed is an ordinary gap in the history that the connector has read.
 	Changed
 	// Unread is that of a table whose topic has none of its rows. A table without a key then needs no truncation.
 	Unread
-	// Lost is a gap after which the server may be another, or an older one. Only snapshot.mode=when_needed allows its repair.
+	// Lost is a gap after which the server may be another, or an older one. Only when_needed allows its repair.
 	Lost
 	// abandoned is left by an incomplete snapshot. A copy may have been emptied for that, which a repair of the topic does not help.
 	abandoned

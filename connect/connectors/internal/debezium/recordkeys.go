@@ -79,20 +79,7 @@ func SnapshotKeys() []plugin.Key {
 			Name: SnapshotListKey, Type: plugin.Items,
 			Doc: "Regular expressions for the tables to snapshot; all captured tables if empty.", Refuse: ValidateRegexes,
 		},
-		{
-			Name: KeylessKey, Type: plugin.Flag, Default: "true", Former: "false",
-			Doc: "Whether a table without a key is sent again when it has changed without records. That needs skipped.operations=none, " +
-				"and otherwise fails the task. If false, the table only gets a condition.",
-		},
-		{
-			Name: sourcestate.MustDeleteKey, Type: plugin.Flag, Default: "true", Former: "false",
-			Doc: "Whether the task fails if transforms keep a repair from deleting the rows that are gone. If false, the table only gets a condition.",
-		},
-		{
-			Name: PurgedKey, Type: plugin.Flag, Default: "true", Former: "false",
-			Doc: "Whether a table is repaired after a truncation, a dropped partition or lost changes, which deletes the missing rows from its copies. " +
-				"If false, it gets a condition. With skipped.operations=none, that concerns only lost changes.",
-		},
+		sourcestate.Mode(GroupSnapshot),
 		{Name: OverridesKey, Type: plugin.Items, Doc: "Tables, as schema.table, that a snapshot reads with a custom SELECT statement."},
 		{
 			Name: OverridesKey + ".*",

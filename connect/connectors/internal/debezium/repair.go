@@ -3,7 +3,6 @@ package debezium
 import (
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,12 +10,6 @@ import (
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
-
-// KeylessKey decides about the gaps of tables without a key.
-const KeylessKey = "repair.keyless.tables"
-
-// PurgedKey decides about the gaps that are [Gap.Purged] or [Lost].
-const PurgedKey = "repair.purged.tables"
 
 // Captured describes a table for a [Repairer].
 type Captured struct {
@@ -38,7 +31,8 @@ type Repairer struct {
 	find      func(table string) (Captured, bool)
 	snapshots Filter
 	overrides Overrides
-	outboxes  []func(topic string) bool
+	outboxes  sourcestate.Outboxes
+	mode      string
 
 	worker  sourcestate.Repairs // nil until UseRepairs
 	handle  sourcestate.Repair  // nil unless a repair has begun
@@ -52,7 +46,10 @@ type Repairer struct {
 
 // NewRepairer returns the repairer of a task. find describes a table, unless it is no longer captured.
 func NewRepairer(t *plugin.Task, q *Queue, find func(table string) (Captured, bool)) *Repairer {
-	r := &Repairer{config: t.Config, log: t.Log, queue: q, find: find, outboxes: outboxes(t.Config)}
+	r := &Repairer{config: t.Config, log: t.Log, queue: q, find: find, outboxes: sourcestate.NewOutboxes(t.Config)}
+	if r.mode = t.Config.String(sourcestate.ModeKey); r.mode == "" && t.Config.String("snapshot.mode") == "when_needed" {
+		r.mode = sourcestate.WhenNeeded
+	}
 	r.snapshots, _ = NewIncludeFilter(t.Config.String(SnapshotListKey)) // the task has accepted both
 	r.overrides, _ = NewOverrides(t.Config)
 	return r
@@ -63,28 +60,7 @@ func (r *Repairer) UseRepairs(worker sourcestate.Repairs) { r.worker = worker }
 
 // KeepsRows helps to implement [sourcestate.TableSource]. It reports whether a table's topic may be compacted if its rows are whole.
 func (r *Repairer) KeepsRows(t Captured) bool {
-	return t.Keyed && slices.Contains(r.config.List("skipped.operations"), string(Truncate)) && !r.isOutbox(t.Topic)
-}
-
-// outboxes returns a test for each EventRouter, which accepts the topics that it may apply to.
-func outboxes(c plugin.Config) (all []func(topic string) bool) {
-	values := c.All()
-	for name := range strings.SplitSeq(values["transforms"], ",") {
-		transform := "transforms." + strings.TrimSpace(name)
-		if !strings.Contains(values[transform+".type"], "EventRouter") {
-			continue
-		}
-		predicate := "predicates." + strings.TrimSpace(values[transform+".predicate"])
-		pattern, err := regexp.Compile("^(?:" + strings.TrimSpace(values[predicate+".pattern"]) + ")$")
-		byTopic := err == nil && strings.Contains(values[predicate+".type"], "TopicNameMatches")
-		negated := strings.EqualFold(strings.TrimSpace(values[transform+".negate"]), "true")
-		all = append(all, func(topic string) bool { return !byTopic || pattern.MatchString(topic) != negated })
-	}
-	return all
-}
-
-func (r *Repairer) isOutbox(topic string) bool {
-	return slices.ContainsFunc(r.outboxes, func(applies func(string) bool) bool { return applies(topic) })
+	return t.Keyed && slices.Contains(r.config.List("skipped.operations"), string(Truncate)) && !r.outboxes.Has(t.Topic)
 }
 
 // Allows reports whether the configuration lets the connector send the rows of a table unasked.
@@ -111,32 +87,28 @@ func (r *Repairer) Recovers(table string) bool {
 // obstacle returns why a gap must not be repaired, or "".
 func (r *Repairer) obstacle(g Gap, t Captured) string {
 	skipped := r.config.List("skipped.operations")
-	deletesMany := g.Kind == Lost || g.Purged && !slices.Contains(skipped, "none")
-	if why := r.tableObstacle(g, t, skipped); why != "" || !deletesMany || r.config.Flag(PurgedKey) {
-		return why
-	}
-	return "that may delete rows which only a copy or an archive keeps, and " + PurgedKey + " is false"
-}
-
-func (r *Repairer) tableObstacle(g Gap, t Captured, skipped []string) string {
 	mode := r.config.String("snapshot.mode")
 	switch {
 	case t.Obstacle != "":
 		return t.Obstacle
-	case r.isOutbox(t.Topic):
-		return "that would send the events of an outbox again"
+	case r.outboxes.Has(t.Topic):
+		return sourcestate.OutboxObstacle
 	case slices.Contains([]string{"no_data", "never", "schema_only", "recovery", "schema_only_recovery"}, mode):
 		return "snapshot.mode is " + mode
-	case g.Kind == Lost && mode != "when_needed":
+	case g.Kind == Lost && r.mode == "":
 		return "the server may be another or an older one, and snapshot.mode is not when_needed"
+	case g.Kind == Lost && r.mode != sourcestate.WhenNeeded:
+		return "the server may be another or an older one, and " + sourcestate.ModeKey + " is not when_needed"
 	case r.config.Has("skipped.operations") && len(skipped) > 0 && !slices.Contains(skipped, "none"):
 		return "skipped.operations is set"
 	case !r.snapshots.Includes(g.Table):
 		return SnapshotListKey + " omits it"
 	case r.overrides.ForTable(g.Table) != "":
 		return OverridesKey + " chooses its rows"
-	case !t.Keyed && !r.config.Flag(KeylessKey):
-		return "it has no key, and " + KeylessKey + " is false"
+	case r.mode == sourcestate.Archive && !t.Keyed:
+		return "it has no key, and " + sourcestate.ModeKey + " is " + r.mode
+	case r.mode == sourcestate.Archive && g.Purged && !slices.Contains(skipped, "none"): // a connector that sends truncations feeds no archive
+		return sourcestate.ArchiveObstacle
 	}
 	return ""
 }
@@ -194,8 +166,8 @@ func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err 
 		return false, &plugin.TaskError{
 			Code: "keyless_table_changed", Table: g.Table, Repair: plugin.Configure,
 			Cause: fmt.Errorf("%s has changed without records (%s), and without a key no record can replace or delete its rows", g.Table, g.Cause),
-			Remedy: "set skipped.operations=none to send a truncation and all its rows, or " + KeylessKey +
-				"=false to continue with copies that differ",
+			Remedy: "set skipped.operations=none to send a truncation and all its rows, or leave it out of " + SnapshotListKey +
+				" to continue with copies that differ",
 		}
 	case r.queue.Paused:
 		g.obstacle = "the signal pause-snapshot is in effect"
@@ -261,7 +233,7 @@ func (r *Repairer) proceed(now time.Time, want Request) (Step, error) {
 }
 
 func (r *Repairer) begin(g *Gap, table sourcestate.Table) {
-	table.MustDelete = (g.Kind == Changed || g.Kind == Lost) && r.config.Flag(sourcestate.MustDeleteKey)
+	table.MayLeaveRows, table.LostNoRows = r.mode == sourcestate.Archive, (g.Kind == Minor || g.Kind == Unread) && !g.Purged
 	r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), g, table.Key, time.Time{}
 }
 

@@ -112,7 +112,10 @@ func TestWhichGapsAreRepaired(t *testing.T) {
 		{"s.t", Minor, "skipped.operations=none", repaired},
 		{"s.t", Lost, "snapshot.mode=when_needed", repaired},
 		{"s.t", Lost, "", "is not when_needed"},
-		{"s.t", Lost, "snapshot.mode=when_needed skipped.operations=none " + PurgedKey + "=false", "only a copy"},
+		{"s.t", Lost, "snapshot.mode=when_needed skipped.operations=none repair.mode=auto", "repair.mode is not when_needed"},
+		{"s.t", Lost, "snapshot.mode=when_needed repair.mode=archive", "repair.mode is not when_needed"},
+		{"s.t", Lost, "repair.mode=when_needed", repaired},
+		{"s.t", Changed, "repair.mode=archive", repaired},
 		{"s.t", Lost, "snapshot.mode=always", "is not when_needed"},
 		{"s.t", Changed, "snapshot.mode=no_data", "snapshot.mode is no_data"},
 		{"s.t", Minor, "snapshot.mode=no_data", ""},
@@ -132,7 +135,8 @@ func TestWhichGapsAreRepaired(t *testing.T) {
 		{"s.keyless", Suspected, "skipped.operations=none", "blocking true, truncates true"},
 		{"s.keyless", Unread, "", "blocking true, truncates false"},
 		{"s.keyless", Changed, "skipped.operations=none", "blocking true, truncates true"},
-		{"s.keyless", Changed, KeylessKey + "=false", "it has no key"},
+		{"s.keyless", Changed, "repair.mode=archive", "it has no key"},
+		{"s.keyless", Changed, SnapshotListKey + "=s.t", "omits it"},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			b := newBench(t, strings.Fields(c.settings)...)
@@ -336,7 +340,7 @@ func TestDeleteOfARepair(t *testing.T) {
 
 func TestPurgedRowsOfAnArchiveStay(t *testing.T) {
 	for settings, want := range map[string]string{
-		"": "read s.t", PurgedKey + "=false": "an archive keeps", PurgedKey + "=false skipped.operations=none": "read s.t",
+		"": "read s.t", "repair.mode=archive": "an archive keeps", "repair.mode=archive skipped.operations=none": "read s.t",
 	} {
 		b := newBench(t, strings.Fields(settings)...)
 		b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "a column was renamed"})
@@ -348,14 +352,14 @@ func TestPurgedRowsOfAnArchiveStay(t *testing.T) {
 	}
 }
 
-func TestARepairMustDeleteIfRowsAreLikelyGone(t *testing.T) {
-	for kind, want := range map[GapKind]bool{Minor: false, Suspected: false, Changed: true, Unread: false, Lost: true} {
-		for _, required := range []bool{true, false} {
-			b := newBench(t, "snapshot.mode=when_needed", fmt.Sprint(sourcestate.MustDeleteKey, "=", required))
+func TestARepairMustDeleteIfRowsMayBeGone(t *testing.T) {
+	for kind, gone := range map[GapKind]bool{Minor: false, Suspected: true, Changed: true, Unread: false} {
+		for _, mode := range []string{sourcestate.Auto, sourcestate.Archive} {
+			b := newBench(t, "repair.mode="+mode)
 			b.q.AddGap(b.log, Gap{Table: "s.t", Kind: kind})
 			b.schedule()
-			if b.next(); b.table.MustDelete != (want && required) {
-				t.Errorf("kind %d, required %t: got %t", kind, required, b.table.MustDelete)
+			if b.next(); b.table.LostNoRows == gone || b.table.MayLeaveRows != (mode == sourcestate.Archive) {
+				t.Errorf("kind %d, mode %s: got %+v", kind, mode, b.table)
 			}
 		}
 	}

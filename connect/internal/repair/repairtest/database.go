@@ -123,9 +123,9 @@ func partition() map[string]any { return map[string]any{"server": "shop"} }
 
 // Source reads a database. It reads a chunk only when it has streamed the whole log, which keeps the two in step.
 type Source struct {
-	Blocks     bool     // Read waits for a moment if it has nothing
-	Others     []string // topics of other tables
-	MustDelete bool
+	Blocks       bool     // Read waits for a moment if it has nothing
+	Others       []string // topics of other tables
+	MayLeaveRows bool
 
 	db      *Database
 	schemas map[plugin.Kind]*schemas
@@ -198,7 +198,7 @@ func (s *Source) Read(ctx context.Context) (b plugin.Batch, err error) {
 
 func (s *Source) begin() {
 	key := s.db.key
-	t := sourcestate.Table{Name: "orders", Topic: Topic, Others: s.Others, MustDelete: s.MustDelete, Key: s.schemasOf(key).key}
+	t := sourcestate.Table{Name: "orders", Topic: Topic, Others: s.Others, MayLeaveRows: s.MayLeaveRows, Key: s.schemasOf(key).key}
 	t.Delete = func(k plugin.Value) []*plugin.Record {
 		return s.records(entry{id: ID(k), before: &Row{}, key: key}, false)
 	}

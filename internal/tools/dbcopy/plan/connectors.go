@@ -54,7 +54,7 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	c := Connectors{Source: Config{
 		"name": name.Source(), "topic.prefix": name.Prefix(), "skipped.operations": "none",
 		// After a lost position, all rows are sent again. The source may be an older one then, so deletes wait for verify --repair.
-		"snapshot.mode": "when_needed", "repair.purged.tables": "false",
+		"snapshot.mode": "when_needed", "repair.mode": "auto",
 		// With one partition, a truncation is in order with the rows.
 		"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "-1",
 		"producer.override.max.request.size": strconv.Itoa(maxRowBytes),

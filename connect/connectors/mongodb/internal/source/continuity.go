@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -185,8 +186,8 @@ func (s *source) explain(err error) error {
 	advice := ""
 	switch loss := s.lossIn(err); {
 	case loss != "":
-		remedy := "to make the topics equal to this server, deletes included, set " + repairKey + "=when_needed"
-		if s.stateRefusal() != "" {
+		remedy := "to make the topics equal to this server, deletes included, set " + sourcestate.ModeKey + "=when_needed"
+		if !s.canRecover() {
 			remedy = "to rebuild the copies, " + howToCopyAgain(s.task.Connector)
 		}
 		return &plugin.TaskError{

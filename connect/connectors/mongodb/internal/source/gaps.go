@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -36,6 +37,7 @@ type gap struct {
 	name    string
 	cause   string // a sentence without its period; it is not stored
 	removal bool   // the event of a drop or a rename has told readers that a repair follows
+	dropped bool   // the collection has lost its name; it is not stored
 }
 
 func parseGaps(offset map[string]any) gaps {
@@ -89,7 +91,14 @@ var temporary = regexp.MustCompile(`^[^.]+\.tmp(\.agg_out\.|\w{5}\.(convertToCap
 
 // addGap queues the repair of a collection, behind all others and in place of an earlier one. If it cannot be repaired, that is a condition.
 func (s *source) addGap(g gap) {
-	if why := s.refusalFor(g.name); why != "" {
+	why := s.refusalFor(g.name)
+	if why == "" && g.dropped && s.repairMode == sourcestate.Archive {
+		why = sourcestate.ArchiveObstacle
+	}
+	if why != "" {
+		if s.indexOf(g.name) == 0 { // it is given up when it begins again
+			s.mender.abandon()
+		}
 		s.conditions.Raise(plugin.TaskCondition{Code: copyDiffers, Table: g.name, Text: g.cause + ". It is not repaired, because " + why + "."})
 		return
 	}
@@ -117,7 +126,7 @@ func (s *source) gapsOf(ctx context.Context, alterations, passed []change) (foun
 			cause, gains = fmt.Sprint(from, " was renamed to ", to, " at ", at), s.isCopied(to)
 		}
 		if !c.is("create") && hasRecords(from) {
-			found = append(found, gap{name: from, cause: cause, removal: true})
+			found = append(found, gap{name: from, cause: cause, removal: true, dropped: true})
 		}
 		if gains && !hasRecords(to) && s.refusalFor(to) != "" { // a needless repair sends nothing, but a needless condition misleads
 			gains, err = s.wouldSend(ctx, to)

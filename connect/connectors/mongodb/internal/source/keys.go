@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -12,7 +13,6 @@ const (
 	copyKey       = "startup.mode.copy.existing"
 	startAtKey    = "startup.mode.timestamp.start.at.operation.time"
 	postImagesKey = "change.stream.full.document"
-	repairKey     = "repair.mode"
 	preImagesKey  = "change.stream.full.document.before.change"
 )
 
@@ -50,10 +50,7 @@ func startupKeys() []plugin.Key {
 	former := func(key string) []string { return []string{"copy.existing." + key} }
 	return []plugin.Key{
 		{Name: "startup.mode", OneOf: []string{"latest", "timestamp", "copy_existing"}, Importance: plugin.High, Group: group, Doc: "Where a connector without an offset starts; latest by default."},
-		{
-			Name: repairKey, Default: "auto", Former: "never", OneOf: []string{"auto", "when_needed", "never"}, Group: group,
-			Doc: "When topics are made equal to their collections: after drops, renames and changed settings (auto), also after lost history or a restore (when_needed), or never.",
-		},
+		sourcestate.Mode(group),
 		{Name: "copy.existing", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Group: group, Doc: "Former name of startup.mode=copy_existing."},
 		{Name: startAtKey, Group: group, Doc: "Time of the first event: seconds since 1970, an ISO 8601 time, or a BSON timestamp in JSON."},
 		{Name: copyKey + ".namespace.regex", Aliases: former("namespace.regex"), Group: group, Doc: "Regular expression of the namespaces to copy."},

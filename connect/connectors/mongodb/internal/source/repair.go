@@ -53,7 +53,7 @@ func (s *source) KeepsRows(topic string) bool {
 		return strings.Contains(name, ".") && s.topicOf(name) == topic && s.copiesNamespace(name)
 	}
 	// A repair asks before its first record, and finds an empty topic if it was killed after creating that.
-	return whole && s.stateRefusal() == "" &&
+	return whole && s.stateRefusal() == "" && !s.outboxes.Has(topic) &&
 		(slices.ContainsFunc(s.sent, writes) || slices.ContainsFunc(s.pending, func(g gap) bool { return writes(g.name) }))
 }
 
@@ -80,22 +80,31 @@ func (s *settings) stateRefusal() string {
 	return ""
 }
 
-// refusal returns why no collection is repaired, or "".
-func (s *settings) refusal() string {
-	if s.String(repairKey) == "never" {
-		return repairKey + " is never"
-	}
-	return s.stateRefusal()
+// repairsAll reports whether repairs can do the work of a snapshot.
+func (s *settings) repairsAll() bool { return s.stateRefusal() == "" && !s.Has("topic.namespace.map") }
+
+// canRecover reports whether repairs can follow lost changes. Where they need a snapshot for that, it must not send an outbox again.
+func (s *settings) canRecover() bool {
+	return s.repairsAll() || s.stateRefusal() == "" && len(s.outboxes) == 0
 }
 
-// repairsAll reports whether repairs can do the work of a snapshot.
-func (s *settings) repairsAll() bool { return s.refusal() == "" && !s.Has("topic.namespace.map") }
+// isArchived reports whether copies must keep documents that a collection has lost, which any repair would delete. That lasts as long as
+// the condition for the loss. Earlier releases have raised it with other codes.
+func (s *source) isArchived(name string) bool {
+	return s.repairMode == sourcestate.Archive && slices.ContainsFunc(s.conditions.All(), func(c plugin.TaskCondition) bool {
+		return (c.Table == name || c.Table == "") && slices.Contains([]string{copyDiffers, "collection_dropped", "collection_renamed", "changes_lost"}, c.Code)
+	})
+}
 
 // refusalFor returns why a collection is not repaired, or "".
 func (s *source) refusalFor(name string) string {
-	switch why, topic := s.refusal(), s.topicOf(name); {
+	switch why, topic := s.stateRefusal(), s.topicOf(name); {
 	case why != "":
 		return why
+	case s.outboxes.Has(topic):
+		return sourcestate.OutboxObstacle
+	case s.isArchived(name):
+		return sourcestate.ArchiveObstacle
 	case !s.copiesNamespace(name):
 		return copyKey + ".namespace.regex leaves it out"
 	case s.Has("topic.namespace.map") && slices.ContainsFunc(s.sent, func(other string) bool {
@@ -183,6 +192,7 @@ func (s *source) beginRepair(ctx context.Context) error {
 	}
 	table := sourcestate.Table{
 		Name: g.name, Topic: s.topicOf(g.name), Key: s.records.KeySchema(), Content: s.records.Content, Ignores: s.records.IsAboutCollection,
+		MayLeaveRows: s.repairMode == sourcestate.Archive,
 		Delete: func(key plugin.Value) []*plugin.Record {
 			if id := event.IDOf(key); id.Type != 0 {
 				s.mender.deleted = append(s.mender.deleted, rawValue(id))

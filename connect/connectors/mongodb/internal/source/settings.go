@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
@@ -36,6 +37,8 @@ type settings struct {
 	sharded                bool
 	maxBatch               int
 	records                *event.Builder
+	repairMode             string
+	outboxes               sourcestate.Outboxes
 }
 
 func newSettings(c plugin.Config) (s *settings, err error) {
@@ -44,6 +47,7 @@ func newSettings(c plugin.Config) (s *settings, err error) {
 		copies:     c.String("startup.mode") == "copy_existing" || !c.Has("startup.mode") && c.Flag("copy.existing"),
 		postImages: c.String(postImagesKey), preImages: c.String(preImagesKey),
 		expanded: c.Flag("change.stream.show.expanded.events"), maxBatch: int(c.Int("poll.max.batch.size")),
+		repairMode: c.String(sourcestate.ModeKey), outboxes: sourcestate.NewOutboxes(c),
 	}
 	if s.documentsOnly = c.Flag(event.FullDocumentOnlyKey); s.documentsOnly && s.postImages != "required" {
 		s.postImages = "updateLookup" // otherwise an update might send nothing

@@ -69,7 +69,7 @@ func TestOnlyAStateIsRepairedAndCompacted(t *testing.T) {
 		{nil, true, true},
 		{[]string{postImagesKey, "default"}, true, false},
 		{[]string{postImagesKey, "whenAvailable"}, true, false},
-		{[]string{repairKey, "never"}, false, true},
+		{[]string{"transforms", "o", "transforms.o.type", "io.debezium.transforms.outbox.EventRouter"}, false, false},
 		{[]string{"startup.mode", "latest"}, false, false},
 		{[]string{"pipeline", `[{$match: {operationType: "insert"}}]`}, false, false},
 		{[]string{"pipeline", `[{$match: {"ns.coll": "c"}}, {$project: {ns: 1, documentKey: true, "fullDocument.a": 1}}]`}, true, true},

@@ -28,6 +28,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
 	"github.com/weirstream/weir/connect/internal/conditions"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
@@ -166,7 +167,7 @@ func (s *source) resume(ctx context.Context, scope *settings) error {
 // handleLoss starts again if err says that changes are lost, and the configuration accepts that. The server may be older or empty, so
 // only repair.mode deletes what it lacks. Unlike MongoDB's connector, errors.tolerance is no consent, since users set that for single records.
 func (s *source) handleLoss(ctx context.Context, err error) error {
-	loss, repairs := s.lossIn(err), s.String(repairKey) == "when_needed" && s.stateRefusal() == ""
+	loss, repairs := s.lossIn(err), s.repairMode == sourcestate.WhenNeeded && s.canRecover()
 	if loss == "" || !repairs && s.String("mongo.errors.tolerance") != "all" || s.partial {
 		return err
 	}

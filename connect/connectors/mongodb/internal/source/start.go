@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -96,10 +97,10 @@ func (s *source) adoptGaps(ctx context.Context) error {
 // selectionRefusal returns why changed settings start no repair, or "". It needs a server that is known to continue the history, since the
 // user has not asked for deletes.
 func (s *source) selectionRefusal() string {
-	if s.refusal() == "" && s.unverified && s.String(repairKey) != "when_needed" {
+	if s.stateRefusal() == "" && s.unverified && s.repairMode != sourcestate.WhenNeeded {
 		return "the server may have been restored"
 	}
-	return s.refusal()
+	return s.stateRefusal()
 }
 
 // applySelection repairs the collections of which the settings now select other documents or fields.
