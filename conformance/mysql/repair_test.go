@@ -176,6 +176,22 @@ func TestAddedTablesAndLostChangesAreRepaired(t *testing.T) {
 	x.step("DO 0", "ab", "ad ar")
 }
 
+// TestNamesOfFormerTablesOutlastTheBinlog drops one table before its changes are lost, and one meanwhile.
+func TestNamesOfFormerTablesOutlastTheBinlog(t *testing.T) {
+	t.Parallel()
+	d := openOn(t, startServer(t))
+	d.createTens("a", "b", "c")
+	x := d.capture(config{"snapshot.mode": "when_needed"})
+	x.want("abc")
+	x.step("DROP TABLE a", "bc", "")
+	x.whileStopped(func() {
+		d.run("DROP TABLE b", "DELETE FROM c WHERE id = 10", "FLUSH BINARY LOGS")
+		purgeOldFiles(d)
+	})
+	x.want("c")
+	x.step("CREATE TABLE a LIKE c; CREATE TABLE b LIKE c", "ab", "*")
+}
+
 func TestTableWithoutAKeyIsSentAgainOrStops(t *testing.T) {
 	t.Parallel()
 	d := openOn(t, startServer(t))

@@ -268,6 +268,34 @@ func TestLostSlotSendsOnlyDifferences(t *testing.T) {
 	}
 }
 
+// TestNameOfAFormerTableIsReused creates tables whose topics have the rows of others: of one that was renamed before the slot was lost,
+// and of two that no check saw under their first names.
+func TestNameOfAFormerTableIsReused(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", newTable)
+	f, _ := db.repairing(config{"snapshot.mode": "when_needed"}, "a", "b", "c", "z")
+	const rename, reuse = "ALTER TABLE @ RENAME TO @_old;\n", "CREATE TABLE @ (id int PRIMARY KEY);\nINSERT INTO @ VALUES (2);\n"
+	rows := map[string]string{"a": `{"id":1}`}
+	await := func() { f.awaitTables(func(name string) string { return rows[name] }) }
+	await()
+	db.script("a", "ALTER TABLE @ RENAME TO z")
+	rows["z"] = `{"id":1}`
+	await()
+	f.w.Request("PUT", "/connectors/cdc/stop", nil)
+	db.awaitStreams(0)
+	db.dropSlot()
+	f.w.Request("PUT", "/connectors/cdc/resume", nil)
+	db.awaitStreams(1)
+	db.script("b", newTable+rename)
+	db.script("c", newTable+rename+reuse)
+	db.script("a", reuse)
+	f.await(func() string { return map[bool]string{true: "the row of b"}[f.records["b"] == 0] })
+	db.script("b", reuse)
+	rows["a"], rows["b"], rows["c"] = `{"id":2}`, `{"id":2}`, `{"id":2}`
+	await()
+}
+
 func TestWhenNeededLosesNoEventOfAnOutbox(t *testing.T) {
 	t.Parallel()
 	db := open(t)

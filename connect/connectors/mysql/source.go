@@ -245,8 +245,12 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 				repaired = append(repaired, s.history.Split(name))
 			}
 		}
+		former := s.history
 		if err := s.startSnapshot(ctx, snapshot.Repeat(repaired...)); err != nil {
 			return err
+		}
+		if former != nil {
+			s.history.Inherit(former, s.SnapshotMode == config.WhenNeeded)
 		}
 		for _, name := range s.history.Names() {
 			if name != s.Signals || slices.Contains(repaired, s.history.Split(name)) {

@@ -65,17 +65,15 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 		return err
 	}
 	s.reportGaps(func(*continuity.Layout) bool { return true }) // the layouts that hold them are discarded
-	former := s.layouts.Tables
-	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{}, "", ""
-	if err := s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true, warning: gap.Error()}); err != nil {
-		return err
-	}
-	for _, t := range former { // a restore may bring them back later
-		if s.String("snapshot.mode") == config.WhenNeeded && s.layouts.Remember(t.Name) {
-			s.storeLayouts()
+	// The topics outlast the server's history, so a table that takes one of their names later must still be repaired.
+	names := continuity.Layouts{Gone: s.layouts.Gone}
+	if s.String("snapshot.mode") == config.WhenNeeded {
+		for _, t := range s.layouts.Tables {
+			names.Gone = append(names.Gone, t.Name)
 		}
 	}
-	return nil
+	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{layouts: names}, "", ""
+	return s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true, warning: gap.Error()})
 }
 
 // hasRecords returns a test for the tables that may have records at the present position.

@@ -151,6 +151,10 @@ func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, err
 	if err != nil {
 		return nil, err
 	}
+	// No check may have seen the table under this name, and the topic keeps its rows for the next table that has it.
+	if s.checkName(r); s.Captures(r.msg.Namespace, r.msg.RelationName) && s.layouts.Remember(r.msg.Namespace+"."+r.msg.RelationName) {
+		s.storeLayouts()
+	}
 	if r.expires = 0; t == nil {
 		return s.recallFormer(r), nil
 	}
@@ -171,9 +175,6 @@ func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, err
 
 // recallFormer is recall for a table that was dropped or has left the filters. It returns nil if no check has seen it.
 func (s *source) recallFormer(r *relation) *continuity.Past {
-	if s.Captures(r.msg.Namespace, r.msg.RelationName) && s.layouts.Remember(r.msg.Namespace+"."+r.msg.RelationName) {
-		s.storeLayouts()
-	}
 	if t := s.layouts.FormerByOID(r.msg.RelationID); t != nil {
 		return s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
 	}
