@@ -379,9 +379,6 @@ func (d *database) replaceTableWith(t *table, partitioned bool, fill func(shadow
 	fill(shadow)
 	d.rename(t.name, old, shadow, t.name)
 	d.run("DROP TABLE `%s`", old)
-	if d.isPostgres() { // its log does not say which columns of the dropped table were NOT NULL, so its last records may have them optional
-		d.allow(t, refusedSchema)
-	}
 }
 
 func (d *database) truncate(t *table) bool {

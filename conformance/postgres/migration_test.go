@@ -242,6 +242,33 @@ func TestBacklogHasItsOwnSchema(t *testing.T) {
 	cdc.Equal(t, got, "null id:true:<nil> a:true:<nil> b:true:<nil> c:true:<nil>", "Struct{id=2} id:false:<nil> a:true:7 b:false:<nil> c:true:5")
 }
 
+// TestRequiredFieldsStayRequired reads changes whose columns no check has seen as they were then. A registry would refuse the next schema
+// if their fields were optional.
+func TestRequiredFieldsStayRequired(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	const create, write = "CREATE TABLE @ (id int PRIMARY KEY, at timestamp(3) NOT NULL, n int); ", "INSERT INTO @ VALUES (1, now()); "
+	const added = "c int NOT NULL DEFAULT 5"
+	db.script("swapped", create+"SELECT")
+	x := db.watching(nil)
+	x.Stop()
+	db.script("retyped", create+write+"ALTER TABLE @ ALTER at TYPE timestamp(6); ALTER TABLE @ ALTER at TYPE timestamp(3)")
+	db.script("unseen", create+write+"DROP TABLE @; "+create+"SELECT")
+	db.script("swapped", "ALTER TABLE @ ADD "+added+"; "+write+"DROP TABLE @; "+create+"ALTER TABLE @ ADD "+added)
+	db.script("nulls", "CREATE TABLE @ (id int PRIMARY KEY, at timestamp(3)); INSERT INTO @ VALUES (1); DROP TABLE @; "+create+"SELECT")
+	var got []string
+	for _, r := range x.mustStart().drain() {
+		after, _ := r.Value.Field("after")
+		line := cdc.Field(r, "source.table")
+		for _, f := range after.Schema.Fields[1:] {
+			line += fmt.Sprintf(" %s:%v:%v", f.Name, f.Schema.Optional, f.Schema.Default)
+		}
+		got = append(got, line)
+	}
+	const same = " at:false:<nil> n:true:<nil>"
+	cdc.Equal(t, got, "retyped"+same, "unseen"+same, "swapped"+same+" c:false:5", "nulls at:true:<nil>")
+}
+
 // TestKeysThatDoNotIdentify deletes under a replica identity that is another index, and shifts a deferrable key.
 func TestKeysThatDoNotIdentify(t *testing.T) {
 	t.Parallel()

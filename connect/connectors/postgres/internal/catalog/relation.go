@@ -30,6 +30,11 @@ func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage, pa
 	if past == nil {
 		fixKey(r, columns, known)
 	}
+	if len(known) == 0 {
+		if err := c.followSuccessor(ctx, r, columns); err != nil {
+			return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
+		}
+	}
 	t, err := c.table(ctx, r.Namespace, r.RelationName, columns, known)
 	if err == nil {
 		t.Full = r.ReplicaIdentity == 'f'

@@ -15,9 +15,6 @@ func unfilled(name string) string {
 // firstColumn examines a column that the previous check did not see.
 func (c *Check) firstColumn(t *Layout, i int, hasNewFile bool) {
 	f := &t.Columns[i]
-	if f.Required && f.Default == 0 && !f.Missing && f.Version != t.Created {
-		f.RequiredSince = f.Version
-	}
 	if f.Dropped || f.Excluded {
 		f.Fill = nil
 		return

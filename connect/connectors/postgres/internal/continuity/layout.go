@@ -97,11 +97,14 @@ type Column struct {
 	// part of the bytes that choose a row's partition.
 	KeyDefault *string `json:"kd,omitempty"`
 
-	RequiredSince XID     `json:"rs,omitempty"`
-	Added         bool    `json:"ad,omitempty"` // copies may have rows that are older than it
-	Fill          *string `json:"f,omitempty"`  // its value in those rows; nil if that is null or not known
-	FillUnknown   bool    `json:"fu,omitempty"` // and no gap says so yet
-	FirstDefault  bool    `json:"fd,omitempty"` // it has the default that it was added with
+	// RequiredSince is set only if a check has seen the column without NOT NULL. In doubt a field is required until a change has a null,
+	// because a registry refuses the step from optional to required.
+	RequiredSince XID `json:"rs,omitempty"`
+
+	Added        bool    `json:"ad,omitempty"` // copies may have rows that are older than it
+	Fill         *string `json:"f,omitempty"`  // its value in those rows; nil if that is null or not known
+	FillUnknown  bool    `json:"fu,omitempty"` // and no gap says so yet
+	FirstDefault bool    `json:"fd,omitempty"` // it has the default that it was added with
 }
 
 // ByOID returns a table, or nil.

@@ -36,11 +36,9 @@ func (l *Layouts) Recall(t *Layout, m *pglogrepl.RelationMessage, xid XID, lsn u
 	if numbers == nil {
 		numbers = r.byName()
 	}
-	touched := false // ALTER TYPE writes the catalog row of its column, and can write those of the later ones
 	for i, number := range numbers {
 		if number > 0 {
-			touched = touched || t.Columns[number-1].differs(m.Columns[i])
-			p.Columns[i] = r.column(m.Columns[i], number, touched)
+			p.Columns[i] = r.column(m.Columns[i], number)
 		}
 	}
 	p.Key = r.key(numbers)
@@ -100,10 +98,10 @@ func (f *Column) differs(c *pglogrepl.RelationMessageColumn) bool {
 	return c.DataType != f.Type || c.TypeModifier != f.Modifier
 }
 
-func (r recall) column(c *pglogrepl.RelationMessageColumn, number int, touched bool) PastColumn {
+func (r recall) column(c *pglogrepl.RelationMessageColumn, number int) PastColumn {
 	f := &r.Columns[number-1]
 	r.Suspect(r.migration(c, f))
-	p := PastColumn{Number: number, Required: f.Required && (!r.later(f.RequiredSince) || touched && f.RequiredSince == f.Version)}
+	p := PastColumn{Number: number, Required: f.Required && !r.later(f.RequiredSince)}
 	p.Default = r.Left == 0 && (!r.later(f.DefaultVersion) || f.FirstDefault) // that of a former table may have changed unseen
 	return p
 }
