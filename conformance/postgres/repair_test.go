@@ -396,3 +396,44 @@ func TestOmittedValuesAreRead(t *testing.T) {
 		f.awaitEqual(db)
 	}
 }
+
+// TestOmittedValuesObeyTheRowFilter reads a backlog in which one row gets a secret after it has left the filter.
+func TestOmittedValuesObeyTheRowFilter(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	if db.version() < 15 {
+		t.Skip("row filters need PostgreSQL 15")
+	}
+	db.script(db.name, "CREATE TABLE a (id int PRIMARY KEY, shown bool, s text, head text GENERATED ALWAYS AS (left(s, 6)) STORED); "+
+		"CREATE UNIQUE INDEX i ON a (id, shown); ALTER TABLE a ALTER shown SET NOT NULL, REPLICA IDENTITY USING INDEX i, ALTER s SET STORAGE EXTERNAL; "+
+		"INSERT INTO a SELECT n, true, repeat('row ' || n, 3000) FROM generate_series(1, 3) n; CREATE PUBLICATION @ FOR TABLE a WHERE (shown)")
+	x := db.task(config{"snapshot.mode": "no_data"}).mustStart()
+	x.Stop()
+	db.run("UPDATE a SET shown = true", "UPDATE a SET shown = false, s = 'secret' WHERE id = 2")
+	var got []string
+	for _, r := range x.mustStart().Next(4)[:4] {
+		got = append(got, fmt.Sprintf("%s %.5s %.5s", cdc.Field(r, "op"), cdc.Field(r, "after.s"), cdc.Field(r, "after.head")))
+	}
+	cdc.Equal(t, got, "u row 1 row 1", "u __deb null", "u row 3 row 3", "d null null")
+}
+
+// TestGeneratedValuesAreReadTogether expects few transactions on the server for the values of many rows.
+func TestGeneratedValuesAreReadTogether(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED)")
+	x := db.task(nil).mustStart()
+	const rows = 2000
+	db.run(fmt.Sprintf("INSERT INTO a SELECT generate_series(1, %d)", rows))
+	for i, r := range x.Next(rows) {
+		if got := cdc.Field(r, "after.twice"); got != fmt.Sprint(2*(i+1)) {
+			t.Fatalf("row %d has %s", i+1, got)
+		}
+	}
+	x.Stop()
+	const ofDatabase = " WHERE datname = current_database()"
+	rig.Wait(t, "the task's statistics", func() bool { return len(db.list("SELECT pid FROM pg_stat_activity"+ofDatabase+" AND application_name <> ''")) == 0 })
+	if many := db.list(fmt.Sprintf("SELECT xact_commit FROM pg_stat_database%s AND xact_commit >= %d", ofDatabase, rows)); len(many) > 0 {
+		t.Errorf("got %s transactions", many)
+	}
+}

@@ -75,7 +75,7 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 	case code == lockNotAvailable, strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
 		s.signals.retryAt = time.Now().Add(lockBackoff)
 		s.status.Retried(s.at.queue.Requests[0].Table, err)
-	case strings.HasPrefix(code, "22") && s.hidesColumns():
+	case strings.HasPrefix(code, "22") && s.HidesColumns():
 		s.finishRequest(fmt.Errorf("the filter failed on a value (SQLSTATE %s); details are omitted, as they may quote a hidden column", code))
 	default:
 		s.finishRequest(s.Explain(err))
@@ -102,10 +102,6 @@ func (s *source) stepRequest(ctx context.Context) error {
 		s.signals.retryAt = time.Now().Add(chunkBackoff)
 	}
 	return err
-}
-
-func (s *source) hidesColumns() bool {
-	return len(s.Edits) > 0 || s.Has("column.exclude.list") || s.Has("column.include.list")
 }
 
 // chunkReady reports whether the stream has reached the buffered chunk's watermark. An idle server sends nothing more.

@@ -1,12 +1,16 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -17,19 +21,11 @@ import (
 
 // completeRow adds the generated columns to the rows of a change, and reads the values that the server has omitted from the new one.
 //
-// A value may be newer than the change, or its row may be gone. In both cases a later record follows, so the last record of each key
-// is the whole row. If the values cannot be read for any other reason, the table has a gap.
+// A value may be newer than the change, or its row may be gone or have left the publication's row filter. In all those cases a later
+// record follows, so the last record of each key is the whole row. If the values cannot be read for any other reason, the table has a gap.
 func (s *source) completeRow(ctx context.Context, table *relation, old, cells []change.Cell) (_, _ []change.Cell, err error) {
 	sent := len(table.msg.Columns)
-	old, cells = pad(old, len(table.Table.Columns), change.Null), pad(cells, len(table.Table.Columns), change.Same)
-	if cells == nil {
-		return old, nil, nil
-	}
-	missing := table.Lacks(old, cells)
-	// A copy has no row with a new key that could keep its long values, so those are read in any case.
-	if !s.reselects && (old == nil || !table.changesKey(old, cells)) {
-		missing = slices.DeleteFunc(missing, func(at int) bool { return at < sent })
-	}
+	old, cells, missing := s.findOmitted(table, old, cells)
 	if len(missing) > 0 && len(table.Table.Unique) > 0 {
 		err = s.reselect(ctx, table, missing, old, cells)
 	}
@@ -49,6 +45,20 @@ func (s *source) completeRow(ctx context.Context, table *relation, old, cells []
 		"values, and omits generated columns", table.Table, s.Explain(err), config.LongKey, config.GeneratedKey)
 }
 
+// findOmitted extends the rows of a change to all columns, and returns those that are to be read from the table.
+func (s *source) findOmitted(table *relation, old, cells []change.Cell) (_, _ []change.Cell, missing []int) {
+	old, cells = pad(old, len(table.Table.Columns), change.Null), pad(cells, len(table.Table.Columns), change.Same)
+	if cells == nil {
+		return old, nil, nil
+	}
+	missing = table.Lacks(old, cells)
+	// A copy has no row with a new key that could keep its long values, so those are read in any case.
+	if !s.reselects && (old == nil || !table.changesKey(old, cells)) {
+		missing = slices.DeleteFunc(missing, func(at int) bool { return at < len(table.msg.Columns) })
+	}
+	return old, cells, missing
+}
+
 // pad extends a row, which may be nil, to a number of cells.
 func pad(row []change.Cell, n int, kind byte) []change.Cell {
 	for row != nil && len(row) < n {
@@ -62,8 +72,7 @@ var errUnreadable = errors.New("the table does not show the row")
 
 // reselect reads some columns of a row from the table. They stay as they are if the row is gone.
 func (s *source) reselect(ctx context.Context, table *relation, missing []int, old, cells []change.Cell) error {
-	statement, args := table.selectRow(missing, old, cells)
-	result, err := client.Detached(ctx, func(ctx context.Context) ([][]byte, error) { return s.queryAfterCommit(ctx, statement, args) })
+	result, err := s.readAfterCommit(ctx, table, missing, table.keyArgs(old, cells))
 	code := client.Code(err)
 	switch {
 	case slices.Contains([]string{"42703", "42P01", "3F000", "42883"}, code), strings.HasPrefix(code, "22"):
@@ -72,7 +81,7 @@ func (s *source) reselect(ctx context.Context, table *relation, missing []int, o
 		return err
 	case string(result[0]) != "t":
 		return errUnreadable
-	case result[1] == nil: // deleted, or hidden by row security
+	case result[1] == nil: // deleted, filtered, or hidden by row security
 		return s.checkVisible(ctx, table)
 	}
 	for i, value := range result[2:] {
@@ -86,29 +95,115 @@ func (s *source) reselect(ctx context.Context, table *relation, missing []int, o
 // commitTimeout is how long a query waits for the streamed transaction to become visible, as it does for a synchronous standby.
 const commitTimeout = time.Second
 
-// queryAfterCommit runs a query with one row, whose first column is its MVCC snapshot, until that includes the streamed transaction.
-// It returns the other columns.
-func (s *source) queryAfterCommit(ctx context.Context, statement string, args [][]byte) ([][]byte, error) {
-	for end := time.Now().Add(commitTimeout); ; env.Sleep(ctx, env.RealClock(), commitTimeout/500) {
-		r := s.db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil).Read()
-		if r.Err != nil {
-			return nil, r.Err
-		}
-		if !missesAny(string(r.Rows[0][0]), uint32(s.tx.xid)) {
-			return r.Rows[0][1:], nil
-		}
-		if s.tx.invisible = s.tx.invisible || time.Now().After(end); s.tx.invisible {
+// lookup identifies the query for some columns of a row.
+type lookup struct {
+	table        *change.Table
+	columns, key string
+}
+
+func lookupOf(table *relation, columns []int, key [][]byte) lookup {
+	return lookup{table.Table, fmt.Sprint(columns), string(bytes.Join(key, []byte{0}))} // no text has that byte
+}
+
+// readAfterCommit returns a result of selectRow whose MVCC snapshot includes the streamed transaction, without that first column.
+func (s *source) readAfterCommit(ctx context.Context, table *relation, columns []int, key [][]byte) ([][]byte, error) {
+	id := lookupOf(table, columns, key)
+	for end, fresh := time.Now().Add(commitTimeout), false; ; fresh = true {
+		row, keys := s.lookups[id], [][][]byte{key}
+		switch {
+		case row == nil:
+			keys = s.appendLaterKeys(keys, table, columns)
+		case !missesAny(string(row[0]), uint32(s.tx.xid)):
+			return row[1:], nil
+		case fresh && (s.tx.invisible || time.Now().After(end)):
+			s.tx.invisible = true
 			return nil, errUnreadable
+		case fresh:
+			env.Sleep(context.WithoutCancel(ctx), env.RealClock(), commitTimeout/500)
+		}
+		if _, err := client.Detached(ctx, func(ctx context.Context) (any, error) { return nil, s.readRows(ctx, table, columns, keys) }); err != nil {
+			return nil, err
 		}
 	}
 }
 
+// maxLookups bounds the rows that are read in one round trip.
+const maxLookups = 128
+
+// appendLaterKeys appends the keys of the received changes that lack the same columns of a table.
+func (s *source) appendLaterKeys(keys [][][]byte, table *relation, columns []int) [][][]byte {
+	var buffers rowBuffers
+	oid := string(binary.BigEndian.AppendUint32(nil, table.msg.RelationID))
+	for _, m := range s.inbox {
+		if len(keys) == maxLookups || strings.HasPrefix(m.Data, "R"+oid) { // later changes have other columns
+			break
+		}
+		if len(m.Data) < 6 || m.Data[0] != 'I' && m.Data[0] != 'U' || m.Data[1:5] != oid {
+			continue
+		}
+		old, cells, err := buffers.decodeRows(m.Data[5:])
+		if err != nil { // it is reported in its turn
+			break
+		}
+		if old, cells, missing := s.findOmitted(table, old, cells); slices.Equal(missing, columns) {
+			keys = append(keys, table.keyArgs(old, cells))
+		}
+	}
+	return keys
+}
+
+// readRows reads some columns of some rows into s.lookups, in one round trip.
+func (s *source) readRows(ctx context.Context, table *relation, columns []int, keys [][][]byte) error {
+	if table.filter == nil {
+		filter, err := s.catalog.RowFilter(ctx, table.msg.RelationID)
+		if err != nil {
+			return err
+		}
+		table.filter = &filter
+	}
+	var batch pgconn.Batch
+	var ids []lookup
+	for _, key := range keys {
+		switch id := lookupOf(table, columns, key); {
+		case ids == nil: // this prepares the statement without a name
+			batch.ExecParams(table.selectRow(columns), key, nil, nil, nil)
+			ids = append(ids, id)
+		case s.lookups[id] == nil && !slices.Contains(ids, id):
+			batch.ExecPrepared("", key, nil, nil)
+			ids = append(ids, id)
+		}
+	}
+	results, err := s.db.PgConn().ExecBatch(ctx, &batch).ReadAll()
+	if err != nil {
+		return err
+	}
+	for i, r := range results {
+		s.lookups[ids[i]] = r.Rows[0]
+	}
+	return nil
+}
+
+// keyArgs returns the arguments of selectRow for the row of a change.
+func (r *relation) keyArgs(old, cells []change.Cell) [][]byte {
+	args := [][]byte{[]byte(client.Quote(r.Table.Schema, r.Table.Name))}
+	for at, c := range r.Table.Columns {
+		if !slices.Contains(r.Table.Unique, c.Name) {
+			continue
+		}
+		cell := cells[at]
+		if cell.Kind == change.Same && old != nil {
+			cell = old[at]
+		}
+		args = append(args, []byte(cell.Text))
+	}
+	return args
+}
+
 // selectRow returns the query for some columns of a row. Its only row has the MVCC snapshot, whether the table and the columns are
 // still those of the stream, true if the row was found, and the values.
-func (r *relation) selectRow(columns []int, old, cells []change.Cell) (statement string, args [][]byte) {
+func (r *relation) selectRow(columns []int) string {
 	t := r.Table
 	from := client.Quote(t.Schema, t.Name)
-	args = [][]byte{[]byte(from)}
 	same := []string{fmt.Sprintf("to_regclass($1)::oid = '%d'", r.msg.RelationID)}
 	var names, conditions []string
 	for _, at := range columns {
@@ -117,21 +212,18 @@ func (r *relation) selectRow(columns []int, old, cells []change.Cell) (statement
 			same = append(same, fmt.Sprintf("pg_typeof(r.%s)::oid = '%d'", name, r.msg.Columns[at].DataType))
 		}
 	}
-	for at, c := range t.Columns {
-		if !slices.Contains(t.Unique, c.Name) {
-			continue
+	for _, c := range t.Columns {
+		if slices.Contains(t.Unique, c.Name) {
+			conditions = append(conditions, fmt.Sprintf("%s = $%d", client.Quote(c.Name), len(conditions)+2))
 		}
-		cell := cells[at]
-		if cell.Kind == change.Same && old != nil {
-			cell = old[at]
-		}
-		args = append(args, []byte(cell.Text))
-		conditions = append(conditions, fmt.Sprintf("%s = $%d", client.Quote(c.Name), len(args)))
+	}
+	if *r.filter != "" { // what was written after the row left the filter must not be sent
+		conditions = append(conditions, "("+*r.filter+")")
 	}
 	// A table that inherits from this one can have a row with the same key.
 	order := fmt.Sprintf(" ORDER BY tableoid <> '%d' LIMIT 1", r.msg.RelationID)
 	row := "SELECT true, " + strings.Join(names, ", ") + " FROM " + from + " WHERE " + strings.Join(conditions, " AND ") + order
-	return "SELECT pg_current_snapshot(), " + strings.Join(same, " AND ") + ", r.* FROM (SELECT) one LEFT JOIN (" + row + ") r ON true", args
+	return "SELECT pg_current_snapshot(), " + strings.Join(same, " AND ") + ", r.* FROM (SELECT) one LEFT JOIN (" + row + ") r ON true"
 }
 
 // visibilityTTL is how long the result of checkVisible is cached. The check scans any table that has policies.

@@ -32,11 +32,15 @@ type streamState struct {
 
 	transactionsRead int
 
-	out             []*plugin.Record
-	size            int
-	pending         []*plugin.Record // records of the open transaction, held for the next batch
-	cells, oldCells []change.Cell    // buffers reused for the new and the old row
+	out     []*plugin.Record
+	size    int
+	pending []*plugin.Record    // records of the open transaction, held for the next batch
+	lookups map[lookup][][]byte // rows that were read from the tables for the changes in the inbox
+	rowBuffers
 }
+
+// rowBuffers are reused for the new and the old row.
+type rowBuffers struct{ cells, oldCells []change.Cell }
 
 // transaction is the database transaction being read.
 type transaction struct {
@@ -69,7 +73,7 @@ func (s *source) follow(ctx context.Context) error {
 		return fmt.Errorf("follow slot %s: %w", s.Slot, err)
 	}
 	s.saved.commit, s.saved.time = s.at.commit, time.Now()
-	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, resume: s.at}
+	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, lookups: map[lookup][][]byte{}, resume: s.at}
 	if !s.unchecked {
 		return nil
 	}
@@ -157,6 +161,9 @@ func (s *source) handleMessages(ctx context.Context) (full bool, err error) {
 			if err := s.processSignals(ctx); err != nil {
 				return false, err
 			}
+		}
+		if len(s.inbox) == 0 {
+			clear(s.lookups)
 		}
 		full = s.reached || s.full()
 	}
@@ -351,18 +358,18 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 }
 
 // decodeRows decodes the old and the new row. Either is nil if the message lacks it.
-func (s *source) decodeRows(data string) (old, cells []change.Cell, err error) {
+func (b *rowBuffers) decodeRows(data string) (old, cells []change.Cell, err error) {
 	if data[0] != 'N' {
-		if s.oldCells, data, err = change.ReadTuple(data[1:], s.oldCells); err != nil {
+		if b.oldCells, data, err = change.ReadTuple(data[1:], b.oldCells); err != nil {
 			return nil, nil, err
 		}
-		old = s.oldCells
+		old = b.oldCells
 	}
 	if data != "" {
-		if s.cells, _, err = change.ReadTuple(data[1:], s.cells); err != nil {
+		if b.cells, _, err = change.ReadTuple(data[1:], b.cells); err != nil {
 			return nil, nil, err
 		}
-		cells = s.cells
+		cells = b.cells
 	}
 	return old, cells, nil
 }

@@ -136,5 +136,10 @@ func (s *Settings) OwnerComment() string { return "made by Weir for the connecto
 // ReadsGenerated reports whether records have generated columns. One may reveal a hidden column that it is computed from, so the key
 // must be set if there are any. An include list names what may be shown.
 func (s *Settings) ReadsGenerated() bool {
-	return s.Flag(GeneratedKey) && (s.Has(GeneratedKey) || len(s.Edits) == 0 && !s.Has("column.exclude.list"))
+	return s.Flag(GeneratedKey) && (s.Has(GeneratedKey) || !s.namesHiddenColumns())
 }
+
+// HidesColumns reports whether the configuration filters, masks or truncates any column.
+func (s *Settings) HidesColumns() bool { return s.namesHiddenColumns() || s.Has("column.include.list") }
+
+func (s *Settings) namesHiddenColumns() bool { return len(s.Edits) > 0 || s.Has("column.exclude.list") }
