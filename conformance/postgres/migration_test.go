@@ -21,7 +21,8 @@ const (
 	plainTable = "CREATE TABLE @ (id int PRIMARY KEY, a int, b int, s varchar(5), n numeric(8,2)); INSERT INTO @ VALUES (1, 2, 3, 'x', 4)"
 	partitions = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1, 2); " +
 		"INSERT INTO @ VALUES (1)"
-	enums = "CREATE TYPE @_e AS ENUM ('a'); CREATE DOMAIN @_d AS @_e; CREATE TYPE @_c AS (x int); " +
+	toasted = "CREATE TABLE @ (id int PRIMARY KEY, a int, s text); INSERT INTO @ VALUES (1, 2, 'x')"
+	enums   = "CREATE TYPE @_e AS ENUM ('a'); CREATE DOMAIN @_d AS @_e; CREATE TYPE @_c AS (x int); " +
 		"CREATE TABLE @ (id int PRIMARY KEY, e @_d[], c @_c); INSERT INTO @ VALUES (1, '{a}', '(1)')"
 	newTable = "CREATE TABLE @ (id int PRIMARY KEY);\nINSERT INTO @ VALUES (1);\n"
 	newLeaf  = "CREATE TABLE @_2 (LIKE @ INCLUDING ALL);\n"
@@ -36,11 +37,12 @@ func migrations() map[string]migration {
 		"lengthened": {plainTable, "ALTER TABLE @ ALTER s TYPE varchar(40), ALTER n TYPE numeric(9,2)" + insert + "ALTER TABLE @ ALTER s TYPE text", ""},
 		"constants": {plainTable, "ALTER TABLE @ ADD c numeric(8,2) NOT NULL DEFAULT 1.5, ADD d bool DEFAULT true, ADD e char(3) DEFAULT 'a', " +
 			"ADD f timestamp DEFAULT '2026-01-02', ADD g text DEFAULT '', ADD h float8 DEFAULT -1e300, ADD i int" + insert, ""},
-		"added_widened": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, "new column c"},
-		"dropped":       {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
-		"vacuumed":      {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
-		"constrained":   {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
-		"created":       {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, "had rows"},
+		"added_widened":  {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, "new column c"},
+		"dropped":        {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
+		"vacuumed":       {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
+		"vacuumed_young": {toasted, "UPDATE @ SET a = 3; VACUUM FULL @; CLUSTER @ USING @_pkey", ""},
+		"constrained":    {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
+		"created":        {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, "had rows"},
 		"extended": {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); " +
 			"ALTER TABLE @ ADD c int DEFAULT 1", ""},
 		"label_added":     {enums, "ALTER TYPE @_e ADD VALUE 'b' BEFORE 'a'; ALTER TYPE @_c RENAME ATTRIBUTE x TO y", ""},
@@ -77,22 +79,25 @@ func migrations() map[string]migration {
 		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", "type of column"},
 		"key_restored": {plainTable, "ALTER TABLE @ REPLICA IDENTITY FULL, ADD c int DEFAULT 1; " +
 			"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, c); ALTER TABLE @ DROP c; ALTER TABLE @ ADD PRIMARY KEY (id)", "record key"},
-		"new_computed": {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
-		"converted":    {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "rewritten"},
-		"upper":        {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "rewritten"},
-		"rounded":      {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "rewritten"},
-		"euros":        {plainTable, "ALTER TABLE @ ALTER a TYPE numeric(12,2) USING a / 100.0", "type of column a"},
-		"zoned":        {plainTable + "; ALTER TABLE @ ADD d timestamp DEFAULT '2026-01-02'", "ALTER TABLE @ ALTER d TYPE timestamptz", "type of column d"},
-		"fleeting":     {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); DROP TABLE @_2", "detached or dropped"},
-		"rekeyed":      {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
-		"moved":        {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
-		"moved_back":   {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
-		"recreated":    {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
-		"included":     {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
-		"truncated":    {plainTable, "TRUNCATE @", "truncated"},
-		"unlogged":     {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "rewritten"},
-		"detached":     {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
-		"emptied":      {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
+		"new_computed":       {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
+		"converted":          {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "rewritten"},
+		"upper":              {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "rewritten"},
+		"rounded":            {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "rewritten"},
+		"euros":              {plainTable, "ALTER TABLE @ ALTER a TYPE numeric(12,2) USING a / 100.0", "type of column a"},
+		"zoned":              {plainTable + "; ALTER TABLE @ ADD d timestamp DEFAULT '2026-01-02'", "ALTER TABLE @ ALTER d TYPE timestamptz", "type of column d"},
+		"fleeting":           {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); DROP TABLE @_2", "detached or dropped"},
+		"rekeyed":            {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
+		"moved":              {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
+		"moved_back":         {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
+		"recreated":          {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
+		"included":           {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
+		"truncated":          {plainTable, "TRUNCATE @", "truncated"},
+		"unlogged":           {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "rewritten"},
+		"converted_vacuumed": {toasted, "ALTER TABLE @ ALTER a TYPE int USING a * 2; VACUUM FULL @", "rewritten"},
+		"unlogged_vacuumed":  {toasted, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED; VACUUM FULL @", "rewritten"},
+		"truncated_vacuumed": {toasted, "TRUNCATE @; VACUUM FULL @", "truncated"},
+		"detached":           {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
+		"emptied":            {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
 		"attached": {partitions, "CREATE TABLE @_2 (LIKE @ INCLUDING ALL); INSERT INTO @_2 VALUES (5); " +
 			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "partition had rows"},
 		"keyless": {

@@ -432,7 +432,9 @@ func TestGeneratedValuesAreReadTogether(t *testing.T) {
 	}
 	x.Stop()
 	const ofDatabase = " WHERE datname = current_database()"
-	rig.Wait(t, "the task's statistics", func() bool { return len(db.list("SELECT pid FROM pg_stat_activity"+ofDatabase+" AND application_name <> ''")) == 0 })
+	rig.Wait(t, "the task's statistics", func() bool {
+		return len(db.list("SELECT pid FROM pg_stat_activity"+ofDatabase+" AND application_name <> ''")) == 0
+	})
 	if many := db.list(fmt.Sprintf("SELECT xact_commit FROM pg_stat_database%s AND xact_commit >= %d", ofDatabase, rows)); len(many) > 0 {
 		t.Errorf("got %s transactions", many)
 	}

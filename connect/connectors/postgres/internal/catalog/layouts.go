@@ -99,7 +99,7 @@ func (c *Catalog) layoutQuery() string {
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = c.oid
 		LEFT JOIN (SELECT root, array_agg(x.oid) AS oids, json_agg(json_build_object('o', x.oid::bigint, 'f', x.relfilenode::bigint,
-				'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list
+				't', x.reltoastrelid::bigint, 'v', ` + version("x") + `, 'a', attached) ORDER BY x.oid) AS list
 			FROM tree JOIN pg_class x USING (oid) WHERE x.relkind = 'r' GROUP BY root) leaves ON leaves.root = c.oid
 		LEFT JOIN LATERAL (SELECT ` + keyOf("i") + ` AS keys, i.indisprimary, i.indimmediate, rank() OVER (ORDER BY x.relname) AS place,
 				coalesce((SELECT ` + version("s") + ` FROM pg_constraint s WHERE conrelid = c.oid AND contype = 'p'), ` + version("i") + `) AS since

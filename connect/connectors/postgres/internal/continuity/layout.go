@@ -69,7 +69,8 @@ type Layout struct {
 // Leaf is a table that holds rows: the captured table itself, or one of its partitions.
 type Leaf struct {
 	OID      uint32 `json:"o"`
-	File     uint32 `json:"f"` // equals the OID until the table is rewritten or truncated
+	File     uint32 `json:"f"`           // equals the OID until the table is rewritten or truncated
+	Toast    uint32 `json:"t,omitempty"` // OID of its TOAST table, if it has one
 	Version  XID    `json:"v"`
 	Attached XID    `json:"a,omitempty"` // 0 unless it became a partition after it was created
 }

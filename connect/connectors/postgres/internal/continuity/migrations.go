@@ -196,7 +196,7 @@ func (c *Check) compareKey(old, t *Layout) {
 }
 
 // compareLeaves reports whether a leaf has a new file. Each rewrite is a gap, because the catalog does not show what it did to the rows.
-// It is a minor one if a row has kept its version, as VACUUM FULL and CLUSTER let it, or if only a streamed change can have emptied the table.
+// It is a minor one if [Check.keptRows] proves that it did nothing.
 func (c *Check) compareLeaves(old, t *Layout) (hasNewFile bool) {
 	before := map[uint32]Leaf{}
 	for _, p := range old.Leaves {
@@ -214,7 +214,7 @@ func (c *Check) compareLeaves(old, t *Layout) (hasNewFile bool) {
 			t.Suspect("a partition was detached for a while")
 		case was.File != p.File:
 			hasNewFile = true
-			if rows := c.Rows(p.OID, c.Old.Oldest); rows == OlderRows || rows == NoRows && p.OID == t.OID && c.Truncates {
+			if c.keptRows(t, was, p) {
 				t.Note(rewritten)
 			} else {
 				t.Rewritten = true
@@ -225,6 +225,17 @@ func (c *Check) compareLeaves(old, t *Layout) (hasNewFile bool) {
 		t.Purge(LeafRemoved)
 	}
 	return hasNewFile
+}
+
+// keptRows reports whether a leaf's new file lacks no change but those that the stream has. ALTER TABLE, which can compute other values or
+// suspend the WAL, gives all rows new versions and the leaf a new TOAST table. VACUUM FULL and CLUSTER do neither.
+func (c *Check) keptRows(t *Layout, was, p Leaf) bool {
+	streamsTruncate := p.OID == t.OID && c.Truncates
+	if streamsTruncate && p.Toast != 0 && p.Toast == was.Toast {
+		return true
+	}
+	rows := c.Rows(p.OID, c.Old.Oldest)
+	return rows == OlderRows || rows == NoRows && streamsTruncate
 }
 
 // inherit keeps what is known of a column's past.
