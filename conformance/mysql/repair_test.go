@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -219,6 +220,22 @@ func TestRepairKeepsTheHistoryOfAVersionedTable(t *testing.T) {
 	x.step("SET system_versioning_alter_history = KEEP; ALTER TABLE a MODIFY v bigint", "", "")
 }
 
+func TestDeletesInVersionedParentsCascade(t *testing.T) {
+	t.Parallel()
+	if rig.IsMySQL() {
+		t.Skip("MySQL has no system-versioned tables")
+	}
+	d := openOn(t, startServer(t))
+	for child, period := range map[string]string{"a": "", "b": ", s TIMESTAMP(6) AS ROW START, e TIMESTAMP(6) AS ROW END, PERIOD FOR SYSTEM_TIME (s, e)"} {
+		d.run("CREATE TABLE p"+child+" (id int PRIMARY KEY"+period+") WITH SYSTEM VERSIONING", "INSERT INTO p"+child+" (id) VALUES (1), (2)",
+			"CREATE TABLE "+child+" (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES p"+child+" (id) ON DELETE CASCADE)",
+			"INSERT INTO "+child+" VALUES (1), (2)")
+	}
+	x := d.capture(nil)
+	x.want("ab")
+	x.step("DELETE FROM pa WHERE id = 1; DELETE FROM pb WHERE id = 1", "", "ad bd")
+}
+
 func TestDecimalsWithoutSchemasStopDebeziumsClass(t *testing.T) {
 	t.Parallel()
 	d := open(t)
@@ -345,6 +362,8 @@ func TestCascadesReachACopyThroughMarks(t *testing.T) {
 	}
 }
 
+var seed = flag.Uint64("seed", 1, "of the statements in TestCascadesOfBusyParentsSurviveKills")
+
 func TestCascadesOfBusyParentsSurviveKills(t *testing.T) {
 	t.Parallel()
 	d := openOn(t, startServer(t))
@@ -357,9 +376,10 @@ func TestCascadesOfBusyParentsSurviveKills(t *testing.T) {
 		"INSERT IGNORE INTO c VALUES (%[1]d, %[2]d)", "UPDATE IGNORE a SET id = %[2]d WHERE id = %[1]d",
 		"INSERT IGNORE INTO d VALUES (%[1]d, NULL), (%[2]d, %[1]d)", "DELETE FROM d WHERE id = %[1]d",
 	}
+	rng := rand.New(rand.NewPCG(*seed, 0))
 	for round := range 3 {
 		for range 400 {
-			_, _ = d.Exec(fmt.Sprintf(statements[rand.N(len(statements))], rand.N(30), rand.N(30))) // a cascade may be too deep
+			_, _ = d.Exec(fmt.Sprintf(statements[rng.IntN(len(statements))], rng.IntN(30), rng.IntN(30))) // a cascade may be too deep
 			time.Sleep(2 * time.Millisecond)
 		}
 		if round == 1 {

@@ -6,6 +6,7 @@
 package cascade
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -72,10 +73,30 @@ func (g *Graph) Below(table string) []Change {
 // repair of a table will show which of its rows are gone.
 func (g *Graph) Row(t *table.Table, before, after table.Row, defers func(table string) bool) []Change {
 	w := walk{Graph: g, defers: defers}
-	if at := t.Index("row_end"); at >= 0 && after != nil && before[at] != after[at] { // how MariaDB deletes a system-versioned row
-		after = nil
+	if after != nil && endsPeriod(t, before, after) {
+		w.row(t, before, nil)
 	}
-	for _, k := range g.children[t.String()] {
+	w.row(t, before, after)
+	return w.changes
+}
+
+// endsPeriod reports whether an update may be the delete of a row in one of MariaDB's system-versioned tables. That replaces the greatest
+// TIMESTAMP(6), which depends on the server's version, in a column of any name. The binlog does not mark such tables.
+func endsPeriod(t *table.Table, before, after table.Row) bool {
+	for i := range t.Columns {
+		if c := &t.Columns[i]; c.Type != table.Timestamp || c.Scale != 6 || before[i] == after[i] {
+			continue
+		}
+		if end, ok := before[i].Time(); ok && (end.Unix() == math.MaxInt32 || end.Unix() == math.MaxUint32) {
+			return true
+		}
+	}
+	return false
+}
+
+// row applies the actions of the keys that refer to a changed row.
+func (w *walk) row(t *table.Table, before, after table.Row) {
+	for _, k := range w.children[t.String()] {
 		action := k.OnDelete
 		if after != nil {
 			action = k.OnUpdate
@@ -93,7 +114,6 @@ func (g *Graph) Row(t *table.Table, before, after table.Row, defers func(table s
 			w.whole(k.Child.String())
 		}
 	}
-	return w.changes
 }
 
 // Rekeys reports whether an update changes columns that children refer to.
