@@ -34,12 +34,35 @@ func TestCascadesThatNoRepairMayFollow(t *testing.T) {
 	d.createTens("a")
 	d.run("CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)", "INSERT INTO b VALUES (10)",
 		"CREATE USER "+user, "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user, "GRANT SELECT ON b TO "+user)
-	task := d.task(config{"snapshot.mode": "no_data", "database.user": user, "table.include.list": d.name + ".b"}).MustStart()
-	if awaitNote(task, "cannot see "+d.name+".a"); strings.Contains(task.Conditions, "differ") {
+	task := d.task(config{"snapshot.mode": "no_data", "database.user": user, "table.include.list": d.name + ".b", "repair.mode": "archive"}).MustStart()
+	if awaitNote(task, "cannot read the foreign keys of "+d.name+".a"); strings.Contains(task.Conditions, "differ") {
 		t.Errorf("the status is %q", task.Conditions)
 	}
 	d.run("DELETE FROM a")
 	awaitNote(task, d.name+".b (a foreign key has cascaded to it). It is not repaired, because snapshot.mode is no_data")
+}
+
+// TestParentsMustBeReadable captures c, to which a cascades through b.
+func TestParentsMustBeReadable(t *testing.T) {
+	d := open(t)
+	user := d.name + "_reader"
+	child := func(name, parent string) string {
+		return "CREATE TABLE " + name + " (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES " + parent + " (id) ON DELETE CASCADE)"
+	}
+	d.run("CREATE TABLE a (id int PRIMARY KEY)", child("b", "a"), child("c", "b"), "CREATE TABLE later (id int PRIMARY KEY)",
+		"CREATE USER "+user, "GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user)
+	task := d.task(config{"database.user": user, "table.include.list": d.name + ".c"})
+	for _, step := range [][2]string{{"SELECT ON c", "b"}, {"SELECT (id) ON b", "b"}, {"SELECT ON b", "a"}} {
+		d.run("GRANT " + step[0] + " TO " + user)
+		missing := "SELECT ON `" + d.name + "`.`" + step[1] + "`"
+		task.WantFinding(false, "GRANT "+missing)
+		cdc.WantError(t, task.Start(), "cascades", strings.Replace(missing, "ON", "on", 1))
+	}
+	d.run("GRANT SELECT ON a TO " + user)
+	task.WantNoFinding(false)
+	task.MustStart()
+	d.run("ALTER TABLE a ADD FOREIGN KEY (id) REFERENCES later (id) ON DELETE CASCADE")
+	cdc.WantError(t, task.Failure(), "SELECT on `"+d.name+"`.`later`")
 }
 
 func TestTablesThatAreLeftOut(t *testing.T) {

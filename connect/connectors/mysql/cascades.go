@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/cascade"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
@@ -28,6 +30,8 @@ const (
 // hides the delete from the repair. If the repair cannot tell which keys are gone, the tables below are repaired whole.
 type cascadeState struct {
 	foreignKeys []cascade.Key
+	hiddenKeys  []cascade.Key     // those whose parents the user cannot read
+	readable    map[ddl.Name]bool // the other parents
 	graph       *cascade.Graph
 	graphAt     binlog.Position // the end of the binlog after the graph was read
 	newParents  bool            // the reader omits some of the graph's tables
@@ -38,6 +42,9 @@ type cascadeState struct {
 func (s *source) loadCascades(ctx context.Context, changed []ddl.Name) error {
 	keys, err := s.server.Catalog.Cascades(ctx, s.Captures, changed)
 	if err != nil {
+		return err
+	}
+	if err := s.checkParents(ctx, keys); err != nil {
 		return err
 	}
 	if s.graphAt, err = binlog.Current(ctx, s.db); err != nil {
@@ -52,6 +59,18 @@ func (s *source) loadCascades(ctx context.Context, changed []ddl.Name) error {
 		return s.Captures(database, table) || s.isSignalTable(database, table) || graph.IsParent(database+"."+table)
 	}
 	return nil
+}
+
+// checkParents fails if the user cannot read a parent. The binlog has its own changes, but not those that its parents cascade through it.
+func (s *source) checkParents(ctx context.Context, keys []cascade.Key) (err error) {
+	if s.hiddenKeys, err = s.server.Catalog.HiddenParents(ctx, keys, s.readable); len(s.hiddenKeys) == 0 || !s.MustFollowCascades() {
+		return err
+	}
+	k := s.hiddenKeys[0]
+	return &plugin.TaskError{
+		Code: "parent_not_readable", Table: k.Child.String(), Repair: plugin.Grant, Cause: errors.New(k.ExplainHidden()),
+		Remedy: "grant the user SELECT on " + config.Quote(k.Parent.Database, k.Parent.Table),
+	}
 }
 
 // followForeignKeys accounts for a statement that may change foreign keys. The graph may have been read after the statement, while the

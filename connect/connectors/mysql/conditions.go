@@ -31,18 +31,14 @@ var indirectEngine = regexp.MustCompile(`(?i)\b(FEDERATED|SPIDER|CONNECT|MERGE|M
 // reportUnlogged lists the tables whose rows can change without an event that the task understands.
 func (s *source) reportUnlogged(tables []catalog.Name) {
 	var found []plugin.TaskCondition
-	visible := map[string]bool{}
 	for _, t := range tables {
-		if visible[t.String()] = true; indirectEngine.MatchString(t.Engine) && s.Captures(t.Database, t.Table) {
+		if indirectEngine.MatchString(t.Engine) && s.Captures(t.Database, t.Table) {
 			text := t.String() + " has the engine " + t.Engine + ", so the binlog lacks the changes that are not made through it."
 			found = append(found, plugin.TaskCondition{Table: t.String(), Text: text})
 		}
 	}
-	for _, k := range s.foreignKeys {
-		if !visible[k.Parent.String()] {
-			text := "The user cannot see " + k.Parent.String() + ", so cascades that pass through it to " + k.Child.String() + " are missed."
-			found = append(found, plugin.TaskCondition{Table: k.Child.String(), Text: text})
-		}
+	for _, k := range s.hiddenKeys {
+		found = append(found, plugin.TaskCondition{Table: k.Child.String(), Text: "A privilege is missing: " + k.ExplainHidden() + "."})
 	}
 	s.status.Replace(changesNotLogged, found...)
 }

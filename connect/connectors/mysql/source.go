@@ -102,7 +102,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		repairer:    debezium.NewRepairer(&t, &s.queue, s.findCaptured),
 		keyedTopics: map[string]bool{}, tableOf: map[string]string{}, keyedTables: map[string]bool{},
 	}
-	s.deferred = map[string]bool{}
+	s.deferred, s.readable = map[string]bool{}, map[ddl.Name]bool{}
 	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
 	if err = s.inspectServer(ctx); err == nil {

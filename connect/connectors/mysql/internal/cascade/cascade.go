@@ -31,6 +31,11 @@ type Key struct {
 	OnDelete, OnUpdate  Action
 }
 
+// ExplainHidden says what is missed if the user cannot read the key's parent.
+func (k *Key) ExplainHidden() string {
+	return "the user cannot read the foreign keys of " + k.Parent.String() + ", so cascades that pass through it to " + k.Child.String() + " are missed"
+}
+
 // Change selects the rows of a table that may have changed.
 type Change struct {
 	Table   string

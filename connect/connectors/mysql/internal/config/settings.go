@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -85,6 +86,11 @@ func (s *Settings) Captures(database, table string) bool {
 		return false
 	}
 	return s.IncludesTable(database, table)
+}
+
+// MustFollowCascades reports whether the connector is refused, or stops, if it could miss the rows that a foreign key deletes.
+func (s *Settings) MustFollowCascades() bool {
+	return s.String(sourcestate.ModeKey) != sourcestate.Archive
 }
 
 // HidesColumns reports whether the configuration filters, masks or truncates any column.

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
@@ -39,6 +40,9 @@ func (d *doctor) checkTables(ctx context.Context) error {
 	}
 	for _, name := range names {
 		d.checkTable(ctx, name)
+	}
+	if err := d.checkParents(ctx, c); err != nil {
+		return err
 	}
 	d.checkTopics(names)
 	d.checkOverrides(names)
@@ -76,6 +80,21 @@ func (d *doctor) checkTable(ctx context.Context, name catalog.Name) {
 		d.warn(tablesKey, "%s uses the engine %s, so its snapshot is not consistent with snapshot.locking.mode=%s. "+
 			"Run: ALTER TABLE %s ENGINE = InnoDB", name, name.Engine, d.LockingMode, s)
 	}
+}
+
+// checkParents checks that the user can read all foreign keys that cascade to the captured tables.
+func (d *doctor) checkParents(ctx context.Context, c *catalog.Catalog) error {
+	if hasAny(d.grants.global, "SELECT") {
+		return nil
+	}
+	keys, err := c.Cascades(ctx, d.Captures, nil)
+	if err == nil {
+		keys, err = c.HiddenParents(ctx, keys, map[ddl.Name]bool{})
+	}
+	for _, k := range keys {
+		d.report(d.MustFollowCascades(), userKey, "%s. Run: GRANT SELECT ON %s TO %s", k.ExplainHidden(), scope{k.Parent.Database, k.Parent.Table}, d.account)
+	}
+	return err
 }
 
 // checkTopics checks that each table has a topic of its own.
