@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -58,6 +59,10 @@ func TestReloadBetweenTwoPolls(t *testing.T) {
 		db.run("CREATE TABLE t (id "+serial+" PRIMARY KEY, n numeric(5, 1))", "INSERT INTO t (n) VALUES (1), (2)")
 		p := db.poller("mode=incrementing", "transaction.fence=false")
 		p.want(true, "1", "2")
+		for _, harmless := range []string{rewrite, "UPDATE t SET n = n + 1"} { // within one table.poll.interval.ms
+			db.run(harmless)
+			p.idle()
+		}
 		for _, harmless := range []string{"UPDATE t SET n = n + 1", rewrite, "UPDATE t SET n = n + 1", widen} {
 			db.run(harmless)
 			p.idle()
@@ -71,6 +76,23 @@ func TestReloadBetweenTwoPolls(t *testing.T) {
 		p.want(false, "1", "2", "3", "4")
 		p.stop()
 		p.idle()
+	})
+}
+
+func TestReloadThatKeepsTheTimes(t *testing.T) {
+	t.Parallel()
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
+		const load = "INSERT INTO t VALUES (1, %d, '2026-01-01 10:00:00'), (2, %[1]d, '2026-01-02 10:00:00')"
+		db.run("CREATE TABLE t (id int PRIMARY KEY, n int, at timestamp NOT NULL)", fmt.Sprintf(load, 1))
+		p := db.poller("mode=timestamp", "transaction.fence=false")
+		p.want(true, "1", "2")
+		p.stop()
+		db.run("TRUNCATE t", fmt.Sprintf(load, 1))
+		p.idle()
+		p.stop()
+		db.run("TRUNCATE t", fmt.Sprintf(load, 2))
+		p.wantError("other rows with times up to its offset")
+		p.set("missed.rows.action=resend").want(false, "1", "2")
 	})
 }
 

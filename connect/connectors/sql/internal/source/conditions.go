@@ -41,7 +41,7 @@ func conditionTypes() []plugin.ConditionType {
 	return []plugin.ConditionType{
 		lossy.KeyType(resendNewType),
 		by(plugin.Resend, conditions.DataDiffers(columnNotSent, "A migration has changed a column in rows that were already sent.", resendAll)),
-		by(plugin.Resend, conditions.DataDiffers(rowsSkipped, "A table has new rows with numbers up to its offset, or with times that cannot be read.", resendAll)),
+		by(plugin.Resend, conditions.DataDiffers(rowsSkipped, "A table has new rows up to its offset, or with times that cannot be read.", resendAll)),
 		by(plugin.Configure, conditions.Advice(columnInvisible, "A MySQL table has an INVISIBLE column, which SELECT * omits.",
 			"If copies need it, make it visible or name it in a query. Then "+resend+".")),
 		by(plugin.Resend, conditions.Advice(endsBeforeOffset, "A table ends before its offset, as after a delete, a truncation or a restore.",

@@ -159,14 +159,15 @@ func (s *scan) canFill(c database.Column, encoded string) bool {
 }
 
 // boundary returns the scan's position.
-func (s *scan) boundary() *boundary {
+func (s *scan) boundary() *boundary { return s.boundaryOf(s.pos) }
+
+func (s *scan) boundaryOf(at position) *boundary {
 	b := &boundary{}
-	if s.numbered() {
-		b.Number = s.pos.number.String()
+	if s.numbered() && at.number != nil {
+		b.Number = at.number.String()
 	}
-	if s.timed() && s.pos.timed {
-		micros := s.pos.time.UnixMicro()
-		b.Micros, b.Text = &micros, s.pos.text
+	if s.timed() && at.timed {
+		b.Micros, b.Text = new(at.time.UnixMicro()), at.text
 	}
 	return b
 }

@@ -110,6 +110,43 @@ func TestReusedNumbersStopTheTask(t *testing.T) {
 	w.want(w.open(), "")
 }
 
+// TestReloadBetweenTwoPolls replaces a table by one that has other rows at the same numbers and times.
+func TestReloadBetweenTwoPolls(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{incrementing, timestamp, both} {
+		for _, key := range []string{"PRIMARY KEY", "NOT NULL"} {
+			load := "CREATE TABLE t (id INTEGER " + key + ", v INT, at DATETIME NOT NULL DEFAULT '2026-01-01'); INSERT INTO t (id, v) VALUES "
+			db, url := newTestDB(t, load+"(1, 1), (2, 2), (3, 3)")
+			run := func(statements string) {
+				if _, err := db.Exec(statements); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w := newWorker(t, url, "mode="+mode, "incrementing.column.name=id")
+			s := w.open()
+			w.want(s, "1 2 3")
+			for _, harmless := range []string{"VACUUM", "UPDATE t SET v = -v", "DELETE FROM t WHERE id = 1; VACUUM", "ALTER TABLE t ADD c INT"} {
+				run(harmless)
+				w.want(s, "")
+			}
+			run("DROP TABLE t;" + load + "(1, 7), (2, 8), (3, 9), (4, 0)")
+			for range 2 {
+				sent := 0
+				s, err := w.tryOpen()
+				if err == nil {
+					sent, err = w.mirror(s, map[string]string{})
+				}
+				if e, _ := errors.AsType[*plugin.TaskError](err); sent > 0 || e == nil || e.Code != rowsSkipped {
+					t.Fatalf("%s, %s: got %d records and %v", mode, key, sent, err)
+				}
+			}
+			w.values[missedKey] = resendRows
+			w.want(w.open(), "1 2 3 4")
+			w.want(w.open(), "")
+		}
+	}
+}
+
 // TestHorizonIsBeforeAllLaterRows checks the horizon of each minute against the wall clocks of the following hours.
 func TestHorizonIsBeforeAllLaterRows(t *testing.T) {
 	t.Parallel()

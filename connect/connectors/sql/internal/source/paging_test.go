@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connecttext"
 	"github.com/weirstream/weir/internal/testing/conditiontest"
@@ -73,7 +74,7 @@ func (w *worker) open() *source {
 func (w *worker) step(s *source) (b plugin.Batch, err error) {
 	b, err = s.scans[0].read(w.t.Context(), s.maxRows)
 	for _, p := range b.Positions {
-		if w.offsets[fmt.Sprint(p.Partition)] = p.Offset; p.Offset[endField] == nil && p.Offset[historyField] == nil {
+		if w.offsets[fmt.Sprint(p.Partition)] = p.Offset; p.Offset[endField] == nil && p.Partition[sourcestate.Key] == nil {
 			if err := checkOffset(w.config(), p); err != nil {
 				w.t.Errorf("the source rejects its own offset: %v", err)
 			}

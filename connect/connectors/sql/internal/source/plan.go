@@ -146,7 +146,7 @@ func (s *scan) newPlan(ctx context.Context) (*plan, error) {
 func (s *scan) planRest(p *plan) {
 	p.rest = true
 	if s.timed() {
-		s.narrow(&p.filter)
+		s.narrow(&p.filter, s.pos)
 		p.add(s.timeOperand(s.pos), "=")
 	}
 	if s.numbered() {
@@ -185,13 +185,17 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	if s.fenced && server.replayedUntil != nil && server.replayedUntil.Before(now) {
 		now = *server.replayedUntil
 	}
-	if s.narrow(&p.filter); s.pos.timed && s.numbered() {
+	if s.narrow(&p.filter, s.pos); s.pos.timed && s.numbered() {
 		p.addAfter(s.timeOperand(s.pos), s.numberOperand(s.pos.number))
 	} else if s.pos.timed {
 		p.add(s.timeOperand(s.pos), ">")
 	}
 	p.horizon = s.horizon(now)
 	p.add(operand{expr: s.timeExpr, value: s.db.time(p.horizon)}, "<")
+	from := s.pos
+	if err := s.checkReload(ctx, &p.filter); err != nil || s.pos != from {
+		return nil, err
+	}
 	if s.fenced && server.standby {
 		// A standby knows the transactions that wrote before a visible row, but may not know later ones.
 		last, err := s.largest(ctx, &p.filter, s.timeExpr, s.times)
@@ -291,13 +295,13 @@ func (s *scan) timeOperand(at position) operand {
 	return operand{expr: s.timeExpr, value: s.db.time(at.time.In(s.local))}
 }
 
-// narrow lets an index on SQLite's column skip the rows that are much older than the position, which it cannot do for
+// narrow lets an index on SQLite's column skip the rows that are much older than a position, which it cannot do for
 // the computed time. Numbers sort before the year 2000, also as text until 2033.
-func (s *scan) narrow(f *filter) {
-	if !s.parsesTime() || !s.pos.timed || len(s.times) > 1 || s.pos.time.Year() < 2001 {
+func (s *scan) narrow(f *filter, at position) {
+	if !s.parsesTime() || !at.timed || len(s.times) > 1 || at.time.Year() < 2001 {
 		return
 	}
-	day := operand{expr: s.times[0].expr, value: s.pos.time.AddDate(0, 0, -2).Format(time.DateOnly)}
+	day := operand{expr: s.times[0].expr, value: at.time.AddDate(0, 0, -2).Format(time.DateOnly)}
 	f.conditions = append(f.conditions, "("+f.compare(day, ">=")+" OR "+day.expr+" < '2000-')")
 }
 

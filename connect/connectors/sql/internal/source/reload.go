@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"math/big"
 	"slices"
 	"time"
 
@@ -16,9 +15,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// A table that is truncated and filled again between two polls may reach past the offset, with other rows under the old numbers. Neither
-// sign of that is enough alone: an update changes a row, and VACUUM FULL or OPTIMIZE the table's file. A reload changes both. The scan
-// renews its checksums at each poll, so an update and a rewrite must fall between the same two polls to be taken for one.
+// A table that is truncated and filled again between two polls may have other rows up to the offset. Neither sign of that is enough alone:
+// an update changes a row, and VACUUM FULL or OPTIMIZE the table's file. A reload changes both. Each poll renews both, so an update and a
+// rewrite must fall between the same two polls to be taken for one. Rows that are deleted and inserted again in the same file cannot be
+// told from updates.
 
 const witnessField = "rows" // a witness, as JSON
 
@@ -26,26 +26,30 @@ func witnessPartition(table string) map[string]any {
 	return map[string]any{sourcestate.Key: "rows of " + table}
 }
 
+// maxWitnessRows bounds the rows with one time or number that each poll reads. If there are more, they witness nothing.
+const maxWitnessRows = 100
+
 // witness is what a scan has last seen of its table.
 type witness struct {
-	File  string `json:"file"`
-	Last  rowSum `json:"last"`
-	First rowSum `json:"first"` // for when the last row is gone
+	File    string   `json:"file"`
+	Columns []string `json:"columns"` // those that the checksums cover
+	Types   uint32   `json:"types"`   // the checksum of their types
+	Groups  []rowSum `json:"groups"`  // the last rows, and for when they are gone, the first if it is cheap to find
 
 	stored  string
-	checked time.Time // the scan's describedAt when File and First were read
+	checked time.Time // the scan's describedAt when File was read
 }
 
-// rowSum is the checksum of a row's first columns. Columns that are added later do not change it.
+// rowSum is the checksum of the rows with one time, or in incrementing mode with one number.
 type rowSum struct {
-	Number  string `json:"number"` // "" if there is no such row
-	Columns int    `json:"columns"`
-	Types   uint32 `json:"types"` // the checksum of their names and types
-	Values  uint32 `json:"values"`
+	At     *boundary `json:"at"`
+	Rows   int       `json:"rows"`
+	Values uint32    `json:"values"`
 }
 
 func (w *witness) resume(offset map[string]any) {
-	if w.stored, _ = offset[witnessField].(string); json.Unmarshal([]byte(w.stored), w) != nil {
+	if w.stored, _ = offset[witnessField].(string); json.Unmarshal([]byte(w.stored), w) != nil ||
+		slices.ContainsFunc(w.Groups, func(g rowSum) bool { return g.At == nil }) {
 		*w = witness{}
 	}
 }
@@ -66,114 +70,164 @@ func (w *witness) unsaved(table string) []plugin.Position {
 // hasUniqueNumber reports whether a number identifies a row of the scan's table.
 func (s *scan) hasUniqueNumber() bool {
 	composite := slices.ContainsFunc(s.columns, func(c database.Column) bool { return c.Key > 1 })
-	return s.query == "" && (s.number.AutoIncrement || s.number.Key == 1 && !composite)
+	return s.number.AutoIncrement || s.number.Key == 1 && !composite
 }
 
-// wasReloaded reports whether the table, whose largest number is last, has other rows up to the position than the scan has sent. It
-// reads the new witness before it checks the old one, so that a reload in between is not missed.
-func (s *scan) wasReloaded(ctx context.Context, last *big.Int) (reloaded bool, err error) {
+// mayHaveFile is false for a query, and until the next describe for a table whose file was not found.
+func (s *scan) mayHaveFile() bool {
+	return s.query == "" && (s.witness.File != "" || !s.witness.checked.Equal(s.describedAt))
+}
+
+// wasReloaded reports whether the table has other rows up to the position than the scan has sent. The next witness has the rows at last.
+//
+// The invariant is that a witness's rows were read after its file. If the file is still the same after them, no reload lies in between.
+func (s *scan) wasReloaded(ctx context.Context, last position) (reloaded bool, err error) {
 	old := s.witness
-	if last == nil || !s.hasUniqueNumber() || old.File == "" && old.checked.Equal(s.describedAt) {
+	if !s.mayHaveFile() {
 		return false, nil
 	}
-	now, err := s.readWitness(ctx, last, !old.checked.Equal(s.describedAt))
-	if err != nil {
-		return false, err
+	now := witness{stored: old.stored, checked: s.describedAt}
+	if old.File != "" {
+		err = s.readWitness(ctx, &now, last)
 	}
-	if old.File != "" && now.Last != old.Last || now.File != old.File {
-		if reloaded, err = s.contradicts(ctx, &old); err != nil {
-			return false, err
+	if err == nil {
+		now.File, err = s.db.file(ctx, s.db.DB, s.table)
+	}
+	if err == nil && now.File != old.File && now.File != "" {
+		if err = s.readWitness(ctx, &now, last); err == nil {
+			reloaded, err = s.contradicts(ctx, &old)
 		}
 	}
-	if reloaded {
-		if now, err = s.readWitness(ctx, last, true); err != nil {
-			return false, err
-		}
+	if err == nil {
+		s.witness = now
 	}
-	s.witness = now
-	return reloaded, nil
+	return reloaded, err
 }
 
-func (s *scan) readWitness(ctx context.Context, last *big.Int, whole bool) (w witness, err error) {
-	if w = s.witness; whole {
-		w.checked = s.describedAt
-		if w.File, err = s.db.file(ctx, s.db.DB, s.table); err != nil || w.File == "" {
-			return w, err
+// readWitness reads the checksums of a witness. They omit the added columns, whose backfills [scan.followColumns] deals with.
+func (s *scan) readWitness(ctx context.Context, w *witness, last position) error {
+	w.Columns, w.Groups = nil, nil
+	for _, c := range s.columns {
+		if i := indexOf(s.history.columns, c.Name); i < 0 || s.history.columns[i].Old == nil {
+			w.Columns = append(w.Columns, c.Name)
 		}
+	}
+	w.Types = sumTypes(s.columns, w.Columns)
+	places := []position{last}
+	if !s.timed() && s.hasUniqueNumber() {
 		first, err := queryNumber(ctx, s.db.DB, "SELECT min("+s.number.expr+") FROM "+s.from)
-		if err == nil {
-			w.First, err = s.sumRow(ctx, first, s.columns)
-		}
 		if err != nil {
-			return w, err
+			return err
+		}
+		places = append(places, position{number: first})
+	}
+	for _, at := range places {
+		sum, err := s.sumRows(ctx, s.boundaryOf(at), w.Columns)
+		if err != nil {
+			return err
+		}
+		if sum.Rows > 0 && sum.Rows <= maxWitnessRows {
+			w.Groups = append(w.Groups, sum)
 		}
 	}
-	w.Last, err = s.sumRow(ctx, last, s.columns)
-	return w, err
+	return nil
 }
 
-// contradicts reports whether the table has another file, another row under a number of the witness, and rows up to the position.
+// contradicts reports whether a table with a new file has other rows in the place of a witness's, and rows up to the position. Fewer rows
+// prove nothing, since deletes leave those. The catalog is read again, since a migration changes both the file and the form of values.
 func (s *scan) contradicts(ctx context.Context, old *witness) (bool, error) {
-	for _, before := range []rowSum{old.Last, old.First} {
-		if before.Number == "" || before.Columns > len(s.columns) {
-			return false, nil
-		}
-		now, err := s.sumRow(ctx, parseInteger(before.Number), s.columns[:before.Columns])
+	for _, before := range old.Groups {
+		now, err := s.sumRows(ctx, before.At, old.Columns)
 		if err != nil || now == before {
 			return false, err
 		}
-		if now.Number != "" {
-			return s.isReload(ctx, old.File, before)
+		if now.Rows < before.Rows {
+			continue
 		}
+		columns, err := s.db.columns(ctx, s.table)
+		if err != nil || sumTypes(columns, old.Columns) != old.Types {
+			return false, err
+		}
+		if s.timed() {
+			return s.pos.timed, nil
+		}
+		f := &filter{db: s.db}
+		f.add(s.numberOperand(s.initialNumber()), ">")
+		f.add(s.numberOperand(s.pos.number), "<=")
+		return s.exists(ctx, f)
 	}
 	return false, nil
 }
 
-// isReload examines a row that differs. The catalog is read again, since a migration changes both the file and the form of values.
-func (s *scan) isReload(ctx context.Context, file string, before rowSum) (bool, error) {
-	now, err := s.db.file(ctx, s.db.DB, s.table)
-	if err != nil || now == file || now == "" {
-		return false, err
-	}
-	columns, err := s.db.columns(ctx, s.table)
-	if err != nil || len(columns) < before.Columns || sumTypes(columns[:before.Columns]) != before.Types {
-		return false, err
-	}
-	f := &filter{db: s.db}
-	f.add(s.numberOperand(s.initialNumber()), ">")
-	f.add(s.numberOperand(s.pos.number), "<=")
-	return s.exists(ctx, f)
-}
-
-func sumTypes(columns []database.Column) uint32 {
-	sum := crc32.NewIEEE()
+func sumTypes(columns []database.Column, names []string) (sum uint32) {
 	for _, c := range columns {
-		_, _ = fmt.Fprintln(sum, c.Name, c.Declared, c.Number)
+		if slices.Contains(names, c.Name) {
+			sum += crc32.ChecksumIEEE(fmt.Appendln(nil, c.Name, c.Declared, c.Number))
+		}
 	}
-	return sum.Sum32()
+	return sum
 }
 
-// sumRow returns the zero value if no row has the number.
-func (s *scan) sumRow(ctx context.Context, number *big.Int, columns []database.Column) (found rowSum, err error) {
-	if number == nil {
+// sumRows returns a checksum that does not depend on the order of the rows.
+func (s *scan) sumRows(ctx context.Context, place *boundary, columns []string) (found rowSum, err error) {
+	found.At = place
+	at, ok := s.positionAt(place)
+	if !ok {
 		return found, nil
 	}
 	f := &filter{db: s.db}
-	f.add(s.numberOperand(number), "=")
-	rows, err := s.db.QueryContext(ctx, s.selectAll()+f.where()+" LIMIT 1", f.args...)
+	if s.timed() {
+		s.narrow(f, at)
+		f.add(s.timeOperand(at), "=")
+	} else {
+		f.add(s.numberOperand(at.number), "=")
+	}
+	rows, err := s.db.QueryContext(ctx, fmt.Sprint(s.selectAll(), f.where(), " LIMIT ", maxWitnessRows+1), f.args...)
 	_, err = database.Collect(rows, err, func(r *sql.Rows, _ *struct{}) error {
 		names, err := r.Columns()
 		row, sum := newRow(len(names)), crc32.NewIEEE()
 		if err := errors.Join(err, r.Scan(row.to...)); err != nil {
 			return err
 		}
-		for _, c := range columns {
-			if i := slices.Index(names, c.Name); i >= 0 {
+		for _, name := range columns {
+			if i := slices.Index(names, name); i >= 0 {
 				_, _ = fmt.Fprintln(sum, encodeValue(row.values[i]))
 			}
 		}
-		found = rowSum{Number: number.String(), Columns: len(columns), Types: sumTypes(columns), Values: sum.Sum32()}
+		found.Rows, found.Values = found.Rows+1, found.Values+sum.Sum32()
 		return nil
 	})
 	return found, err
+}
+
+// checkReload looks for a reload in the timestamp modes, before a pass over the rows of a filter. Its new rows would be sent, but not those
+// that have kept their times.
+func (s *scan) checkReload(ctx context.Context, f *filter) error {
+	old, last := s.witness, s.pos
+	if !s.mayHaveFile() {
+		return nil
+	}
+	raw, err := s.largest(ctx, f, s.timeExpr, s.times)
+	if err != nil {
+		return err
+	}
+	if raw != nil {
+		last = s.withTime(last, raw)
+	}
+	switch reloaded, err := s.wasReloaded(ctx, last); {
+	case !reloaded:
+		if raw == nil && s.saved != nil { // otherwise the witness is stored with the next offset
+			s.unsaved = append(s.unsaved, s.witness.unsaved(s.name)...)
+		}
+		return err
+	case s.onReuse() == resendRows:
+		s.rewind("it was loaded again")
+	case s.onReuse() == reportOnly: // it lasts until the offset is deleted
+		s.update(rowsSkipped, true, "%s has other rows with times up to its offset, which are not sent.", s.name)
+	default:
+		s.witness = old // a restart finds the same
+		cause := fmt.Errorf("table %s was truncated, re-created or restored: it has other rows with times up to its offset, which would be skipped", s.name)
+		return s.missedError(rowsSkipped, cause, "To go on without those rows, set it to report")
+	}
+	return nil
 }

@@ -65,7 +65,11 @@ func (sqlite) counter(ctx context.Context, db *database.DB, t database.Table, _ 
 	return queryNumber(ctx, db, "SELECT seq FROM sqlite_sequence WHERE name = ?", t.Name)
 }
 
-func (sqlite) file(context.Context, *database.DB, database.Table) (string, error) { return "", nil }
+// file returns the version of the whole schema, since a table that is created again can get the pages of the former one.
+func (sqlite) file(ctx context.Context, db *database.DB, _ database.Table) (id string, err error) {
+	err = db.QueryRowContext(ctx, "PRAGMA schema_version").Scan(&id)
+	return id, err
+}
 
 func (sqlite) isUTC(context.Context, *database.DB) (bool, error) { return true, nil }
 

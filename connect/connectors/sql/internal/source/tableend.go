@@ -22,10 +22,12 @@ type tableEnd struct {
 }
 
 // checkEnd compares the position in incrementing mode with last, the table's largest number (nil if it is empty).
-func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
-	reused, err := s.wasReloaded(ctx, last)
-	if err != nil {
-		return err
+func (s *scan) checkEnd(ctx context.Context, last *big.Int) (err error) {
+	reused := false
+	if last != nil {
+		if reused, err = s.wasReloaded(ctx, position{number: last}); err != nil {
+			return err
+		}
 	}
 	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
 	if !reused && !short && s.end.lowest == nil {
@@ -147,7 +149,7 @@ func (s *scan) endsBeforeTime(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	f := &filter{db: s.db}
-	s.narrow(f)
+	s.narrow(f, s.pos)
 	f.add(s.timeOperand(s.pos), ">=")
 	if reached, err := s.exists(ctx, f); err != nil || reached {
 		return false, err
