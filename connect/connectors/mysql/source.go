@@ -250,7 +250,7 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 			return err
 		}
 		if former != nil {
-			s.history.Inherit(former, s.SnapshotMode == config.WhenNeeded)
+			s.history.Inherit(former)
 		}
 		for _, name := range s.history.Names() {
 			if name != s.Signals || slices.Contains(repaired, s.history.Split(name)) {

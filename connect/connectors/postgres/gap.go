@@ -67,10 +67,8 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 	s.reportGaps(func(*continuity.Layout) bool { return true }) // the layouts that hold them are discarded
 	// The topics outlast the server's history, so a table that takes one of their names later must still be repaired.
 	names := continuity.Layouts{Gone: s.layouts.Gone}
-	if s.String("snapshot.mode") == config.WhenNeeded {
-		for _, t := range s.layouts.Tables {
-			names.Gone = append(names.Gone, t.Name)
-		}
+	for _, t := range s.layouts.Tables {
+		names.Gone = append(names.Gone, t.Name)
 	}
 	s.membership, s.migrations, s.at.members, s.at.layouts = membership{removed: s.removed}, migrations{layouts: names}, "", ""
 	return s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true, warning: gap.Error()})

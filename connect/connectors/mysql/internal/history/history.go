@@ -162,14 +162,10 @@ func (h *History) Reclaim(name ddl.Name) bool {
 	return used
 }
 
-// Inherit remembers the names that a history of lost changes knew to be gone, and optionally those of its tables. Their topics outlast
-// the binlog, so a table that takes such a name later must still be repaired.
-func (h *History) Inherit(former *History, tablesToo bool) {
-	names := former.Gone
-	if tablesToo {
-		names = slices.Concat(names, former.Names())
-	}
-	for _, name := range names {
+// Inherit remembers the names of a history that has ended with lost changes. Their topics outlast the binlog, so a table that takes such
+// a name later must still be repaired.
+func (h *History) Inherit(former *History) {
+	for _, name := range slices.Concat(former.Gone, former.Names()) {
 		if h.Tables[name] == nil {
 			h.Gone, h.encoded = remember(h.Gone, name), ""
 		}
