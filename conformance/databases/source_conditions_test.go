@@ -59,7 +59,7 @@ func TestReloadBetweenTwoPolls(t *testing.T) {
 		db.run("CREATE TABLE t (id "+serial+" PRIMARY KEY, n numeric(5, 1))", "INSERT INTO t (n) VALUES (1), (2)")
 		p := db.poller("mode=incrementing", "transaction.fence=false")
 		p.want(true, "1", "2")
-		for _, harmless := range []string{rewrite, "UPDATE t SET n = n + 1"} { // within one table.poll.interval.ms
+		for _, harmless := range []string{"SELECT 1", rewrite, "UPDATE t SET n = n + 1"} { // within one table.poll.interval.ms
 			db.run(harmless)
 			p.idle()
 		}
