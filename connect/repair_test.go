@@ -114,9 +114,9 @@ func (c *capture) wantSettings(want string) {
 func TestARepairSendsOnlyWhatDiffersFromACompactedTopic(t *testing.T) {
 	c := startCapture(t, startBroker(t), nil)
 	c.wantSettings("cleanup.policy=compact min.compaction.lag.ms=604800000 delete.retention.ms=604800000")
-	c.repair("0 1 2 1 0 -0")
+	c.repair("0 1 2 0 -0 1")
 	c.want(204, "POST", "/connectors/c/tasks/0/restart", nil)
-	c.repair("0 1 2 1 0 -0")
+	c.repair("0 1 2 0 -0 1")
 	if found := c.marks(); len(found) > 0 {
 		t.Errorf("got the marks %v", found)
 	}

@@ -16,11 +16,12 @@ import (
 type resender struct {
 	err   error
 	final bool
+	after sourcestate.Cursor
 	table sourcestate.Table
 }
 
 func (r *resender) Begin(t sourcestate.Table) sourcestate.Repair {
-	r.final, r.table = false, t
+	r.final, r.after, r.table = false, nil, t
 	return r
 }
 
@@ -28,10 +29,12 @@ func (r *resender) Next() (sourcestate.Step, error) {
 	if r.final {
 		return sourcestate.Step{Action: sourcestate.Done}, r.err
 	}
-	return sourcestate.Step{Action: sourcestate.ReadChunk}, r.err
+	return sourcestate.Step{Action: sourcestate.ReadChunk, After: r.after}, r.err
 }
 
-func (r *resender) Rows(_ []*plugin.Record, final bool) { r.final = final }
+func (r *resender) Rows(_ []*plugin.Record, end sourcestate.Cursor) {
+	r.after, r.final = end, end == nil
+}
 
 func (*resender) Close() {}
 

@@ -175,7 +175,7 @@ func (s *source) flushCascades() {
 		id := c.Table + "\x00" + strings.Join(c.Columns, "\x00")
 		gap, found := gaps[id]
 		if !found {
-			if gap = (debezium.Gap{Table: c.Table, Cause: cascadeCause}); c.Columns != nil {
+			if gap = (debezium.Gap{Table: c.Table, Cause: cascadeCause, Since: s.cascadedSince(c.Table)}); c.Columns != nil {
 				gap.Scope = &debezium.Scope{Columns: c.Columns}
 			}
 			gaps[id] = gap
@@ -191,6 +191,15 @@ func (s *source) flushCascades() {
 	for _, id := range slices.Sorted(maps.Keys(gaps)) {
 		s.addGap(gaps[id])
 	}
+}
+
+// cascadedSince returns the Since of a cascade to a table. If the running repair may have found it, it is as old as that repair's gap.
+// That does not apply to the repair's own table, whose time would never advance.
+func (s *source) cascadedSince(table string) int64 {
+	if all := s.queue.Requests; len(all) > 0 && all[0].Repair != nil && all[0].Table != table && s.deferred[all[0].Table] {
+		return all[0].Repair.Since
+	}
+	return 0
 }
 
 // guardScope postpones the running repair if a cascade has moved rows out of its scope, because it would delete them. The gaps of both merge.

@@ -126,7 +126,7 @@ var errChunkRetried = errors.New("its rows are locked, or the server is behind t
 
 // expectRows forgets the changed values of a table if a request is about to send all its rows.
 func (s *source) expectRows(r debezium.Request) {
-	if r.Key == nil && r.Condition == "" {
+	if r.BeginsTable() {
 		s.status.Values.ForgetTable(r.Table)
 	}
 }

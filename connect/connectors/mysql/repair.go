@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -25,6 +26,7 @@ type repairState struct {
 	keyedTables map[string]bool   // by the catalog, since the last DDL
 
 	condition string           // selects the rows in the scope of the running repair, or is ""
+	repaired  *change.Shape    // its table
 	reading   bool             // that repair has asked for a chunk
 	failedAt  *binlog.Position // the end of the binlog when it first failed, or nil
 }
@@ -107,10 +109,27 @@ func (s *source) nextChunk(ctx context.Context) (*debezium.Request, error) {
 	}
 	if r := step.Read; r != nil && r.Repair != nil && !r.Blocking {
 		if s.reading = true; r.Repair.Scope != nil {
-			r.Condition = s.condition
+			r.Condition = s.conditionWith(step.Keys)
 		}
 	}
 	return step.Read, err
+}
+
+// conditionWith selects the rows of the running repair's scope, and at least those with some keys. "" selects all.
+func (s *source) conditionWith(keys []plugin.Value) string {
+	terms := []string{s.condition}
+	for _, key := range keys {
+		part, row := s.repaired.KeyRow(key)
+		if len(row) == 0 || s.condition == "" {
+			return ""
+		}
+		one := cascade.Selection{Rows: []table.Row{row}}
+		for i := range row {
+			one.Columns = append(one.Columns, i)
+		}
+		terms = append(terms, one.Condition(part))
+	}
+	return strings.Join(terms, " OR ")
 }
 
 // describeRepair returns the table of a repair that begins.
@@ -140,7 +159,7 @@ func (s *source) describeRepair(ctx context.Context, r debezium.Request) (about 
 			about.Others = append(about.Others, s.topicOf(other))
 		}
 	}
-	s.condition, s.reading = "", false
+	s.condition, s.repaired, s.reading = "", shape, false
 	if scope := r.Repair.Scope; scope != nil {
 		if rows := cascade.Select(t, scope.Columns, scope.Values); rows != nil {
 			if about.Scope = shape.Scope(rows.Columns, rows.Rows); about.Scope != nil {

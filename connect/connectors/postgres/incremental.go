@@ -251,7 +251,7 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if len(x.key) > 0 {
 		s.expectRows(t.OID)
 	}
-	if want.Key == nil && want.Condition == "" {
+	if want.BeginsTable() {
 		s.status.Values.ForgetTable(t.String())
 	}
 	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition

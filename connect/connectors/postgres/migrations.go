@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
@@ -28,6 +29,7 @@ type migrations struct {
 
 // checkLayouts compares the captured tables with what the last check saw.
 func (s *source) checkLayouts(ctx context.Context) error {
+	began := time.Now()
 	now, truncates, err := s.catalog.Layouts(ctx)
 	if now == nil {
 		return err
@@ -74,6 +76,9 @@ func (s *source) checkLayouts(ctx context.Context) error {
 	if changed {
 		s.storeLayouts()
 		s.status.Values.Forget(s.isUncaptured)
+	}
+	if s.findDue(); s.due == 0 {
+		s.at.queue.CheckedAt = began.UnixMilli()
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 const (
 	// maxRecent bounds the memory for streamed changes, to about 40 MB. A row whose change is not remembered is sent again.
 	maxRecent  = 550_000
-	changeSize = 24
+	changeSize = 16
 )
 
 // comparison follows the last record of each key during a repair: it is in the plan's index, unless the stream has sent a later one.
@@ -24,6 +24,7 @@ type comparison struct {
 	changes  int64                    // how many there were
 	absences absences                 // among them, with their numbers for times
 	void     bool                     // the index proves no row
+	exposed  exposedKeys              // among them
 }
 
 // change is a streamed record.
@@ -33,20 +34,19 @@ type change struct {
 }
 
 // noteChange notes a streamed record.
-func (c *comparison) noteChange(p *plan, key keyID, r row) error {
+func (c *comparison) noteChange(p *plan, key keyindex.Hash, r row) error {
 	c.changes++
 	c.absences.note(r.fields.Schema, c.changes)
-	if _, known := c.recent[key.exact]; known || len(c.recent) < maxRecent {
-		c.recent[key.exact] = change{r.digest, c.changes}
+	if _, known := c.recent[key]; known || len(c.recent) < maxRecent {
+		c.recent[key] = change{r.digest, c.changes}
 	}
 	if c.ready {
-		_, err := p.see(key)
+		_, err := p.see(key, true)
 		return err
 	}
 	var data [changeSize]byte
-	binary.LittleEndian.PutUint64(data[:], key.exact[0])
-	binary.LittleEndian.PutUint64(data[8:], key.exact[1])
-	binary.LittleEndian.PutUint64(data[16:], key.group)
+	binary.LittleEndian.PutUint64(data[:], key[0])
+	binary.LittleEndian.PutUint64(data[8:], key[1])
 	return c.backlog.Append(data[:])
 }
 
@@ -58,7 +58,7 @@ func (c *comparison) catchUp(p *plan) (bool, error) {
 	}
 	for c.applied += int64(len(data)); len(data) > 0; data = data[changeSize:] {
 		word := binary.LittleEndian.Uint64
-		if _, err := p.see(keyID{keyindex.Hash{word(data), word(data[8:])}, word(data[16:])}); err != nil {
+		if _, err := p.see(keyindex.Hash{word(data), word(data[8:])}, true); err != nil {
 			return false, err
 		}
 	}
@@ -68,26 +68,29 @@ func (c *comparison) catchUp(p *plan) (bool, error) {
 	return c.ready, nil
 }
 
-// forgetAll says that no record so far proves that copies have a row.
-func (c *comparison) forgetAll() {
-	if c.void = true; len(c.recent) > 0 {
+// forgetRecent says that no streamed record so far proves that copies have a row.
+func (c *comparison) forgetRecent() {
+	if len(c.recent) > 0 {
 		c.recent = map[keyindex.Hash]change{} // clear would take as long as the map was ever large
 	}
 }
 
-// has notes a row of a chunk, and reports whether the last record of its key is equal to it.
-func (c *comparison) has(p *plan, key keyID, r row) (bool, error) {
-	last, err := p.see(key)
+// has notes that a row of a chunk exists, and reports whether the last record of its key is equal to it.
+func (c *comparison) has(p *plan, key keyindex.Hash, r row) (bool, error) {
+	last, err := p.see(key, false)
 	lacked := c.absences.last(r.fields)
-	if streamed, known := c.recent[key.exact]; known {
-		if streamed.digest != r.digest {
-			delete(c.recent, key.exact)
-		}
+	if streamed, known := c.recent[key]; known {
 		return streamed.digest == r.digest && r.digest != 0 && streamed.number > lacked, err
 	}
-	// The delete of a stale key or a twin may have removed this row from a copy. The topic remembers that across a restart.
-	undone := c.void || p.index.twins.isUndone(last.Ordinal)
-	return !undone && lacked == 0 && r.digest != 0 && last.Row == r.digest && last.Time > max(p.staleDeletedAt, p.index.absences.last(r.fields)), err
+	undone := c.void || p.exposure.mayHaveUndone(last.Time)
+	return !undone && lacked == 0 && r.digest != 0 && last.Row == r.digest && last.Time > p.index.absences.last(r.fields), err
+}
+
+// noteRow notes that a row of a chunk is sent.
+func (c *comparison) noteRow(p *plan, key keyindex.Hash) error {
+	delete(c.recent, key)
+	_, err := p.see(key, true)
+	return err
 }
 
 // lastOf returns the last of a key's entries, of which it has several if partitions were added. Those of the same millisecond have

@@ -2,7 +2,7 @@
 // and docs/adr/0060-repair.md for the design.
 //
 // Two rules decide every doubt. A row is sent unless the last record of its key is known to be equal. A key is deleted only if it is known
-// to belong to the table, and neither a chunk nor the stream has shown it since the repair began.
+// to belong to the table, and neither a chunk nor the stream has shown it since the repair began. The deletes precede the rows.
 package repair
 
 import (
@@ -86,10 +86,10 @@ type Engine struct {
 type role struct {
 	run  *run
 	kind roleKind
+	span int // of a row
 
 	// Of a delete:
-	set       *keyindex.Set // it is obsolete once its ordinal has left this set
-	ordinal   int64
+	ordinal   int64 // it is obsolete once this is no longer doomed
 	key       []byte
 	note      keyNote
 	partition int32
@@ -141,7 +141,7 @@ func (e *Engine) Begin(t sourcestate.Table) sourcestate.Repair {
 		engine: e, table: t, log: e.config.Task.Log.With(slog.String("table", t.Name)),
 		rejectionsBefore: e.rejections.Load(), began: time.Now(),
 	}
-	r.row, r.phase = &role{run: r, kind: asRow}, r.start
+	r.phase = r.start
 	r.ctx, r.cancel = context.WithCancel(e.ctx)
 	e.current = r
 	return r
@@ -156,7 +156,7 @@ func (e *Engine) Skips(r *plugin.Record, encoded int64) bool {
 		return false
 	case role.kind == asMarker:
 		role.run.reachMarker(encoded)
-	case role.run == e.current && role.set.Has(role.ordinal):
+	case role.run == e.current && role.run.plan.doomed.Has(role.ordinal):
 		return false
 	}
 	delete(e.roles, r)
@@ -173,8 +173,8 @@ func (e *Engine) Passes(r, original *plugin.Record, result *kgo.Record, failed b
 	switch current := e.current; {
 	case role != nil && role.kind == asDelete:
 		return current.placeDelete(role, result, failed), nil
-	case current != nil && current.watching && original.Topic == current.table.Topic:
-		return current.observe(original, result, role != nil, failed)
+	case role != nil, current != nil && current.watching && original.Topic == current.table.Topic:
+		return current.observe(original, result, role, failed)
 	}
 	return true, nil
 }

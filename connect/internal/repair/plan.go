@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"time"
 
@@ -26,30 +25,25 @@ type plan struct {
 	mark     *marks.Mark
 	unmarked string // why there is no mark although copies need one, or ""
 
-	index          *topicIndex
-	unseen         *keyindex.Set // last records whose key has had no record during the repair; nil if the topic cannot answer
-	doomed         *keyindex.Set // those of them that are deleted at the end
-	stale          *keyindex.Set // those that are deleted at the start
-	staleDeletedAt int64         // the timestamp of the last delete of a stale key
+	index     *topicIndex
+	latest    *keyindex.Set // last records whose key has sent no record during the repair; nil if the topic cannot answer
+	doomed    *keyindex.Set // those of them that are to be deleted, unless a chunk has their key
+	sinceGap  *keyindex.Set // last records that are exposed
+	undoesAll bool          // a delete of this repair exposes all records
+	exposure  exposure
+	exposed   exposedKeys
 }
 
 // topicIndex is the index of a topic up to some offsets.
 type topicIndex struct {
 	*keyindex.Index
 
-	twins      *twinIndex
 	log        string
 	ends       []int64
 	readAt     time.Time
 	absences   absences
+	flaggedAt  int64          // the time of the last record with the undoesAllHeader
 	key, scope *plugin.Schema // for which the entries were made
-}
-
-// Close frees the disk space.
-func (x *topicIndex) Close() {
-	if x.Index.Close(); x.twins != nil {
-		x.twins.groups.Close()
-	}
 }
 
 // unanswerableError says why a topic cannot be compared with its table.
@@ -66,18 +60,16 @@ const (
 	errDenied    unanswerableError = "the connector's user lacks the ACL Read on it"
 )
 
-// see notes that a key exists. The first time, it returns the key's last entry.
-func (p *plan) see(key keyID) (last keyindex.Entry, err error) {
-	if err := p.index.twins.see(key); err != nil {
-		return last, err
-	}
-	entries, err := p.index.Find(key.exact)
-	if len(entries) > 0 && p.unseen.Has(entries[0].Ordinal) {
+// see notes that a key exists, and whether it is getting a record. It returns the key's last entry, unless a record has followed that.
+func (p *plan) see(key keyindex.Hash, sent bool) (last keyindex.Entry, err error) {
+	entries, err := p.index.Find(key)
+	if len(entries) > 0 && p.latest.Has(entries[0].Ordinal) {
 		last = lastOf(entries)
 	}
 	for _, e := range entries {
-		p.unseen.Remove(e.Ordinal)
-		p.doomed.Remove(e.Ordinal)
+		if p.doomed.Remove(e.Ordinal); sent {
+			p.latest.Remove(e.Ordinal)
+		}
 	}
 	return last, err
 }
@@ -145,9 +137,6 @@ func (r *run) readTopic(state TopicState) error {
 	}
 	if p.index == nil {
 		p.index = &topicIndex{Index: c.Space.NewIndex(), log: state.Log, key: r.table.Key, scope: from.scope}
-		if hasText(r.table.Key) {
-			p.index.twins = &twinIndex{groups: c.Space.NewIndex()}
-		}
 	}
 	if err := r.extendIndex(from, state.Ends); marks.Denied(err) {
 		return errDenied
@@ -214,51 +203,38 @@ func (r *run) addRecord(from *reader, record *kgo.Record, transactional bool) er
 		return err
 	}
 	r.plan.index.absences.note(row.fields.Schema, record.Timestamp.UnixMilli())
+	if undoesAll(record) {
+		r.plan.index.flaggedAt = max(r.plan.index.flaggedAt, record.Timestamp.UnixMilli())
+	}
 	entry := keyindex.Entry{
 		Partition: record.Partition, Time: record.Timestamp.UnixMilli(), Row: row.digest, Scope: row.scope, Deleted: row.deleted,
 		Stale: !bytes.Equal(again, record.Key),
 	}
-	id := r.idOf(record.Key, key)
-	if entry.Stale { // it may lack a part, and all rows follow its delete anyway
-		id.group = id.exact[0]
-	}
-	return errors.Join(r.plan.index.twins.add(id, entry), r.plan.index.Add(record.Key, from.noteOf(record).String(), entry))
-}
-
-func (r *run) idOf(encoded []byte, key plugin.Value) keyID {
-	id := keyID{exact: keyindex.HashOf(encoded)}
-	if hasText(r.table.Key) {
-		id.group = groupOf(key.Schema, key.Data)
-	}
-	return id
+	return r.plan.index.Add(record.Key, from.noteOf(record).String(), entry)
 }
 
 // selectKeys fills the plan's sets.
 func (r *run) selectKeys() error {
 	p, x := &r.plan, r.plan.index
 	wanted := scopeDigests(r.table.Scope, x.scope)
-	unseen, live, inScope, stale := x.NewSet(), x.NewSet(), x.NewSet(), x.NewSet()
+	latest, live, inScope, exposed := x.NewSet(), x.NewSet(), x.NewSet(), x.NewSet()
 	unsure := false // of the scope
-	p.staleDeletedAt = math.MinInt64
-	if err := x.twins.merge(r.ctx); err != nil {
-		return err
-	}
+	p.exposure = newExposure(r.table.Key, r.table.Since.UnixMilli())
+	p.exposure.noteDelete(x.flaggedAt, true)
 	err := x.Merge(r.ctx, func(entries []keyindex.Entry) {
 		last := lastOf(entries)
-		unsure = unsure || x.defeatsScope(last)
+		// All rows must follow the delete of a stale key, even if the repair that sent it was killed.
+		unsure = unsure || last.Stale || !last.Deleted && last.Scope == 0
 		for _, e := range entries {
-			unseen.Add(e.Ordinal)
-			switch {
-			case e.Deleted && e.Stale:
-				p.staleDeletedAt = max(p.staleDeletedAt, e.Time)
-			case e.Deleted:
-			case e.Stale:
-				stale.Add(e.Ordinal)
-			case wanted[last.Scope]:
+			if latest.Add(e.Ordinal); e.Deleted {
+				p.exposure.noteDelete(e.Time, e.Stale)
+				continue
+			}
+			if live.Add(e.Ordinal); wanted[last.Scope] {
 				inScope.Add(e.Ordinal)
-				fallthrough
-			default:
-				live.Add(e.Ordinal)
+			}
+			if p.undoesAll = p.undoesAll || e.Stale; e.Time >= p.exposure.from {
+				exposed.Add(e.Ordinal)
 			}
 		}
 	})
@@ -266,16 +242,10 @@ func (r *run) selectKeys() error {
 		return err
 	}
 	p.widened = r.table.Scope != nil && (p.widened || unsure)
-	if p.unseen, p.doomed, p.stale = unseen, live, stale; r.table.Scope != nil && !p.widened {
+	if p.latest, p.doomed = latest, live; r.table.Scope != nil && !p.widened {
 		p.doomed = inScope
 	}
-	return nil
-}
-
-// defeatsScope reports whether the last entry of a key needs a repair of the whole table. After deletes of stale keys or twins, rows
-// outside the scope must follow, even if the repair that sent them was killed.
-func (x *topicIndex) defeatsScope(last keyindex.Entry) bool {
-	return last.Stale || x.twins.isUndone(last.Ordinal) || !last.Deleted && last.Scope == 0
+	return r.findExposed(exposed)
 }
 
 func scopeDigests(scope *sourcestate.Scope, schema *plugin.Schema) map[uint64]bool {

@@ -30,13 +30,13 @@ const (
 	maxStepDeletes = 1024
 )
 
-// run is one repair. Its phases are these, and all but the last wait for the commit of their records:
+// run is one repair. Its phases are these, and each waits for the commit of the records before it:
 //
-//	start        all records from before the gap reach the topic
-//	prepare      a job reads the topic, or writes an open mark
-//	deleteStale  keys of an earlier form go
-//	readRows     the source reads the table
-//	deleteGone   the keys that were not seen go, or a job writes the mark
+//	start       all records from before the gap reach the topic
+//	prepare     a job reads the topic, or writes an open mark
+//	readRows    the source reads the table; rows are held back while a key may be gone
+//	deleteGone  the keys that were not seen go, or a job writes the mark
+//	readAgain   the source reads the chunks with rows that are owed
 //	finish
 type run struct {
 	engine *Engine
@@ -45,13 +45,15 @@ type run struct {
 	ctx    context.Context //nolint:containedctx // it ends with the repair
 	cancel context.CancelFunc
 	jobs   sync.WaitGroup
-	row    *role
 
 	phase     func() (step, error)
 	notBefore time.Time // keeps the rate
 	marker    int64     // how many Kafka records precede the last marker; -1 until the task has seen it
 	watching  bool      // the task has seen the first marker
-	lastChunk bool      // the source has announced it
+
+	spans    spans
+	unpassed int            // rows that the source has announced, and the task has yet to pass
+	moreKeys []plugin.Value // that the second pass reads besides the scope
 
 	route    route
 	reader   *reader
@@ -60,7 +62,6 @@ type run struct {
 
 	doubt            string // why keys that were not seen may still exist, or ""
 	rejectionsBefore int64
-	again            bool // it has deleted a twin
 
 	began               time.Time
 	read, sent, deleted int64
@@ -80,14 +81,16 @@ func (r *run) Next() (step, error) {
 }
 
 // Rows implements [sourcestate.Repair].
-func (r *run) Rows(records []*plugin.Record, final bool) {
+func (r *run) Rows(records []*plugin.Record, end sourcestate.Cursor) {
 	if r.engine.current != r {
 		return
 	}
+	row := &role{run: r, kind: asRow, span: r.spans.addChunk(len(records), end)}
 	for _, record := range records {
-		r.engine.roles[record] = r.row
+		r.engine.roles[record] = row
 	}
-	r.read, r.lastChunk = r.read+int64(len(records)), final
+	r.read += int64(len(records))
+	r.unpassed += len(records)
 	r.pace(len(records))
 	r.engine.config.Task.Progress(r.title(), r.read, max(r.table.Rows, r.read+1))
 }
@@ -101,11 +104,11 @@ func (r *run) Close() {
 	r.cancel()
 	r.jobs.Wait()
 	e.current = nil
-	maps.DeleteFunc(e.roles, func(_ *plugin.Record, role *role) bool { return role == r.row })
+	maps.DeleteFunc(e.roles, func(_ *plugin.Record, role *role) bool { return role.kind == asRow })
 	if r.compared != nil {
 		r.compared.backlog.Close()
 	}
-	if x := r.plan.index; x != nil && r.table.Scope != nil && r.plan.unseen != nil {
+	if x := r.plan.index; x != nil && r.table.Scope != nil && r.plan.latest != nil {
 		e.indexes[r.route.topic] = x
 	} else if x != nil {
 		x.Close()
@@ -193,7 +196,7 @@ func (r *run) prepare() (step, error) {
 	r.plan.topic, r.plan.index = topic, r.engine.indexes[topic.Name]
 	delete(r.engine.indexes, topic.Name)
 	return r.afterJob(r.makePlan, func() (step, error) {
-		if r.plan.unseen != nil {
+		if r.plan.latest != nil {
 			r.phase = r.catchUp
 			return r.catchUp()
 		}
@@ -215,28 +218,29 @@ func (r *run) catchUp() (step, error) {
 		return step{}, err
 	}
 	r.phase = r.readRows
-	if r.route.deletes && r.plan.stale.Len() > 0 {
-		r.phase = r.deleteStale
-	}
 	return r.phase()
 }
 
-// deleteStale deletes the keys that the source would now write with other bytes, as after a change of the primary key or of its type.
-//
-// They go before the rows, because a sink may take an old key and a new one for the same row. For that reason too, no record from before
-// such a delete proves that copies have its row; see [comparison.has].
-func (r *run) deleteStale() (step, error) {
-	return r.deleteAll(r.plan.stale, func() (step, error) {
-		r.notBefore, r.phase = time.Now().Add(2*time.Millisecond), r.readRows // the rows get later timestamps
-		return step{}, nil
-	})
-}
-
 func (r *run) readRows() (step, error) {
-	if !r.lastChunk {
-		return step{Action: sourcestate.ReadChunk, Whole: r.plan.widened}, nil
+	switch {
+	case r.spans.again && r.unpassed > 0: // they tell where the chunk has ended
+		return step{Delay: time.Millisecond}, nil
+	case r.spans.seek():
+		return step{Action: sourcestate.ReadChunk, After: r.spans.cursor, Whole: r.plan.widened, Keys: r.moreKeys}, nil
+	case r.spans.again:
+		return r.finish()
 	}
 	return r.afterCommit(r.deleteGone)
+}
+
+// mayDelete reports whether deletes may follow. Once it is false, it stays so.
+func (r *run) mayDelete() bool {
+	return r.route.deletes && r.doubt == "" && !r.spans.again && r.plan.doomed.Len() > 0
+}
+
+func (r *run) readAgain() (step, error) {
+	r.notBefore, r.phase = time.Now().Add(2*time.Millisecond), r.readRows // the rows get later timestamps than the deletes
+	return step{}, r.rewind()
 }
 
 func (r *run) deleteGone() (step, error) {
@@ -247,10 +251,13 @@ func (r *run) deleteGone() (step, error) {
 		trusted := r.doubt == ""
 		return r.afterJob(func() error { return r.closeMark(trusted) }, r.finish)
 	}
-	if r.compared == nil || !r.route.deletes || r.doubt != "" {
+	switch {
+	case r.compared == nil:
 		return r.finish()
+	case r.mayDelete():
+		return r.deleteDoomed()
 	}
-	return r.deleteAll(r.plan.doomed, r.finish)
+	return r.readAgain()
 }
 
 // closeMark finishes or withdraws the open mark.
@@ -278,11 +285,8 @@ func (r *run) writeMark(mark *marks.Mark) error {
 	return r.engine.config.Cluster.WriteMarks(r.ctx, records...)
 }
 
-// deleteAll deletes a set of keys in portions, and continues with a phase once that is committed.
-func (r *run) deleteAll(set *keyindex.Set, phase func() (step, error)) (step, error) {
-	if set.Len() == 0 {
-		return phase()
-	}
+// deleteDoomed deletes the keys in portions.
+func (r *run) deleteDoomed() (step, error) {
 	keys := r.plan.index.Keys()
 	r.phase = func() (s step, err error) {
 		r.engine.config.Task.Progress(r.title()+": deletes", keys.Ordinal+1, r.plan.index.Len()+1)
@@ -291,13 +295,13 @@ func (r *run) deleteAll(set *keyindex.Set, phase func() (step, error)) (step, er
 			if ok, err := keys.Next(); err != nil {
 				return s, err
 			} else if !ok {
-				r.phase = func() (step, error) { return r.afterCommit(phase) }
+				r.phase = func() (step, error) { return r.afterCommit(r.readAgain) }
 				break
 			}
-			if !set.Has(keys.Ordinal) {
+			if !r.plan.doomed.Has(keys.Ordinal) {
 				continue
 			}
-			if s.Records, err = r.appendDelete(s.Records, set, keys); err != nil {
+			if s.Records, err = r.appendDelete(s.Records, keys); err != nil {
 				return s, err
 			}
 			deletes++
@@ -309,8 +313,8 @@ func (r *run) deleteAll(set *keyindex.Set, phase func() (step, error)) (step, er
 	return r.phase()
 }
 
-func (r *run) appendDelete(to []*plugin.Record, set *keyindex.Set, at *keyindex.Cursor) ([]*plugin.Record, error) {
-	role := &role{run: r, kind: asDelete, set: set, ordinal: at.Ordinal, key: bytes.Clone(at.Key), note: parseNote(at.Note), partition: at.Partition}
+func (r *run) appendDelete(to []*plugin.Record, at *keyindex.Cursor) ([]*plugin.Record, error) {
+	role := &role{run: r, kind: asDelete, ordinal: at.Ordinal, key: bytes.Clone(at.Key), note: parseNote(at.Note), partition: at.Partition}
 	stored := &kgo.Record{Topic: r.route.topic, Key: role.key}
 	role.note.nameSchema(stored)
 	key, err := r.reader.key(r.ctx, stored)
@@ -331,25 +335,25 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 	if failed {
 		r.distrust("a delete has failed")
 	}
-	if role.set == r.plan.stale {
-		r.compared.forgetAll()
-	} else if r.plan.index.twins.isTwinned(role.ordinal) {
-		r.again = true
-	}
 	if result != nil {
 		result.Topic, result.Key, result.Partition = r.route.topic, role.key, role.partition
 		role.note.nameSchema(result)
+		r.flagDelete(role.ordinal, result)
 	}
 	return true
 }
 
-// observe notes a record of the table, and reports whether it is to be sent. isRow says that it is from a chunk.
-func (r *run) observe(original *plugin.Record, result *kgo.Record, isRow, failed bool) (send bool, err error) {
+// observe notes a record of the table, and reports whether it is to be sent. chunk is nil if it is from the stream.
+func (r *run) observe(original *plugin.Record, result *kgo.Record, chunk *role, failed bool) (send bool, err error) {
+	isRow := chunk != nil
+	if isRow {
+		r.unpassed--
+	}
 	switch {
 	case result != nil && result.Topic != r.route.topic:
 		send, err = true, r.cannotDelete(manyTopics)
 	case r.compared != nil:
-		send, err = r.compare(original, result, isRow, failed)
+		send, err = r.compare(original, result, chunk, failed)
 	case failed, isRow && result == nil: // a sink would take the row for deleted
 		r.distrust("a row has failed, or was dropped by a transform")
 		send = true
@@ -367,13 +371,14 @@ func (r *run) observe(original *plugin.Record, result *kgo.Record, isRow, failed
 	return send, nil
 }
 
-// compare notes that a key exists, even if its record is not sent, and reports whether the topic lacks that record.
-func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed bool) (bool, error) {
+// compare notes that a key exists, even if its record is not sent, and reports whether that record is to be sent now.
+func (r *run) compare(original *plugin.Record, result *kgo.Record, chunk *role, failed bool) (bool, error) {
 	if original.Key.IsNull() {
-		if failed || isRow {
+		if failed || chunk != nil {
 			r.distrust("a row has failed, and its key is not known")
 		} else { // a truncation, after which copies have none of the topic's rows
-			r.compared.forgetAll()
+			r.compared.void = true
+			r.compared.forgetRecent()
 		}
 		return true, nil
 	}
@@ -391,11 +396,24 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, isRow, failed
 			return false, err
 		}
 	}
-	if !isRow {
-		return true, r.compared.noteChange(&r.plan, r.idOf(key, original.Key), found)
+	hash := keyindex.HashOf(key)
+	if chunk != nil {
+		return r.compareRow(hash, found, chunk.span, result == nil)
 	}
-	known, err := r.compared.has(&r.plan, r.idOf(key, original.Key), found)
-	return !known, err
+	if result != nil && !found.deleted && !hasOneSpelling(r.table.Key) {
+		r.compared.exposed.add(r.route.topic, key, r.reader.noteOf(result))
+	}
+	return true, r.compared.noteChange(&r.plan, hash, found)
+}
+
+// compareRow is compare for a row of a chunk. dropped says that it has no record.
+func (r *run) compareRow(key keyindex.Hash, found row, span int, dropped bool) (bool, error) {
+	known, err := r.compared.has(&r.plan, key, found)
+	held := !known && !dropped && (r.mayDelete() || r.spans.owes()) // one that is sent now might be read again
+	if r.spans.addRow(span, rowID{key[0], found.digest}, held); known || held || err != nil {
+		return false, err
+	}
+	return true, r.compared.noteRow(&r.plan, key)
 }
 
 const manyTopics = "its transforms choose a topic for each row"
@@ -418,7 +436,7 @@ func (r *run) mustDelete() bool {
 
 // distrust keeps the repair from deleting. It goes on, as errors.tolerance or a filter has asked.
 func (r *run) distrust(reason string) {
-	if r.doubt == "" {
+	if r.doubt == "" && !r.spans.again {
 		r.doubt = reason
 	}
 }
@@ -435,8 +453,6 @@ func (r *run) finish() (step, error) {
 	}
 	r.log.Info("repair finished", slog.Int64("rows_read", r.read), slog.Int64("rows_sent", r.sent), slog.Int64("keys_deleted", r.deleted),
 		slog.Duration("took", time.Since(r.began)))
-	if r.Close(); r.again {
-		return step{Action: sourcestate.Again}, nil
-	}
+	r.Close()
 	return step{Action: sourcestate.Done, Compared: r.compared != nil && r.route.deletes && r.doubt == ""}, nil
 }

@@ -32,6 +32,9 @@ type Table struct {
 	Others []string // the topics of the other captured tables, which a transform may route to the same topic
 	Rows   int64    // an estimate of the rows to be read, for the progress; 0 if unknown
 
+	// Since is a time at which the source had sent no record that follows the gap. It must outlast a restart.
+	Since time.Time
+
 	// Key is the schema of the records' keys as they are now. For a table that was dropped, it is the last one.
 	Key *plugin.Schema
 	// Delete returns the records that delete a row, as the stream would send them: usually an event and a tombstone, or nothing if the
@@ -65,18 +68,17 @@ type Scope struct {
 }
 
 // Repair makes the topic of a table equal to the table. The source reads the table in chunks, in step with its stream, as for an
-// incremental snapshot, and returns all rows from Read. The worker drops those that the topic has already, and finds the keys that are
-// gone. If the topic cannot answer, it sends all rows between two marks instead. The source cannot tell the difference.
+// incremental snapshot, and returns all rows from Read. The worker drops them, deletes the keys that are gone, and asks again for the
+// chunks with rows that the topic lacks. If the topic cannot answer, it sends all rows between two marks instead.
 //
 //	for {
 //		step, err := repair.Next()
 //		out = append(out, step.Records...)
 //		switch step.Action {
 //		case Wait:      // stream, and call Next again after step.Delay
-//		case ReadChunk: // read a chunk; when the stream has reached it:
-//			repair.Rows(records, final)
+//		case ReadChunk: // read the chunk that follows step.After; when the stream has reached it:
+//			repair.Rows(records, end)
 //			out = append(out, records...)
-//		case Again:     // call Begin again, and read from the first row
 //		case Done:      // remove the gap from the offset that covers out
 //		}
 //	}
@@ -92,11 +94,14 @@ type Scope struct {
 type Repair interface {
 	// Next returns what to do. It may be called at any time, but must not be between the read of a chunk and its Rows. An error fails the task.
 	Next() (Step, error)
-	// Rows announces the records of a chunk, which may be none. final says that the table has no more rows.
-	Rows(records []*plugin.Record, final bool)
+	// Rows announces the records of a chunk, which may be none. end is nil if the table has no more rows.
+	Rows(records []*plugin.Record, end Cursor)
 	// Close abandons a repair that is not Done. The worker calls it when it closes the source.
 	Close()
 }
+
+// Cursor is where a chunk ends, in a notation of the source. The worker keeps it as it is.
+type Cursor any
 
 // Action is what a repair needs from its source.
 type Action int8
@@ -104,8 +109,7 @@ type Action int8
 // The actions.
 const (
 	Wait      Action = iota // go on streaming
-	ReadChunk               // read the next chunk
-	Again                   // the repair ends, but the gap needs another
+	ReadChunk               // read a chunk
 	Done                    // the repair ends with this step's records
 )
 
@@ -117,8 +121,12 @@ type Step struct {
 	Records []*plugin.Record
 	// Delay is how long Read may block before Next is called again, for Wait. It may be 0.
 	Delay time.Duration
-	// Whole says, for ReadChunk, that the Scope cannot be used, so the source must read the whole table. It is the same for all chunks.
+	// After is, for ReadChunk, the end of an earlier chunk, or nil for the first rows.
+	After Cursor
+	// Whole says, for ReadChunk, that the Scope cannot be used, so the source must read the whole table. Keys are of rows that it must read
+	// besides those of the Scope; more rows do no harm. Both change only where After is nil.
 	Whole bool
+	Keys  []plugin.Value
 	// Compared says, for Done, that Delete was called with every key that this run has found gone. Otherwise they are not known.
 	Compared bool
 }

@@ -67,9 +67,8 @@ type world struct {
 	scanned    int
 	marks      []string // values
 
-	millis int64
-	all    []meant // in the order of their commits
-	copy   map[int64]tableRow
+	all  []meant // in the order of their commits
+	copy map[int64]tableRow
 }
 
 // inWorld runs a test in simulated time, in which a seed also decides when the jobs of a repair end.
@@ -222,14 +221,14 @@ func (w *world) formOf(r *kgo.Record, key plugin.Value) string {
 }
 
 func (w *world) commit() {
+	time.Sleep(time.Millisecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.millis++
 	for _, m := range w.open {
 		if m.Partition < 0 {
 			m.Partition = int32(crc32.ChecksumIEEE(m.Key) % uint32(len(w.partitions)))
 		}
-		m.Timestamp, m.Offset = time.UnixMilli(w.millis), int64(len(w.partitions[m.Partition]))
+		m.Timestamp, m.Offset = time.Now().Truncate(time.Millisecond), int64(len(w.partitions[m.Partition]))
 		w.partitions[m.Partition], w.all = append(w.partitions[m.Partition], m), append(w.all, m)
 		if delete(w.copy, m.id); m.row != nil {
 			w.copy[m.id] = *m.row

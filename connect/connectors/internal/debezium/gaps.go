@@ -1,6 +1,7 @@
 package debezium
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"strings"
@@ -16,6 +17,8 @@ type Gap struct {
 	Scope *Scope // nil for the whole table
 	// Purged is set if the table was truncated, or has lost a partition. An archive keeps such rows, and any repair would delete them.
 	Purged bool
+	// Since is [sourcestate.Table.Since] in milliseconds. [Queue.AddGap] sets it if it is 0.
+	Since int64
 
 	obstacle string    // why it is not repaired, or ""
 	retryAt  time.Time // its repair has failed, and is not tried before this time
@@ -89,6 +92,7 @@ func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if gap.Scope == nil { // cascades are routine
 		log.Info("a table may have changed without records", slog.String("table", gap.Table), slog.String("cause", gap.Cause))
 	}
+	gap.Since = cmp.Or(gap.Since, q.CheckedAt, time.Now().UnixMilli())
 	q.merge(gap)
 	for i := range q.Gaps { // the change may have removed the cause of a failure
 		if gap.Scope == nil && q.Gaps[i].Table == gap.Table {
@@ -123,6 +127,7 @@ func (q *Queue) merge(gap Gap) {
 		if old.Kind >= gap.Kind && gap.retryAt.IsZero() {
 			gap.Cause = old.Cause
 		}
+		gap.Since = min(gap.Since, old.Since)
 		if gap.Kind, gap.Purged = max(gap.Kind, old.Kind), gap.Purged || old.Purged; old.retryAt.After(gap.retryAt) {
 			gap.obstacle, gap.retryAt, gap.failures = old.obstacle, old.retryAt, old.failures
 		}
@@ -185,7 +190,7 @@ func (q *Queue) has(table string, kind GapKind) bool {
 }
 
 func (g Gap) encode() map[string]any {
-	fields := map[string]any{"table": g.Table, "cause": g.Cause, "kind": int64(g.Kind)}
+	fields := map[string]any{"table": g.Table, "cause": g.Cause, "kind": int64(g.Kind), "since_ms": g.Since}
 	if g.Purged {
 		fields["purged"] = true
 	}
@@ -203,6 +208,7 @@ func decodeGap(value any) (g Gap) {
 	fields, _ := value.(map[string]any)
 	g.Table, _ = fields["table"].(string)
 	g.Cause, _ = fields["cause"].(string)
+	g.Since = DecodeInt(fields["since_ms"])
 	g.Purged, _ = fields["purged"].(bool)
 	if g.Kind = GapKind(DecodeInt(fields["kind"])); fields["kind"] == nil { // it has only the first of its causes
 		g.Kind, g.Purged = storedKind(g.Cause), true

@@ -13,6 +13,9 @@ func (q *Queue) AddTo(offset map[string]any) {
 		}
 		offset["snapshot_needed"] = gaps
 	}
+	if q.CheckedAt != 0 {
+		offset["tables_checked_ms"] = q.CheckedAt
+	}
 	if q.SnapshotSkipped {
 		offset["snapshot_skipped"] = true
 	}
@@ -47,6 +50,7 @@ func ParseQueue(offset map[string]any) (q Queue) {
 	for _, item := range gaps {
 		q.Gaps = append(q.Gaps, decodeGap(item))
 	}
+	q.CheckedAt = DecodeInt(offset["tables_checked_ms"])
 	q.SnapshotSkipped, _ = offset["snapshot_skipped"].(bool)
 	q.SnapshotList, _ = offset["snapshot_list"].(string)
 	q.Paused, _ = offset["incremental_snapshot_paused"].(bool)

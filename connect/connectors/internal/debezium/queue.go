@@ -20,7 +20,11 @@ type Request struct {
 	Blocking     bool   // it is a blocking snapshot, which needs no key
 
 	Repair *Gap // the gap that it repairs; nil if a signal has requested it
+	Again  bool // the repair has read the table, and reads some of its rows again
 }
+
+// BeginsTable reports whether the next chunk is the first of all rows.
+func (r Request) BeginsTable() bool { return r.Key == nil && r.Condition == "" && !r.Again }
 
 // Truncates reports whether a truncation must precede the rows. That is how a table without a key is repaired.
 func (r Request) Truncates() bool { return r.Repair != nil && r.Blocking && r.Repair.Kind != Unread }
@@ -39,6 +43,8 @@ type Queue struct {
 	Requests []Request
 	Gaps     []Gap
 	Paused   bool
+	// CheckedAt is for a source that learns of gaps late. It is a time in milliseconds before every change whose gap is yet to be added.
+	CheckedAt int64
 
 	SnapshotSkipped bool   // the connector has started without a snapshot, and has taken none since
 	SnapshotList    string // the values of snapshot.include.collection.list so far, or "" if one has included all tables

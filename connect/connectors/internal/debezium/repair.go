@@ -38,6 +38,7 @@ type Repairer struct {
 	handle  sourcestate.Repair  // nil unless a repair has begun
 	serves  *Gap                // the handle's
 	key     *plugin.Schema      // likewise
+	again   bool                // it has read the last chunk once
 	waitEnd time.Time
 
 	examined    []Gap // the queue's gaps after the last Schedule
@@ -179,6 +180,7 @@ func (r *Repairer) examine(g *Gap, t Captured, now time.Time) (forget bool, err 
 type Step struct {
 	Records  []*plugin.Record // to be returned by Read as they are
 	Read     *Request         // its next chunk is to be read; nil to wait until [Repairer.WaitEnd]
+	Keys     []plugin.Value   // of rows that it reads besides those of its scope
 	Finished bool             // the request has left the queue
 	Compared bool             // and its repair has passed every key that is gone to Delete
 }
@@ -220,11 +222,12 @@ func (r *Repairer) proceed(now time.Time, want Request) (Step, error) {
 	case sourcestate.Wait:
 		r.waitEnd = now.Add(next.Delay)
 	case sourcestate.ReadChunk:
-		if step.Read = &want; next.Whole {
+		after, _ := next.After.(ChunkEnd)
+		want.Key, want.Columns, want.Again = after.Last, after.Columns, r.again
+		r.queue.Requests = slices.Concat([]Request{want}, r.queue.Requests[1:])
+		if step.Read, step.Keys = &want, next.Keys; next.Whole {
 			want.Repair = &Gap{Table: want.Table, Cause: want.Repair.Cause, Kind: want.Repair.Kind}
 		}
-	case sourcestate.Again:
-		r.handle = nil
 	case sourcestate.Done:
 		r.queue.Finish(r.log, nil)
 		r.handle, r.examineTime, step.Finished, step.Compared = nil, time.Time{}, true, next.Compared
@@ -234,7 +237,8 @@ func (r *Repairer) proceed(now time.Time, want Request) (Step, error) {
 
 func (r *Repairer) begin(g *Gap, table sourcestate.Table) {
 	table.MayLeaveRows, table.LostNoRows = r.mode == sourcestate.Archive, (g.Kind == Minor || g.Kind == Unread) && !g.Purged
-	r.handle, r.serves, r.key, r.waitEnd = r.worker.Begin(table), g, table.Key, time.Time{}
+	table.Since = time.UnixMilli(g.Since)
+	r.handle, r.serves, r.key, r.again, r.waitEnd = r.worker.Begin(table), g, table.Key, false, time.Time{}
 }
 
 func (r *Repairer) mayBegin(want Request) bool {
@@ -242,8 +246,7 @@ func (r *Repairer) mayBegin(want Request) bool {
 	return r.worker != nil && captured && t.Keyed != want.Blocking && r.obstacle(*want.Repair, t) == ""
 }
 
-// continues reports whether a chunk has the key with which the repair began. Otherwise rows may have passed the cursor, and the worker
-// would delete their old keys after them, which in a copy can be the same rows.
+// continues reports whether a chunk has the key with which the repair began. Otherwise rows may have passed the cursor.
 func (r *Repairer) continues(want Request, records []*plugin.Record, end ChunkEnd) bool {
 	return want.Repair == r.serves && (want.Key == nil || slices.Equal(want.Columns, end.Columns)) &&
 		(len(records) == 0 || records[0].Key.Schema == nil || records[0].Key.Schema.Equal(r.key))
@@ -271,14 +274,15 @@ func (r *Repairer) Advance(records []*plugin.Record, end ChunkEnd) (n int, finis
 		q.Finish(r.log, nil)
 		return len(records), true
 	case want.Repair == nil:
+		q.ResumeAfter(end.Last, end.Columns)
 	case !r.continues(want, records, end):
 		q.ResumeAfter(nil, nil)
 		return 0, false
+	case end.Final:
+		r.handle.Rows(records, nil)
+		r.again = true
 	default:
-		r.handle.Rows(records, end.Final)
-	}
-	if !end.Final {
-		q.ResumeAfter(end.Last, end.Columns)
+		r.handle.Rows(records, end)
 	}
 	return len(records), false
 }

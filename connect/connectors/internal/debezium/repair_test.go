@@ -51,14 +51,14 @@ func newBench(t *testing.T, settings ...string) *bench {
 type benchRepair struct{ *bench }
 
 func (b *bench) Begin(t sourcestate.Table) sourcestate.Repair {
-	b.table, b.calls = t, append(b.calls, "begin "+t.Name)
+	b.table, b.calls, b.step.After = t, append(b.calls, "begin "+t.Name), nil
 	return benchRepair{b}
 }
 
 func (r benchRepair) Next() (sourcestate.Step, error) { return r.step, r.err }
 func (r benchRepair) Close()                          { r.calls = append(r.calls, "close") }
-func (r benchRepair) Rows(records []*plugin.Record, final bool) {
-	r.calls = append(r.calls, fmt.Sprint("rows ", len(records), " ", final))
+func (r benchRepair) Rows(records []*plugin.Record, end sourcestate.Cursor) {
+	r.calls, r.step.After = append(r.calls, fmt.Sprint("rows ", len(records), " ", end == nil)), end
 }
 
 func (b *bench) restart() {
@@ -191,9 +191,10 @@ func TestGapsOfATableMerge(t *testing.T) {
 		many[i] = strconv.Itoa(i)
 	}
 	add("s.t", "b", many...)
-	b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "lost", Kind: Lost})
+	b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "lost", Kind: Lost, Since: 7})
+	b.restart()
 	b.q.AddGap(b.log, Gap{Table: "s.t", Cause: "later"})
-	if len(b.q.Gaps) != 2 || b.q.Gaps[0] != (Gap{Table: "s.t", Cause: "lost", Kind: Lost}) {
+	if len(b.q.Gaps) != 2 || b.q.Gaps[0] != (Gap{Table: "s.t", Cause: "lost", Kind: Lost, Since: 7}) {
 		t.Fatalf("got %+v", b.q.Gaps)
 	}
 	b.schedule()
@@ -365,19 +366,25 @@ func TestARepairMustDeleteIfRowsMayBeGone(t *testing.T) {
 	}
 }
 
-func TestARepairBeginsAgainAtTheFirstRowIfTheWorkerAsks(t *testing.T) {
+func TestARepairReadsTheChunksThatTheWorkerAsksFor(t *testing.T) {
 	b := newBench(t)
+	b.q.CheckedAt = 7
+	b.restart()
 	b.q.AddGap(b.log, Gap{Table: "s.t"})
 	b.schedule()
-	b.next()
+	if !b.next().Read.BeginsTable() || b.table.Since.UnixMilli() != 7 {
+		t.Errorf("got %+v, want the first chunk and the time of the last check", b.table)
+	}
 	b.Advance(nil, ChunkEnd{Last: []string{"7"}, Columns: []string{"id"}})
-	b.step.Action = sourcestate.Again
-	if step := b.next(); step.Finished || step.Read != nil {
-		t.Errorf("got %+v, want to wait", step)
+	second := b.step.After
+	b.next()
+	b.Advance(nil, ChunkEnd{Columns: []string{"id"}, Final: true})
+	if read := b.next().Read; read.Key != nil || read.BeginsTable() {
+		t.Errorf("got %+v, want the first chunk again", read)
 	}
-	b.step.Action = sourcestate.ReadChunk
-	if step := b.next(); step.Read == nil || step.Read.Key != nil {
-		t.Errorf("got %+v, want the first chunk", step.Read)
+	b.Advance(nil, ChunkEnd{Last: []string{"5"}, Columns: []string{"id"}})
+	if b.step.After = second; !slices.Equal(b.next().Read.Key, []string{"7"}) {
+		t.Error("it does not go on where the worker says")
 	}
-	b.want(strings.Join(b.calls, ", "), "begin s.t, rows 0 false, begin s.t")
+	b.want(strings.Join(b.calls, ", "), "begin s.t, rows 0 false, rows 0 true, rows 0 false")
 }

@@ -126,17 +126,18 @@ type Source struct {
 	Blocks       bool     // Read waits for a moment if it has nothing
 	Others       []string // topics of other tables
 	MayLeaveRows bool
+	RowsRead     int // in chunks
 
 	db      *Database
 	schemas map[plugin.Kind]*schemas
 	clock   int64
 
-	next    int // in the log
-	gapFrom int // the first gap that is not repaired, or -1
+	next    int   // in the log
+	gapFrom int   // the first gap that is not repaired, or -1
+	since   int64 // when it was read, in milliseconds
 	repairs sourcestate.Repairs
 	repair  sourcestate.Repair
 	parents []int32 // of the repair; nil for all
-	cursor  int64   // the first id that the repair has not read
 }
 
 // Open returns a source that continues at an offset, which may be nil.
@@ -145,6 +146,7 @@ func (d *Database) Open(offset map[string]any) *Source {
 	if next, ok := offset["next"].(int64); ok {
 		gap, _ := offset["gap"].(int64)
 		s.next, s.gapFrom = int(next), int(gap)
+		s.since, _ = offset["since"].(int64)
 	}
 	return s
 }
@@ -180,7 +182,7 @@ func (s *Source) Read(ctx context.Context) (b plugin.Batch, err error) {
 		if !e.gap {
 			b.Records = append(b.Records, s.records(e, false)...)
 		} else if s.repair = nil; s.gapFrom < 0 {
-			s.gapFrom = s.next
+			s.gapFrom, s.since = s.next, time.Now().UnixMilli()
 		}
 	}
 	if s.gapFrom >= 0 && s.next == len(s.db.log) {
@@ -189,7 +191,8 @@ func (s *Source) Read(ctx context.Context) (b plugin.Batch, err error) {
 	b.Behind = s.next < len(s.db.log)
 	s.db.mu.Unlock()
 	if s.next != next || s.gapFrom != gapFrom {
-		b.Positions = []plugin.Position{{Partition: partition(), Offset: map[string]any{"next": int64(s.next), "gap": int64(s.gapFrom)}}}
+		offset := map[string]any{"next": int64(s.next), "gap": int64(s.gapFrom), "since": s.since}
+		b.Positions = []plugin.Position{{Partition: partition(), Offset: offset}}
 	} else if s.Blocks && len(b.Records) == 0 && !env.Sleep(ctx, env.RealClock(), 5*time.Millisecond) {
 		err = ctx.Err()
 	}
@@ -198,11 +201,11 @@ func (s *Source) Read(ctx context.Context) (b plugin.Batch, err error) {
 
 func (s *Source) begin() {
 	key := s.db.key
-	t := sourcestate.Table{Name: "orders", Topic: Topic, Others: s.Others, MayLeaveRows: s.MayLeaveRows, Key: s.schemasOf(key).key}
+	t := sourcestate.Table{Name: "orders", Topic: Topic, Others: s.Others, MayLeaveRows: s.MayLeaveRows, Key: s.schemasOf(key).key, Since: time.UnixMilli(s.since)}
 	t.Delete = func(k plugin.Value) []*plugin.Record {
 		return s.records(entry{id: ID(k), before: &Row{}, key: key}, false)
 	}
-	s.cursor, s.parents = 0, nil
+	s.parents = nil
 	for _, e := range s.db.log[s.gapFrom:s.next] {
 		if s.parents = append(s.parents, e.parents...); e.gap && e.parents == nil {
 			s.parents = nil
@@ -226,22 +229,34 @@ func (s *Source) step(out []*plugin.Record) ([]*plugin.Record, error) {
 	out = append(out, step.Records...)
 	switch step.Action {
 	case sourcestate.Wait:
-	case sourcestate.Again:
-		s.repair = nil
 	case sourcestate.Done:
 		s.repair, s.gapFrom = nil, -1
 		s.db.repairs++
 	case sourcestate.ReadChunk:
-		var chunk []*plugin.Record
-		for _, id := range slices.Sorted(maps.Keys(s.db.rows)) {
-			if row := s.db.rows[id]; id >= s.cursor && len(chunk) < batchRows && (s.parents == nil || step.Whole || slices.Contains(s.parents, row.Parent)) {
-				chunk, s.cursor = append(chunk, s.records(entry{id: id, after: &row, key: s.db.key}, true)...), id+1
-			}
-		}
-		s.repair.Rows(chunk, len(chunk) < batchRows)
-		out = append(out, chunk...)
+		out = append(out, s.readChunk(step)...)
 	}
 	return out, err
+}
+
+// readChunk reads a chunk. Its cursor is the first id that it has not read.
+func (s *Source) readChunk(step sourcestate.Step) (chunk []*plugin.Record) {
+	from, _ := step.After.(int64)
+	var end sourcestate.Cursor
+	for _, id := range slices.Sorted(maps.Keys(s.db.rows)) {
+		row := s.db.rows[id]
+		wanted := s.parents == nil || step.Whole || slices.Contains(s.parents, row.Parent) ||
+			slices.ContainsFunc(step.Keys, func(key plugin.Value) bool { return ID(key) == id })
+		if id < from || !wanted {
+			continue
+		}
+		if chunk = append(chunk, s.records(entry{id: id, after: &row, key: s.db.key}, true)...); len(chunk) == batchRows {
+			end = id + 1
+			break
+		}
+	}
+	s.RowsRead += len(chunk)
+	s.repair.Rows(chunk, end)
+	return chunk
 }
 
 type schemas struct{ key, envelope *plugin.Schema }

@@ -33,7 +33,7 @@ func (b *Builder) Deletion(database, collection string, key plugin.Value) *plugi
 	if b.tombstones {
 		return &plugin.Record{Topic: b.Topic(database, collection), Partition: plugin.AnyPartition, Key: key}
 	}
-	id := IDOf(key)
+	id := idOf(key)
 	if id.Type == 0 { // the worker tries the transforms with any key
 		id.Type = bsoncore.TypeNull
 	}
@@ -46,8 +46,8 @@ func (b *Builder) Invalidation(database, collection string) *plugin.Record {
 	return b.Record(madeUp("invalidate", database, collection, bsoncore.Value{Type: bsoncore.TypeNull}).Build())
 }
 
-// IDOf returns the _id in a key. Its Type is 0 unless the key is JSON text or BSON.
-func IDOf(key plugin.Value) bsoncore.Value { return bsonjson.Field(documentIn(key), "_id") }
+// idOf returns the _id in a key. Its Type is 0 unless the key is JSON text or BSON.
+func idOf(key plugin.Value) bsoncore.Value { return bsonjson.Field(documentIn(key), "_id") }
 
 // documentIn returns the document in JSON text or BSON bytes, and otherwise nil.
 func documentIn(v plugin.Value) []byte {
@@ -98,6 +98,6 @@ func (b *Builder) Content(v plugin.Value) plugin.Value {
 
 // IsAboutCollection reports whether a record in a topic concerns no document. Its key then has the _id of the event.
 func (b *Builder) IsAboutCollection(key, _ plugin.Value) bool {
-	id := documentOf(IDOf(key))
+	id := documentOf(idOf(key))
 	return bsonjson.Field(id, "_data").Type == bsoncore.TypeString || bsonjson.Field(id, "copyingData").Type == bsoncore.TypeBoolean
 }

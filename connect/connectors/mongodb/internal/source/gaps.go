@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -20,6 +21,7 @@ import (
 const (
 	sentField    = "namespaces"
 	pendingField = "repairs"
+	sinceField   = "repairs_since_ms"
 )
 
 // anyNamespace is among the sent ones if the offset is from a task that did not list them.
@@ -27,9 +29,10 @@ const anyNamespace = "*"
 
 // gaps is the state for the changes that have no events.
 type gaps struct {
-	storedGaps []string // from an offset of release a50876c4; they become conditions, and are not stored again
-	sent       []string // the namespaces of which copies may have documents, sorted
-	pending    []gap    // in the order of their repairs
+	storedGaps   []string // from an offset of release a50876c4; they become conditions, and are not stored again
+	sent         []string // the namespaces of which copies may have documents, sorted
+	pending      []gap    // in the order of their repairs
+	pendingSince int64    // when the first of them was found, in milliseconds
 }
 
 // gap is a collection whose topic may differ from it.
@@ -49,6 +52,7 @@ func parseGaps(offset map[string]any) gaps {
 	if slices.Sort(g.sent); offset[sentField] == nil {
 		g.markSent(anyNamespace)
 	}
+	g.pendingSince, _ = offset[sinceField].(int64)
 	for _, line := range lines(pendingField) {
 		g.pending = append(g.pending, gap{name: line[1:], removal: line[0] == '-'})
 	}
@@ -66,7 +70,7 @@ func (g *gaps) store(offset map[string]any) {
 		}
 	}
 	if lines != nil {
-		offset[pendingField] = strings.Join(lines, "\n")
+		offset[pendingField], offset[sinceField] = strings.Join(lines, "\n"), g.pendingSince
 	}
 }
 
@@ -101,6 +105,9 @@ func (s *source) addGap(g gap) {
 		}
 		s.conditions.Raise(plugin.TaskCondition{Code: copyDiffers, Table: g.name, Text: g.cause + ". It is not repaired, because " + why + "."})
 		return
+	}
+	if len(s.pending) == 0 {
+		s.pendingSince = time.Now().UnixMilli()
 	}
 	if i := s.indexOf(g.name); i >= 0 {
 		if i == 0 {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
-	"github.com/weirstream/weir/connect/connectors/mongodb/internal/event"
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/bsonjson"
@@ -24,11 +23,9 @@ var _ sourcestate.TableSource = (*source)(nil)
 type mender struct {
 	repairs sourcestate.Repairs // nil outside of a worker, where the gaps stay in the offset
 	running sourcestate.Repair
-	lastID  bsoncore.Value // its Type is 0 before the first chunk
-	exists  bool           // the name is that of a collection
-	sent    bool           // a record of it was sent during the repair
-	deleted bson.A         // the ids of the deletes in the current step
-	due     bool           // the stream has had its turn
+	exists  bool // the name is that of a collection
+	sent    bool // a record of it was sent during the repair
+	due     bool // the stream has had its turn
 
 	// notBefore is the time that the stream must reach first, or 0 if that is yet to be read. It lets the gaps of a migration merge.
 	notBefore clusterTime
@@ -40,7 +37,7 @@ func (m *mender) abandon() {
 	if m.running != nil {
 		m.running.Close()
 	}
-	m.running, m.lastID, m.sent = nil, bsoncore.Value{}, false
+	m.running, m.sent = nil, false
 }
 
 // UseRepairs implements [sourcestate.TableSource].
@@ -156,18 +153,13 @@ func (s *source) mend(ctx context.Context) error {
 			return err
 		}
 	}
-	m.deleted = nil
 	step, err := m.running.Next()
-	if s.out = append(s.out, step.Records...); err == nil && len(m.deleted) > 0 && m.exists {
-		err = s.resendTwins(ctx, at)
-	}
-	switch {
+	switch s.out = append(s.out, step.Records...); {
 	case err != nil:
 		return err
 	case step.Action == sourcestate.ReadChunk:
-		return s.repairChunk(ctx, at)
-	case step.Action == sourcestate.Again:
-		m.abandon()
+		after, _ := step.After.(bsoncore.Value)
+		return s.repairChunk(ctx, at, after)
 	case step.Action == sourcestate.Done:
 		s.endRepair(step.Compared)
 	}
@@ -192,11 +184,8 @@ func (s *source) beginRepair(ctx context.Context) error {
 	}
 	table := sourcestate.Table{
 		Name: g.name, Topic: s.topicOf(g.name), Key: s.records.KeySchema(), Content: s.records.Content, Ignores: s.records.IsAboutCollection,
-		MayLeaveRows: s.repairMode == sourcestate.Archive,
+		MayLeaveRows: s.repairMode == sourcestate.Archive, Since: time.UnixMilli(s.pendingSince),
 		Delete: func(key plugin.Value) []*plugin.Record {
-			if id := event.IDOf(key); id.Type != 0 {
-				s.mender.deleted = append(s.mender.deleted, rawValue(id))
-			}
 			return []*plugin.Record{s.records.Deletion(database, collection, key)}
 		},
 	}
@@ -214,12 +203,12 @@ func (s *source) beginRepair(ctx context.Context) error {
 	return nil
 }
 
-// repairChunk sends the next documents of the repair, as they were at a time.
-func (s *source) repairChunk(ctx context.Context, at clusterTime) (err error) {
+// repairChunk sends the documents after an id, as they were at a time. The id's Type is 0 for the first ones.
+func (s *source) repairChunk(ctx context.Context, at clusterTime, after bsoncore.Value) (err error) {
 	m, name, first := &s.mender, s.pending[0].name, len(s.out)
 	var end bsoncore.Value
 	if m.exists {
-		end, err = s.sendRange(ctx, name, at)
+		end, err = s.sendRange(ctx, name, at, after)
 	}
 	if isExpired(err) && !m.expired { // the stream is behind
 		s.out, m.expired, m.notBefore = s.out[:first], true, 0
@@ -227,14 +216,16 @@ func (s *source) repairChunk(ctx context.Context, at clusterTime) (err error) {
 	} else if err != nil {
 		return fmt.Errorf("read %s for its repair: %w", name, err)
 	}
-	m.lastID, m.expired = end, false
-	m.running.Rows(s.out[first:], end.Type == 0)
+	var cursor sourcestate.Cursor
+	if m.expired = false; end.Type != 0 {
+		cursor = bsoncore.Value{Type: end.Type, Data: slices.Clone(end.Data)} // it must not keep a whole document in memory
+	}
+	m.running.Rows(s.out[first:], cursor)
 	return nil
 }
 
-// sendRange sends a batch of documents after the repair's last one, and returns the end of their ids. Its Type is 0 if no more follow.
-func (s *source) sendRange(ctx context.Context, name string, at clusterTime) (end bsoncore.Value, err error) {
-	after := s.mender.lastID
+// sendRange sends a batch of documents after an id, and returns the end of their ids. Its Type is 0 if no more follow.
+func (s *source) sendRange(ctx context.Context, name string, at clusterTime, after bsoncore.Value) (end bsoncore.Value, err error) {
 	if end, err = s.firstID(ctx, name, at, append(idRange(after, bsoncore.Value{}), stage("$skip", s.maxBatch-1))...); err != nil {
 		return end, err
 	}
@@ -252,28 +243,6 @@ func (s *source) sendRange(ctx context.Context, name string, at clusterTime) (en
 		}
 	}
 	return end, found.Err()
-}
-
-// resendTwins sends the documents again whose ids MongoDB takes for those of deleted keys. After a migration from 7 to NumberLong(7), the
-// delete of the old key follows the new document, and removes it from a copy.
-func (s *source) resendTwins(ctx context.Context, at clusterTime) error {
-	name := s.pending[0].name
-	stages := slices.Insert(s.asInsert(name), 0, any(stage("$match", stage("_id", stage("$in", s.mender.deleted)))))
-	found, err := s.aggregate(ctx, name, at, stages)
-	if isExpired(err) { // as in [source.completeDeltas]
-		found, err = s.aggregate(ctx, name, latest, stages)
-	}
-	if err == nil {
-		defer func() { _ = found.Close(ctx) }() // the server also drops an idle cursor
-		for found.Next(ctx) {
-			s.send(found.Current)
-		}
-		err = found.Err()
-	}
-	if err != nil {
-		return fmt.Errorf("read %s for its repair: %w", name, err)
-	}
-	return nil
 }
 
 func (s *source) endRepair(compared bool) {
