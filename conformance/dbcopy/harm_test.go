@@ -275,3 +275,25 @@ func TestSequencesContinueWhereTheSourcesAre(t *testing.T) {
 	says(t, c.Do("finish"), 0)
 	target.has("SELECT NEXTVAL(s)", "51")
 }
+
+// The source may be an older one then, and the copy the only place that has the missing rows.
+func TestLostPositionDeletesNothingUnasked(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, nil)
+	source.run(orders, "INSERT INTO orders (id, item) VALUES (1, 'tea'), (2, 'salt')")
+	run := c.Run()
+	says(t, c.Do("verify"), 0, "2 rows in 1 table")
+	run.Stop()
+	const slots = " FROM pg_replication_slots WHERE database = current_database()"
+	source.await("SELECT count(*)"+slots+" AND active", "0")
+	source.run("SELECT pg_drop_replication_slot(slot_name)"+slots, "DELETE FROM orders WHERE id = 1", "UPDATE orders SET item = 'rice'")
+
+	c.Run()
+	target.await("SELECT item FROM orders WHERE id = 2", "rice")
+	source.run("INSERT INTO orders (id, item) VALUES (3, 'oil')")
+	target.await("SELECT item FROM orders WHERE id = 3", "oil")
+	says(t, c.Do("verify"), 1) // it waits for the sink and its sweeps
+	target.has("SELECT item FROM orders ORDER BY id", "tea,rice,oil")
+	says(t, c.Do("verify", "--repair", "--yes"), 0, "2 rows in 1 table")
+	target.has("SELECT item FROM orders ORDER BY id", "rice,oil")
+}

@@ -280,6 +280,12 @@ func TestCascadesAreRepaired(t *testing.T) {
 	x.rows["e"][`{"id":9}`] = "map[id:9 q:y]"
 	x.step("INSERT INTO q VALUES ('Z'); INSERT INTO e VALUES (3, 'z'); DELETE FROM q WHERE id = 'z'", "e", "ec ed")
 	x.step("INSERT INTO q VALUES ('e'); INSERT INTO e VALUES (4, 'é'); DELETE FROM q WHERE id = 'e'", "e", "ec ed er")
+	// A copy takes k and K for one row, so K follows the delete of k again, although it has another parent. No other row is read.
+	x.step("CREATE TABLE r (id int PRIMARY KEY); CREATE TABLE f (k varchar(9) CHARSET utf8mb4 PRIMARY KEY, r int, "+
+		"FOREIGN KEY (r) REFERENCES r (id) ON DELETE CASCADE); INSERT INTO r VALUES (1), (2); INSERT INTO f VALUES ('k', 1)", "f", "fc")
+	d.run("SET sql_log_bin = 0", "INSERT INTO f VALUES ('z', 2)")
+	x.rows["f"][`{"k":"z"}`] = "map[k:z r:2]"
+	x.step("BEGIN; DELETE FROM r WHERE id = 1; INSERT INTO f VALUES ('K', 2); COMMIT", "f", "fc fd fr")
 	x.step("SET binlog_format = 'STATEMENT'; DELETE FROM q", "e", "ed ed")
 }
 

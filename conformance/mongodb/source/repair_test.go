@@ -196,6 +196,25 @@ func TestRepairSendsOnlyWhatDiffers(t *testing.T) {
 	}
 }
 
+func TestAnArchiveFollowsASwapButKeepsADroppedCollection(t *testing.T) {
+	f := newFixture(t)
+	for _, name := range []string{"a", "b"} {
+		f.insert(name, `{_id: 1}, {_id: 2}`)
+	}
+	m := f.startMirror(config{"change.stream.full.document": "updateLookup", "repair.mode": "archive"})
+	m.awaitEqual("a", "b")
+	f.run(`{aggregate: "a", pipeline: [{$match: {_id: 2}}, {$out: "a"}], cursor: {}}`)
+	m.awaitEqual("a")
+
+	f.run(`{drop: "b"}`)
+	f.run(`{aggregate: "a", pipeline: [{$out: "b"}], cursor: {}}`)                     // its repair would delete the dropped documents too
+	f.run(`{aggregate: "a", pipeline: [{$match: {_id: 0}}, {$out: "a"}], cursor: {}}`) // repairs run in the order of their gaps
+	rig.Wait(t, "the repair of a", func() bool { return len(m.inTopic(t.Context(), "a")) == 0 })
+	if got, status := m.inTopic(t.Context(), "b"), m.worker.Status("source"); len(got) != 2 || !strings.Contains(status, "repair.mode is archive") {
+		t.Errorf("the topic has %v, and the status is %s", got, status)
+	}
+}
+
 func TestAnotherServerEmptiesNoCopyUnasked(t *testing.T) {
 	f := newFixture(t)
 	f.insert("a", `{_id: 1}, {_id: 2}`)
