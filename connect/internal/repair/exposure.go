@@ -96,10 +96,17 @@ func (r *run) findExposed(set *keyindex.Set) error {
 	return nil
 }
 
-// flagDelete notes a delete that exposes all rows. A cascade only removes rows, so the key that it deletes has replaced none that is back.
-func (r *run) flagDelete(ordinal int64, record *kgo.Record) {
-	if r.table.Scope == nil && r.plan.sinceGap.Has(ordinal) {
-		r.plan.undoesAll, record.Headers = true, append(record.Headers, kgo.RecordHeader{Key: undoesAllHeader})
+// noteDelete notes a delete that is being sent, and flags it if it exposes all rows. A cascade only removes rows, so a key that it deletes
+// has replaced none that is back.
+func (r *run) noteDelete(ordinal int64, record *kgo.Record) {
+	p := &r.plan
+	if r.table.Scope == nil && p.sinceGap.Has(ordinal) {
+		p.undoesAll, record.Headers = true, append(record.Headers, kgo.RecordHeader{Key: undoesAllHeader})
+	}
+	if p.undoesAll || p.exposure.from < math.MaxInt64 {
+		p.exposure.noteDelete(math.MaxInt64, p.undoesAll)
+		r.compared.forgetRecent()
+		r.rereadsAll = p.undoesAll || p.exposed.count+r.compared.exposed.count > 0
 	}
 }
 
@@ -107,16 +114,12 @@ func undoesAll(record *kgo.Record) bool {
 	return slices.ContainsFunc(record.Headers, func(h kgo.RecordHeader) bool { return h.Key == undoesAllHeader })
 }
 
-// rewind prepares the second pass, after the deletes. It reads all rows if a delete may have undone one whose chunk is not known.
+// rewind prepares the second pass, after the deletes.
 func (r *run) rewind() error {
 	p, c := &r.plan, r.compared
 	isScoped := r.table.Scope != nil && !p.widened
-	all := isScoped && p.exposed.count > 0 && p.exposure.deletedAt >= p.exposure.from // an earlier attempt may have sent the deletes
-	if r.deleted > 0 && (p.undoesAll || p.exposure.from < math.MaxInt64) {
-		p.exposure.noteDelete(math.MaxInt64, p.undoesAll)
-		c.forgetRecent()
-		all = p.undoesAll || p.exposed.count+c.exposed.count > 0
-	}
+	// An earlier attempt may have sent the deletes. Without a scope, the first pass has met the rows that those have exposed.
+	all := r.rereadsAll || isScoped && p.exposed.count > 0 && p.exposure.deletedAt >= p.exposure.from
 	if r.spans.rewind(all); !all || !isScoped {
 		return nil
 	}

@@ -51,9 +51,10 @@ type run struct {
 	marker    int64     // how many Kafka records precede the last marker; -1 until the task has seen it
 	watching  bool      // the task has seen the first marker
 
-	spans    spans
-	unpassed int            // rows that the source has announced, and the task has yet to pass
-	moreKeys []plugin.Value // that the second pass reads besides the scope
+	spans      spans
+	unpassed   int            // rows that the source has announced, and the task has yet to pass
+	rereadsAll bool           // a delete may have undone a row whose chunk is not known
+	moreKeys   []plugin.Value // that the second pass reads besides the scope
 
 	route    route
 	reader   *reader
@@ -338,7 +339,7 @@ func (r *run) placeDelete(role *role, result *kgo.Record, failed bool) bool {
 	if result != nil {
 		result.Topic, result.Key, result.Partition = r.route.topic, role.key, role.partition
 		role.note.nameSchema(result)
-		r.flagDelete(role.ordinal, result)
+		r.noteDelete(role.ordinal, result)
 	}
 	return true
 }
