@@ -135,7 +135,8 @@ func (s *source) gapsOf(ctx context.Context, alterations, passed []change) (foun
 		if !c.is("create") && hasRecords(from) {
 			found = append(found, gap{name: from, cause: cause, removal: true, dropped: true})
 		}
-		if gains && !hasRecords(to) && s.refusalFor(to) != "" { // a needless repair sends nothing, but a needless condition misleads
+		// A needless repair sends nothing, but a needless condition misleads. An archive would get one if a drop follows.
+		if gains && !hasRecords(to) && (s.refusalFor(to) != "" || s.repairMode == sourcestate.Archive) {
 			gains, err = s.wouldSend(ctx, to)
 		}
 		if err != nil {
