@@ -55,7 +55,12 @@ func (c *memoryCopy) connector() plugin.Connector {
 
 func (*memoryCopy) Close() error                   { return nil }
 func (*memoryCopy) TargetOf(string) (string, bool) { return "rows", true }
-func (*memoryCopy) KeyOf(r *plugin.Record) string  { return fmt.Sprint(r.Key.Data) }
+
+// EffectOf takes a value such as "x=1" for one that sets only the field x.
+func (*memoryCopy) EffectOf(r *plugin.Record) sinkstate.Effect {
+	field, _, partial := strings.Cut(strings.TrimPrefix(fmt.Sprint(r.Value.Data), "bad "), "=")
+	return sinkstate.Effect{Row: fmt.Sprint(r.Key.Data), Partial: partial, Sets: []string{field}}
+}
 
 func (c *memoryCopy) MayHaveRows(context.Context, string) (found bool) {
 	c.with(func() { found = len(c.rows) > 0 })
@@ -68,25 +73,22 @@ func (k memoryCopyTask) Write(_ context.Context, records []*plugin.Record) error
 	for i, r := range records {
 		switch value, _ := r.Value.Data.(string); {
 		case value == "":
-			delete(k.rows, k.KeyOf(r))
+			delete(k.rows, k.EffectOf(r).Row)
 		case strings.HasPrefix(value, "bad") && !k.mended:
 			return plugin.BadRecord(i, errors.New("rejected"))
 		default:
-			k.rows[k.KeyOf(r)], k.writers[k.number] = value, true
+			k.rows[k.EffectOf(r).Row], k.writers[k.number] = value, true
 		}
 	}
 	return nil
 }
 
 func (c *memoryCopy) Sweep(_ context.Context, s *sinkstate.Sweep) (int64, error) {
-	if err := s.CheckOthers("rows"); err != nil {
-		return 0, err
-	}
-	return 0, s.Scan(func(r *plugin.Record) (string, error) { return c.KeyOf(r), nil }, func(isStale func(string) bool) error {
+	return 0, s.Scan("rows", func(r *plugin.Record) (string, error) { return c.EffectOf(r).Row, nil }, func(keys *sinkstate.Keys) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for key := range c.rows {
-			if !isStale(key) {
+			if !keys.Lacks(key) || !keys.MayDelete(key) {
 				continue
 			}
 			if delete(c.rows, key); c.faults > 0 {
@@ -315,31 +317,6 @@ func TestSweepOfASharedTopicNeedsADecision(t *testing.T) {
 	}
 }
 
-func TestSweepOfATargetThatHadRowsNeedsADecision(t *testing.T) {
-	t.Parallel()
-	r := newCopyRig(t, 1, nil)
-	r.rows["own"] = "1"
-	r.set("a", "1", "b", "2")
-	r.start()
-	r.waitUntil("the rows", func() (written bool) {
-		r.with(func() { written = len(r.rows) == 3 })
-		return written
-	})
-	r.resend(false, func(key, _ string) bool { return key == "a" })
-	r.waitUntil("the sweep", func() (ended bool) {
-		_, status := r.request("GET", "/connectors/c/status", nil)
-		r.with(func() { ended = len(r.rows) < 3 })
-		return ended || strings.Contains(status, "had rows before")
-	})
-	r.with(func() {
-		if len(r.rows) != 3 {
-			t.Errorf("got %v", r.rows)
-		}
-	})
-	r.start("stale.rows=delete")
-	r.waitUntilEqual()
-}
-
 func TestSweepIsRepeatedAfterTheOffsetsGoBack(t *testing.T) {
 	t.Parallel()
 	r := newCopyRig(t, 1, nil)
@@ -413,18 +390,38 @@ func TestSinkThatHasMissedTombstonesEndsEqual(t *testing.T) {
 	r.waitUntilEqual()
 }
 
+// replayAll sends the first dead letters back in one batch.
+func (r *copyRig) replayAll(count int) {
+	r.t.Helper()
+	var replays []*kgo.Record
+	for _, letter := range consume(r.t, r.at, "dlq", count) {
+		headers := kafka.RecordHeaders(dlqheaders.Replay(kafka.Headers(letter), "dlq", true))
+		replays = append(replays, &kgo.Record{Topic: "connect-c.retry", Key: letter.Key, Value: letter.Value, Headers: headers})
+	}
+	r.with(func() { r.mended = true })
+	r.must(r.cl.ProduceSync(r.t.Context(), replays...).FirstErr())
+}
+
 func TestReplayedDeadLetterReplacesNoLaterRecord(t *testing.T) {
 	t.Parallel()
 	r := newCopyRig(t, 1, nil)
 	r.set("replaced", "bad", "deleted", "bad", "latest", "bad", "replaced", "good", "deleted", "")
 	r.start("errors.tolerance=all", "errors.deadletterqueue.topic.name=dlq")
-	letters := consume(t, r.at, "dlq", 3)
-	r.with(func() { r.mended = true })
-	for _, letter := range letters {
-		headers := kafka.RecordHeaders(dlqheaders.Replay(kafka.Headers(letter), "dlq", true))
-		r.must(r.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "connect-c.retry", Key: letter.Key, Value: letter.Value, Headers: headers}).FirstErr())
-	}
+	r.replayAll(3)
 	r.waitUntilEqual()
+}
+
+func TestReplayedDeadLetterFailsAfterAPartialRecord(t *testing.T) {
+	t.Parallel()
+	r := newCopyRig(t, 1, nil)
+	r.set("whole", "bad", "same field", "bad x=1", "other field", "bad y=1", "whole", "x=2", "same field", "x=2", "other field", "x=2")
+	r.table["other field"] = "bad y=1"
+	r.start("errors.tolerance=all", "errors.deadletterqueue.topic.name=dlq", "errors.deadletterqueue.context.headers.enable=true")
+	r.replayAll(3)
+	r.waitUntilEqual()
+	if again := consume(t, r.at, "dlq", 4)[3]; string(again.Key) != "whole" || !strings.Contains(fmt.Sprintf("%s", again.Headers), "only some fields") {
+		t.Errorf("got the dead letter %s with %s", again.Key, again.Headers)
+	}
 }
 
 func TestSweepWaitsForARecordThatStopsTheTask(t *testing.T) {

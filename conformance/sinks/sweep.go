@@ -20,8 +20,6 @@ type Copy struct {
 	Config func(name string) map[string]string
 	// Rows returns the field v by key.
 	Rows func(name string) map[string]string
-	// Probed is set if the worker asks whether the target has rows before the connector writes any.
-	Probed bool
 }
 
 // table is a source table with its topic.
@@ -69,13 +67,11 @@ func MoveAndSweep(t *testing.T, c Copy) {
 	await("a cascade")
 	s.resend(all, all, nil)
 	await("a truncation")
-	if c.Probed {
-		s.rows[1] = 0
-		s.send(all)
-		await("a new row")
-		s.ResetOffsets(s.topic)
-		s.AwaitStatus(s.topic, "had rows before")
-	}
+	s.rows[1] = 0
+	s.send(all)
+	await("a new row")
+	s.ResetOffsets(s.topic) // the sink forgets that its target was empty, and sweeps by the records of its topic
+	await("a reset")
 }
 
 // send gives the wanted rows a new value.

@@ -56,7 +56,6 @@ func TestMovesAndSweeps(t *testing.T) {
 	t.Parallel()
 	d := use(t, replicaSet, "collection=t", ids+"FullKeyStrategy", deletes)
 	sinks.MoveAndSweep(t, sinks.Copy{
-		Probed: true,
 		Config: func(string) map[string]string { return d.config() },
 		Rows: func(string) map[string]string {
 			var documents []bson.M

@@ -151,7 +151,6 @@ func TestMovesAndSweeps(t *testing.T) {
 		s := startServer(t)
 		s.run("SET other 1")
 		sinks.MoveAndSweep(t, sinks.Copy{
-			Probed: true,
 			Config: func(string) map[string]string { return s.config("redis.type=" + kind) },
 			Rows: func(name string) map[string]string {
 				rows := map[string]string{}

@@ -30,8 +30,24 @@ func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
 	return sinkstate.Target(server, s.mapping.prefixOf(topic)), s.mapping.dataType != typeStream
 }
 
-// KeyOf implements [sinkstate.Copy].
-func (s *sink) KeyOf(r *plugin.Record) string {
+// EffectOf implements [sinkstate.Copy].
+func (s *sink) EffectOf(r *plugin.Record) sinkstate.Effect {
+	m, f := s.mapping, fields{}
+	e := sinkstate.Effect{Row: s.keyOf(r), Partial: m.dataType == typeHash && !m.replace && !r.Value.IsNull()}
+	if !e.Partial {
+		return e
+	}
+	if f.load(m.unchanged.Omit(r.Value)) != nil {
+		return sinkstate.Effect{}
+	}
+	e.Sets = f.null
+	for _, set := range f.set {
+		e.Sets = append(e.Sets, set.name)
+	}
+	return e
+}
+
+func (s *sink) keyOf(r *plugin.Record) string {
 	if r.Key.IsNull() || s.mapping.dataType == typeStream {
 		return ""
 	}
@@ -39,7 +55,7 @@ func (s *sink) KeyOf(r *plugin.Record) string {
 	return string(text)
 }
 
-// MayHaveRows implements [sinkstate.Prober].
+// MayHaveRows implements [sinkstate.Copy].
 func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
 	found := errors.New("found") // it ends the scan
 	_, err := s.deleteFunc(ctx, s.mapping.prefixOf(topic), func(key string) (bool, error) {
@@ -51,7 +67,7 @@ func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
 	return err != nil
 }
 
-// Sweep implements [sinkstate.Copy]. All keys of the sink's type under the topic's prefix count as its rows.
+// Sweep implements [sinkstate.Copy]. The rows of its target are the keys of the sink's type under the topic's prefix.
 func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64, _ error) {
 	m := s.mapping
 	if m.dataType == typeStream || !sweep.HasTombstones() {
@@ -70,17 +86,17 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		if m.prefixOf(r.Topic) != prefix {
 			return "", sweep.Unknown(name, "the transforms choose the keyspace by the record")
 		}
-		return s.KeyOf(r), sweep.Failed(r.Key.IsNull())
+		return s.keyOf(r), sweep.Failed(r.Key.IsNull() && !r.Value.IsNull())
 	}
-	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
+	err = sweep.Scan(name, keyOf, func(keys *sinkstate.Keys) error {
 		n, err := s.deleteFunc(ctx, prefix, func(key string) (bool, error) {
-			if !isStale(key) || strings.HasPrefix(key, offsetsPrefix) {
+			if !keys.Lacks(key) || strings.HasPrefix(key, offsetsPrefix) {
 				return false, nil
 			} else if inScope == nil {
-				return true, nil
+				return keys.MayDelete(key), nil
 			}
 			row, err := s.readRow(ctx, key)
-			return err == nil && inScope(row), err
+			return err == nil && inScope(row) && keys.MayDelete(key), err
 		})
 		deleted += n
 		return s.cl.explain(err)
@@ -101,7 +117,7 @@ func (m *mapping) checkSweep(sweep *sinkstate.Sweep, name string) error {
 	case m.separator == "" || hasTopic && strings.Trim(afterTopic, topicLetters) == "":
 		return sweep.Shared(name, "with this redis.separator, the keys of another topic can begin alike")
 	}
-	return sweep.CheckOthers(name)
+	return nil
 }
 
 // deleteFunc deletes the keys under a prefix, or the members of the collection of that name, that isStale accepts. It passes a member

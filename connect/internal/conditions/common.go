@@ -56,7 +56,8 @@ func Common() []plugin.ConditionType {
 		},
 		{
 			Code: RowsLeft, Severity: plugin.DataDiffers, Repair: plugin.Resend,
-			Doc:    "A repair has sent a table's rows, but cannot tell which are gone, because errors.tolerance or a filter has left one out, or repair.mode is archive.",
+			Doc: "A repair has sent a table's rows, but cannot tell which are gone, because errors.tolerance or a filter has left one out, " +
+				"repair.mode is archive, or a sink's target has older rows.",
 			Remedy: "Delete the rows that the table lacks from its copies, and dismiss this condition. A later repair without that cause does both.",
 		},
 		{

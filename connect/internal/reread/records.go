@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -59,6 +60,24 @@ func (r Reader) Spans(ctx context.Context, spans []plugin.Span, compacted bool) 
 		}
 		count += spans[i].Next - spans[i].From
 	}
+	check := func() error { return r.checkStarts(ctx, spans) }
+	return r.all(ctx, spans, check), count, cmp.Or(err, check())
+}
+
+// Before returns the records that are left before some spans, and an upper bound of their number.
+func (r Reader) Before(ctx context.Context, spans []plugin.Span) (_ iter.Seq2[*plugin.Record, error], count int64, _ error) {
+	starts, err := kafka.Check(kadm.NewClient(r.Consumer).ListStartOffsets(ctx, r.Topic))
+	var before []plugin.Span
+	for _, span := range spans {
+		if start := listed(starts, span.Place, 0); start < span.From {
+			before, count = append(before, plugin.Span{Place: span.Place, From: start, Next: span.From}), count+span.From-start
+		}
+	}
+	return r.all(ctx, before, func() error { return nil }), count, err
+}
+
+// all returns the records of some spans, and then the error of check.
+func (r Reader) all(ctx context.Context, spans []plugin.Span, check func() error) iter.Seq2[*plugin.Record, error] {
 	return func(yield func(*plugin.Record, error) bool) {
 		more, err := true, error(nil)
 		for i := 0; i < len(spans) && more && err == nil; i++ {
@@ -70,10 +89,10 @@ func (r Reader) Spans(ctx context.Context, spans []plugin.Span, compacted bool) 
 		if !more {
 			return
 		}
-		if err = cmp.Or(err, r.checkStarts(ctx, spans)); err != nil {
+		if err = cmp.Or(err, check()); err != nil {
 			yield(nil, err)
 		}
-	}, count, cmp.Or(err, r.checkStarts(ctx, spans))
+	}
 }
 
 func (r Reader) checkStarts(ctx context.Context, spans []plugin.Span) error {
@@ -86,9 +105,13 @@ func (r Reader) checkStarts(ctx context.Context, spans []plugin.Span) error {
 
 // Replay is a replayed dead letter.
 type Replay struct {
-	First    *kgo.Record // as it was in its topic
-	Row      string      // that it writes
-	Outdated bool        // the topic has a later record of that row
+	First  *kgo.Record // as it was in its topic
+	Effect sinkstate.Effect
+	Later  sinkstate.Later
+}
+
+func (p *Replay) is(r *plugin.Record) bool {
+	return r.Origin.Partition == p.First.Partition && r.Origin.Offset == p.First.Offset
 }
 
 func (p *Replay) precedes(r *plugin.Record) bool {
@@ -98,8 +121,8 @@ func (p *Replay) precedes(r *plugin.Record) bool {
 	return r.Time.After(p.First.Timestamp)
 }
 
-// FindOutdated sets Outdated. It decodes only the records that have the key of a replay, and passes them to rowOf.
-func (r Reader) FindOutdated(ctx context.Context, replays []*Replay, rowOf func(*plugin.Record) string) error {
+// FindLater sets Later of replays that are about to be written in this order. It decodes only the records that have the key of one.
+func (r Reader) FindLater(ctx context.Context, replays []*Replay, effectOf func(*plugin.Record) sinkstate.Effect) error {
 	byKey := map[string][]*Replay{}
 	for _, p := range replays {
 		byKey[string(p.First.Key)] = append(byKey[string(p.First.Key)], p)
@@ -112,8 +135,12 @@ func (r Reader) FindOutdated(ctx context.Context, replays []*Replay, rowOf func(
 	spans, err := r.spansAfter(ctx, replays)
 	for i := 0; i < len(spans) && err == nil; i++ {
 		err = r.scan(ctx, spans[i], wanted, func(later *plugin.Record) bool {
-			for _, p := range candidates {
-				p.Outdated = p.Outdated || p.precedes(later) && rowOf(later) == p.Row
+			e := effectOf(later)
+			follows := slices.IndexFunc(candidates, func(p *Replay) bool { return p.is(later) }) // it is written after the replays before it
+			for i, p := range candidates {
+				if i > follows && p.precedes(later) && e.Row == p.Effect.Row {
+					p.Later.Add(e)
+				}
 			}
 			return true
 		})

@@ -2,6 +2,7 @@ package sinkstate
 
 import (
 	"errors"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"strconv"
@@ -11,28 +12,40 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func TestScanDeletesExactlyTheRowsWithoutRecords(t *testing.T) {
+func recordsOf(keys []string) iter.Seq2[*plugin.Record, error] {
+	return func(yield func(*plugin.Record, error) bool) {
+		for i := 0; i < len(keys) && yield(&plugin.Record{Topic: keys[i]}, nil); i++ {
+		}
+	}
+}
+
+func TestScanDeletesExactlyTheTablesRowsWithoutRecords(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(50) {
+	for seed := range uint64(100) {
 		random, target, want := rand.New(rand.NewPCG(seed, 0)), map[string]bool{}, map[string]bool{}
-		var sent []string
-		for range 200 {
-			key := strconv.Itoa(random.IntN(150))
-			if target[key] = true; random.IntN(2) == 0 {
-				sent, want[key] = append(sent, key), true
+		s := Sweep{Start: []Start{Empty, HadRows, Upgraded}[random.IntN(3)], Forced: random.IntN(5) == 0, Mixed: random.IntN(5) == 0}
+		var sent, earlier []string
+		for id := range 150 {
+			key, kind := strconv.Itoa(id), random.IntN(2+int(seed%2)) // sent again, sent before, or foreign
+			target[key] = true
+			switch kind {
+			case 0:
+				sent = append(sent, key)
+			case 1:
+				earlier = append(earlier, key)
+			}
+			if kind == 0 || !s.Forced && (s.Mixed || kind == 2 && s.Start != Empty) {
+				want[key] = true
 			}
 		}
-		scans, s := 0, Sweep{Count: int64(len(sent)), maxKeys: 1 + random.Int64N(200)}
-		s.Records = func(yield func(*plugin.Record, error) bool) {
-			for i := 0; i < len(sent) && yield(&plugin.Record{Topic: sent[i]}, nil); i++ {
-			}
-		}
-		err := s.Scan(func(r *plugin.Record) (string, error) { return r.Topic, nil }, func(isStale func(string) bool) error {
+		s.Records, s.Count, s.Earlier, s.EarlierCount, s.maxKeys = recordsOf(sent), int64(len(sent)), recordsOf(earlier), int64(len(earlier)), 1+random.Int64N(200)
+		scans := int64(0)
+		err := s.Scan("t", func(r *plugin.Record) (string, error) { return r.Topic, nil }, func(k *Keys) error {
 			scans++
-			maps.DeleteFunc(target, func(key string, _ bool) bool { return isStale(key) })
+			maps.DeleteFunc(target, func(key string, _ bool) bool { return k.Lacks(key) && k.MayDelete(key) })
 			return nil
 		})
-		if err != nil || !maps.Equal(target, want) || int64(scans)*s.maxKeys < s.Count {
+		if (err != nil) != (len(want) > len(sent)) || !maps.Equal(target, want) || scans*s.maxKeys < s.Count {
 			t.Fatalf("seed %d: got %v after %d scans and %v, want %v", seed, target, scans, err, want)
 		}
 	}
@@ -43,7 +56,7 @@ func TestScanDeletesNothingUnlessItHasAllRecords(t *testing.T) {
 	failure := errors.New("failed")
 	for _, errs := range [][2]error{{failure, nil}, {nil, failure}} {
 		s := Sweep{Records: func(yield func(*plugin.Record, error) bool) { yield(nil, errs[0]) }}
-		if err := s.Scan(func(*plugin.Record) (string, error) { return "", errs[1] }, nil); !errors.Is(err, failure) {
+		if err := s.Scan("t", func(*plugin.Record) (string, error) { return "", errs[1] }, nil); !errors.Is(err, failure) {
 			t.Errorf("got %v", err)
 		}
 	}

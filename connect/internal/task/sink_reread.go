@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -19,8 +21,8 @@ func (s *Sink) reader() reread.Logs {
 	return reread.Logs{Consumer: s.client(), Fetcher: s.anchors.client}
 }
 
-// rereader returns a reader with converters and transforms of its own. A record that they reject ends the reading with onFailure, or is
-// left out if that is nil.
+// rereader returns a reader with converters and transforms of its own. A record that they reject ends the reading with onFailure. It is
+// left out if that is nil, or if it is a tombstone.
 func (s *Sink) rereader(topic string, onFailure error) (reread.Reader, error) {
 	pipeline, err := s.NewPipeline()
 	var storage plugin.Record
@@ -31,22 +33,27 @@ func (s *Sink) rereader(topic string, onFailure error) (reread.Reader, error) {
 			return r, nil
 		case errors.Is(failed.err, unavailable.Err):
 			return nil, failed.err
+		case from.Value == nil:
+			return nil, nil
 		}
 		return nil, onFailure
 	}}, err
 }
 
-// dropOutdatedReplays skips the replayed dead letters whose rows have later records, which they would overwrite or bring back.
+var errConflictingReplay = errors.New("a later record has changed only some fields of this dead letter's row, so the replay would overwrite " +
+	"newer values; have the source send the whole row again")
+
+// dropOutdatedReplays skips the replayed dead letters that later records have replaced, and fails those that they have replaced in part.
 func (s *Sink) dropOutdatedReplays(ctx context.Context, items []item) error {
 	target, isCopy := s.sink.(sinkstate.Copy)
 	if !isCopy || s.RetryGroup == "" {
 		return nil
 	}
-	byTopic, itemOf := map[string][]*reread.Replay{}, map[*reread.Replay]*item{}
+	byTopic, replayOf := map[string][]*reread.Replay{}, map[int]*reread.Replay{}
 	for i := range items {
 		if r := items[i].record; r != nil && r.Origin.Replay {
-			if p := (&reread.Replay{First: s.original(items[i].from), Row: target.KeyOf(r)}); p.Row != "" && p.First.Key != nil {
-				byTopic[p.First.Topic], itemOf[p] = append(byTopic[p.First.Topic], p), &items[i]
+			if p := (&reread.Replay{First: s.original(items[i].from), Effect: target.EffectOf(r)}); p.Effect.Row != "" && p.First.Key != nil {
+				byTopic[p.First.Topic], replayOf[i] = append(byTopic[p.First.Topic], p), p
 			}
 		}
 	}
@@ -54,19 +61,31 @@ func (s *Sink) dropOutdatedReplays(ctx context.Context, items []item) error {
 		r, err := s.rereader(topic, nil)
 		if err == nil {
 			done := stall.Watch(ctx, "the search for later records of replayed dead letters")
-			err = r.FindOutdated(ctx, replays, target.KeyOf)
+			err = r.FindLater(ctx, replays, target.EffectOf)
 			done()
 		}
 		if err != nil {
 			return fmt.Errorf("look for later records of replayed dead letters in %s: %w", topic, err)
 		}
 	}
-	for p, it := range itemOf {
-		if p.Outdated {
-			it.record = nil
-			s.Logger.Warn("skipped a replayed dead letter because its key has a later record", slog.String("topic", p.First.Topic),
-				slog.Int("partition", int(p.First.Partition)), slog.Int64("offset", p.First.Offset))
+	for _, i := range slices.Sorted(maps.Keys(replayOf)) {
+		if err := s.judgeReplay(ctx, items[i:i+1], replayOf[i]); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// judgeReplay takes the one item of a replay.
+func (s *Sink) judgeReplay(ctx context.Context, items []item, p *reread.Replay) error {
+	switch p.Later.Judge(p.Effect) {
+	case sinkstate.Outdated:
+		items[0].record = nil
+		s.Logger.Warn("skipped a replayed dead letter because its key has a later record", slog.String("topic", p.First.Topic),
+			slog.Int("partition", int(p.First.Partition)), slog.Int64("offset", p.First.Offset))
+	case sinkstate.Conflicting:
+		return s.dropRejected(ctx, items, map[int]error{0: errConflictingReplay})
+	case sinkstate.Current:
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,12 +30,10 @@ import (
 //
 // The rejected alternative is to note the keys while they are written. That would take a durable set in each kind of target.
 
-// Sweeps is what a task needs from its worker for the sweeps of a [sinkstate.Copy]. Without StateKeys it does none.
+// Sweeps is what a task needs from its worker for the sweeps of a [sinkstate.Copy]. Without DeleteRetention it does none.
 type Sweeps struct {
-	StaleRows    string      // the value of [sinkstate.StaleRowsKey]
-	WorkerClient *kgo.Client // reads the marks if the sink's user may not
-	// StateKeys returns the keys with a prefix in the state of all sinks.
-	StateKeys       func(ctx context.Context, prefix string) ([]string, error)
+	StaleRows       string      // the value of [sinkstate.StaleRowsKey]
+	WorkerClient    *kgo.Client // reads the marks if the sink's user may not
 	DeleteRetention func(ctx context.Context, topic string) (time.Duration, error)
 	// ReportSwept gets the offset in the topic of the marks before which none is left to sweep, or -1 if the task does not follow them. It may be nil.
 	ReportSwept func(offset int64)
@@ -56,8 +53,11 @@ type sweepState struct {
 	Next int64 `json:"next"`
 	End  int64 `json:"end"`
 	// At has the sink's offsets at the last sweep. If it resumes before them, the stale rows may be back, and all marks count again.
-	// Those below Repeated have been swept before.
+	// Those below Repeated have been swept before. A target that is restored to At itself may be from before the sweep, so At rises by one
+	// as soon as the sink has written a record, which Moved says.
 	At       []int64 `json:"at,omitempty"`
+	Moved    bool    `json:"moved,omitempty"`
+	Spared   bool    `json:"spared,omitempty"` // a sweep has left rows that stale.rows=delete is to delete
 	Repeated int64   `json:"repeated,omitempty"`
 	Missed   bool    `json:"missed,omitempty"` // tombstones may have expired unread
 
@@ -71,10 +71,26 @@ func (st *sweepState) finish(m *marks.Entry, partitions []plugin.Place, next fun
 	if m.Offset != wholeTopic {
 		st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
 	}
-	st.Missed, st.At = false, make([]int64, len(partitions))
+	st.Missed, st.Moved, st.At = false, false, make([]int64, len(partitions))
 	for i, tp := range partitions {
 		st.At[i] = next(tp)
 	}
+}
+
+// move reports whether it has found the first write since the last sweep.
+func (st *sweepState) move(partitions []plugin.Place, next func(plugin.Place) int64) bool {
+	i := slices.IndexFunc(partitions, func(tp plugin.Place) bool { return int(tp.Partition) < len(st.At) && next(tp) > st.At[tp.Partition] })
+	if st.Moved || i < 0 {
+		return false
+	}
+	st.At[partitions[i].Partition]++
+	st.Moved = true
+	return true
+}
+
+// repeat makes all marks count again.
+func (st *sweepState) repeat() {
+	st.Repeated, st.Next, st.At, st.Spared = max(st.Repeated, st.Next), 0, nil, false
 }
 
 func sum(offsets []int64) (total int64) {
@@ -86,7 +102,7 @@ func sum(offsets []int64) (total int64) {
 
 func (s *Sink) sweeps() bool {
 	_, isCopy := s.sink.(sinkstate.Copy)
-	return isCopy && s.State != nil && s.StateKeys != nil
+	return isCopy && s.State != nil && s.DeleteRetention != nil
 }
 
 func (s *Sink) logOf(topic string) string {
@@ -107,6 +123,9 @@ func (s *Sink) loadSweeps(ctx context.Context, topic string) (*sweepState, error
 	if log := s.logOf(topic); json.Unmarshal([]byte(stored), st) != nil || st.Log != log {
 		st = &sweepState{Log: log}
 	}
+	if st.Spared && s.StaleRows == "delete" {
+		st.repeat()
+	}
 	s.order.sweeps[topic] = st
 	return st, nil
 }
@@ -119,31 +138,13 @@ func (s *Sink) saveSweeps(ctx context.Context, topic string, st *sweepState) err
 	return nil
 }
 
-// hadRows is the value of a [sinkstate.WritesKey] if the target had rows before the connector had offsets.
-const hadRows = "had rows"
-
 // storeTarget tells the sweeps of all connectors that a target has the rows of a topic, which the transforms route to another.
 func (s *Sink) storeTarget(ctx context.Context, topic, routed, target string) error {
-	if target == "" || !s.sweeps() {
+	sink, isCopy := s.sink.(sinkstate.Copy)
+	if !isCopy || !s.sweeps() {
 		return nil
 	}
-	key := sinkstate.WritesKey(target) + topic
-	if stored, err := s.State.Get(ctx, key); stored != "" || err != nil {
-		return err
-	}
-	if prober, ok := s.sink.(sinkstate.Prober); !ok || !prober.MayHaveRows(ctx, routed) {
-		return s.State.Set(ctx, key, "true")
-	}
-	if stored, err := s.State.Get(ctx, key); stored != "" || err != nil { // the rows are those of another task
-		return err
-	}
-	switch read, err := s.State.GroupTopics(ctx); {
-	case err != nil:
-		return err
-	case slices.Contains(read, topic): // by an earlier release
-		return s.State.Set(ctx, key, "true")
-	}
-	return s.State.Set(ctx, key, hadRows)
+	return sinkstate.RecordStart(ctx, s.State, target, topic, func() bool { return target == "" || sink.MayHaveRows(ctx, routed) })
 }
 
 // checkResumed finds out whether the offset at which a partition resumes calls for a sweep.
@@ -163,7 +164,7 @@ func (s *Sink) checkResumed(ctx context.Context, tp plugin.Place, next int64) er
 	case s.Number > 0: // task 0 finds the same
 		return s.goAlone(ctx, 0)
 	case wentBack:
-		st.Repeated, st.Next, st.At = max(st.Repeated, st.Next), 0, nil
+		st.repeat()
 	}
 	st.Missed = st.Missed || missed
 	return s.saveSweeps(ctx, tp.Topic, st)
@@ -264,6 +265,9 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 		return false, nil
 	}
 	st, err := s.loadSweeps(ctx, topic)
+	if err == nil && s.Number == 0 && st.move(owned, s.nextOffset) {
+		err = s.saveSweeps(ctx, topic, st)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -274,7 +278,7 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 		if !s.hasWholeTopic(ctx, &m, owned) {
 			return true, nil
 		}
-		err := s.sweep(ctx, &m, owned, m.Offset != wholeTopic && m.Offset < st.Repeated)
+		err := s.sweep(ctx, &m, owned, st)
 		if st.tooEarly = errors.Is(err, sinkstate.ErrTooEarly); st.tooEarly {
 			return false, nil
 		} else if err != nil {
@@ -345,50 +349,56 @@ func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offset
 }
 
 // sweep has the sink delete the rows that a mark shows to be gone.
-func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, repeated bool) error {
+func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, st *sweepState) error {
 	_, deletions := s.tryDeletion(m.Topic)
 	target, isCopy := s.sink.(sinkstate.Copy)
 	if !isCopy || s.StaleRows == "keep" || len(deletions) == 0 {
 		return nil
 	}
 	defer stall.Watch(ctx, "the deletion of the rows that the source no longer has")()
-	sweep := &sinkstate.Sweep{Topic: m.Topic, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete", StateKeys: s.StateKeys}
+	sweep := &sinkstate.Sweep{Topic: m.Topic, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete"}
 	err := s.describeSweep(ctx, sweep, m, partitions)
 	var deleted int64
 	if err == nil {
 		deleted, err = target.Sweep(ctx, sweep)
 	}
-	unknown, isUnknown := errors.AsType[*plugin.TaskError](err)
-	switch {
-	case errors.Is(err, reread.ErrExpired):
-		return s.reportUnswept(ctx, m.Topic, repeated)
-	case isUnknown && unknown.Code == sinkstate.StaleRowsUnknown && m.Offset == wholeTopic: // perhaps no row is stale
-		s.raise(plugin.TaskCondition{Code: conditions.RecordsExpired, Table: m.Topic, Text: "Tombstones of topic " + m.Topic +
-			" may have expired before the sink read them, and it cannot tell which rows of its target are from that topic."})
-		return nil
-	case err == nil && deleted > 0:
+	if deleted > 0 {
 		s.Logger.Info("deleted the rows that the source no longer has", slog.String("topic", m.Topic), slog.Int64("rows", deleted))
 	}
-	return err
+	if errors.Is(err, reread.ErrExpired) {
+		return s.reportUnswept(ctx, m.Topic, m.Offset != wholeTopic && m.Offset < st.Repeated)
+	}
+	return s.reportRowsLeft(m, sweep, st, err)
 }
 
-// describeSweep gives a sweep its records, and the other topics of its target.
+// reportRowsLeft takes the result of a sweep, and turns the errors that must not stop the task into conditions.
+func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sweepState, err error) error {
+	left := plugin.TaskCondition{Code: conditions.RowsLeft, Table: m.Topic}
+	switch unknown, isUnknown := errors.AsType[*plugin.TaskError](err); {
+	case err == nil && m.Scope == nil && s.Conditions != nil:
+		s.Conditions.Clear(left)
+		return nil
+	case errors.Is(err, sinkstate.ErrRecordFailed):
+		left.Text = "The source has sent the table of topic " + m.Topic + " again, but the sink keeps its other rows, because it has skipped records that failed."
+	case !isUnknown || unknown.Code != sinkstate.StaleRowsUnknown:
+		return err
+	case m.Offset == wholeTopic: // perhaps no row is stale
+		left.Code, left.Text = conditions.RecordsExpired, "Tombstones of topic "+m.Topic+
+			" may have expired before the sink read them, and it cannot tell which rows of its target are from that topic."
+	case sweep.Start == sinkstate.Upgraded:
+		left.Text, left.Remedy = "The sink keeps rows that its source may lack: "+unknown.Cause.Error()+".", "To end this, "+unknown.Remedy+"."
+		st.Spared = true
+	default:
+		return err
+	}
+	s.raise(left)
+	return nil
+}
+
+// describeSweep gives a sweep its records, and the facts about its target.
 func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *marks.Entry, partitions []plugin.Place) error {
-	if target := s.order.targets[m.Topic]; target != "" {
-		keys, err := s.StateKeys(ctx, sinkstate.WritesKey(target))
-		if err != nil {
-			return err
-		}
-		for _, key := range keys {
-			if other := strings.TrimPrefix(key, sinkstate.WritesKey(target)); other != m.Topic && !slices.Contains(sweep.Others, other) {
-				sweep.Others = append(sweep.Others, other)
-			}
-		}
-		slices.Sort(sweep.Others)
-		stored, err := s.State.Get(ctx, sinkstate.WritesKey(target)+m.Topic)
-		if sweep.HadRows = stored == hadRows; err != nil {
-			return err
-		}
+	if err := sweep.Load(ctx, s.State, s.order.targets[m.Topic], m.Topic); err != nil {
+		return err
 	}
 	sweep.Mixed, sweep.Passed = m.Shared, s.hasWritten(ctx, partitions, m.End)
 	spans := make([]plugin.Span, len(partitions))
@@ -398,6 +408,12 @@ func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *mar
 	r, err := s.rereader(m.Topic, sweep.Failed(true))
 	if err == nil {
 		sweep.Records, sweep.Count, err = r.Spans(ctx, spans, s.OnlyCompacts(ctx, m.Topic))
+	}
+	if err == nil {
+		r, err = s.rereader(m.Topic, nil)
+	}
+	if err == nil {
+		sweep.Earlier, sweep.EarlierCount, err = r.Before(ctx, spans)
 	}
 	return err
 }

@@ -132,7 +132,7 @@ func (w *Worker) markUserOffsets(ctx context.Context, name string, config map[st
 // sweeps returns what a sink task needs for its sweeps.
 func (w *Worker) sweeps(values map[string]string) task.Sweeps {
 	return task.Sweeps{
-		StaleRows: strings.ToLower(strings.TrimSpace(values[sinkstate.StaleRowsKey])), WorkerClient: w.cl, StateKeys: w.sinkStateKeys,
+		StaleRows: strings.ToLower(strings.TrimSpace(values[sinkstate.StaleRowsKey])), WorkerClient: w.cl,
 		DeleteRetention: func(ctx context.Context, topic string) (time.Duration, error) {
 			cl, done, err := w.admin(ctx, values)
 			if err != nil {
@@ -157,12 +157,12 @@ func deleteRetention(ctx context.Context, cl *kgo.Client, topic string) (time.Du
 	return 0, errors.Join(fmt.Errorf("the delete.retention.ms of topic %s is unknown", topic), err)
 }
 
-// sinkStateKeys returns the keys with a prefix in the state of all sinks.
-func (w *Worker) sinkStateKeys(ctx context.Context, prefix string) (keys []string, _ error) {
-	if err := w.state.offsetTable.Refresh(ctx); err != nil {
+// Keys implements [sinkstate.Neighbors].
+func (s sinkState) Keys(ctx context.Context, prefix string) (keys []string, _ error) {
+	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	w.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+	s.w.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
 		for p := range o.All() {
 			if key, _ := p.Partition["sink_state"].(string); strings.HasPrefix(key, prefix) {
 				keys = append(keys, key)

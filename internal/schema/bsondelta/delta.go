@@ -25,6 +25,18 @@ type step struct {
 	size  int64          // the new length of an array, or -1
 }
 
+// Paths returns the dotted paths of the fields that a delta sets or removes, and of the arrays that it shortens.
+func (d Delta) Paths() (set, shortened []string) {
+	for _, s := range d {
+		if path := strings.Join(s.path, "."); s.size < 0 {
+			set = append(set, path)
+		} else {
+			shortened = append(shortened, path)
+		}
+	}
+	return set, shortened
+}
+
 // Part returns a part of a change event, which the connector's default schema sends as JSON text.
 func Part(v bsoncore.Value) (bsoncore.Value, error) {
 	if v.Type != bsoncore.TypeString {

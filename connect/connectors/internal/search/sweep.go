@@ -2,6 +2,7 @@ package search
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -9,12 +10,42 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// KeyOf implements [sinkstate.Copy].
-func (s *sink) KeyOf(r *plugin.Record) string {
-	if index, id := s.Locate(r); id != "" && (!r.Value.IsNull() || s.onNull == "delete") {
-		return index + "/" + id
+// EffectOf implements [sinkstate.Copy].
+func (s *sink) EffectOf(r *plugin.Record) sinkstate.Effect {
+	index, id := s.Locate(r)
+	if id == "" || r.Value.IsNull() && s.onNull != "delete" {
+		return sinkstate.Effect{}
 	}
-	return ""
+	e := sinkstate.Effect{Row: index + "/" + id, Partial: s.upsert && !r.Value.IsNull()}
+	if !e.Partial {
+		return e
+	}
+	t, _ := s.newTarget(r.Topic) // Locate has checked it
+	document, err := s.appendDocument(nil, r, t)
+	if err != nil {
+		return sinkstate.Effect{}
+	}
+	e.Sets = appendLeaves(nil, "", sinkstate.ParseRow(document))
+	return e
+}
+
+// appendLeaves appends the paths of the values that an upsert replaces. It merges objects.
+func appendLeaves(paths []string, prefix string, object map[string]any) []string {
+	for name, v := range object {
+		if inner, isObject := v.(map[string]any); isObject {
+			paths = appendLeaves(paths, prefix+name+".", inner)
+		} else {
+			paths = append(paths, prefix+name)
+		}
+	}
+	return paths
+}
+
+// MayHaveRows implements [sinkstate.Copy].
+func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
+	found := errors.New("found") // it ends the scan
+	t, err := s.newTarget(topic)
+	return err != nil || s.scan(ctx, t.name, false, func([]hit) error { return found }) != nil
 }
 
 // Sweep implements [sinkstate.Copy].
@@ -27,7 +58,7 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 	if err != nil {
 		return 0, err
 	}
-	isOwn, err := s.ownership(ctx, sweep, t)
+	isOwn, err := s.ownership(ctx, sweep)
 	if err != nil {
 		return 0, err
 	}
@@ -38,16 +69,11 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		}
 		return id, sweep.Failed(id == "" && !r.Value.IsNull())
 	}
-	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
+	err = sweep.Scan(t.name, keyOf, func(keys *sinkstate.Keys) error {
 		return s.scan(ctx, t.name, inScope != nil, func(hits []hit) error {
 			var stale []hit
 			for _, h := range hits {
-				if !isStale(h.ID) || inScope != nil && !inScope(sinkstate.ParseRow(h.Source)) {
-					continue
-				}
-				if own, err := isOwn(h); err != nil {
-					return err
-				} else if own {
+				if keys.Lacks(h.ID) && (inScope == nil || inScope(sinkstate.ParseRow(h.Source))) && isOwn(keys, h) {
 					stale = append(stale, h)
 				}
 			}
@@ -60,16 +86,20 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 
 // ownership returns a function that reports whether a document is from the topic of a sweep. A version from an offset tells that, even
 // in an index that has several topics.
-func (s *sink) ownership(ctx context.Context, sweep *sinkstate.Sweep, t *target) (func(hit) (bool, error), error) {
+func (s *sink) ownership(ctx context.Context, sweep *sinkstate.Sweep) (func(*sinkstate.Keys, hit) bool, error) {
 	if s.versions != fromOffset || s.upsert || sweep.Mixed || sweep.Forced {
-		return func(hit) (bool, error) { return true, sweep.CheckOthers(t.name) }, nil
+		return func(keys *sinkstate.Keys, h hit) bool { return keys.MayDelete(h.ID) }, nil
 	}
 	numbers, err := s.ownNumbers(ctx, sweep.Topic)
-	return func(h hit) (bool, error) {
-		if number := h.Version >> offsetBits; number >= minNumber && number <= maxNumber {
-			return numbers[number].Topic != "", nil
+	return func(keys *sinkstate.Keys, h hit) bool {
+		switch number := h.Version >> offsetBits; {
+		case number >= minNumber && number <= maxNumber:
+			return numbers[number].Topic != ""
+		case sweep.Start == sinkstate.Empty: // so another client has written it since
+			keys.Spare()
+			return false
 		}
-		return true, sweep.Shared(t.name, "it has documents that another client has written")
+		return keys.MayDelete(h.ID)
 	}, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
 )
 
 // namespaceOf returns the collection of a topic's records, unless their fields name another.
@@ -36,17 +37,33 @@ func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
 // UseLogs implements [sinkstate.LogUser].
 func (s *sink) UseLogs(_ func() sinkstate.Logs, alone bool) { s.alone = alone }
 
-// KeyOf implements [sinkstate.Copy]. A write of some fields neither replaces its document, nor is made obsolete by a later one of others.
-func (s *sink) KeyOf(r *plugin.Record) string {
+// EffectOf implements [sinkstate.Copy].
+func (s *sink) EffectOf(r *plugin.Record) (e sinkstate.Effect) {
 	s.mapper.Reset()
 	w, err := s.mapper.Map(r)
-	if err != nil || w.ID.Type == 0 || w.Kind != mapping.Replace && w.Kind != mapping.Complete && w.Kind != mapping.Delete {
-		return ""
+	if err != nil || w.ID.Type == 0 && w.Filter == nil {
+		return e
 	}
-	return string(document.AppendIdentity([]byte(w.Namespace.String()+" "), w.ID))
+	switch w.Kind {
+	case mapping.Replace, mapping.Delete:
+	case mapping.Patch, mapping.Update, mapping.Complete:
+		e.Sets, e.Edits = w.Delta.Paths()
+		for name, v := range bsonjson.Elements(w.Document) {
+			if string(name) != "_id" && !document.IsUnchanged(v) {
+				e.Sets = append(e.Sets, string(name))
+			}
+		}
+		e.Partial = true
+	default:
+		return e
+	}
+	if e.Row = w.Namespace.String() + " " + string(w.Filter); w.ID.Type != 0 {
+		e.Row = string(document.AppendIdentity([]byte(w.Namespace.String()+" "), w.ID))
+	}
+	return e
 }
 
-// MayHaveRows implements [sinkstate.Prober].
+// MayHaveRows implements [sinkstate.Copy].
 func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
 	n, err := s.server.collection(s.namespaceOf(topic)).CountDocuments(ctx, bson.M{}, options.Count().SetLimit(1))
 	return n > 0 || err != nil
@@ -63,14 +80,12 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 		return 0, sweep.Unknown(name.Database, "the records name their collections")
 	}
 	filter, err := scopeFilter(sweep, name)
-	if err == nil {
-		err = sweep.CheckOthers(name.String())
-	}
 	if err != nil {
 		return 0, err
 	}
 	keyOf := func(r *plugin.Record) (string, error) { return s.sweptIdentity(sweep, name, r) }
-	err = sweep.Scan(keyOf, func(isStale func(string) bool) error {
+	err = sweep.Scan(name.String(), keyOf, func(keys *sinkstate.Keys) error {
+		isStale := func(identity string) bool { return keys.Lacks(identity) && keys.MayDelete(identity) }
 		n, err := (&target{Collection: s.server.collection(name)}).deleteFunc(ctx, filter, isStale)
 		if deleted += n; err != nil {
 			return fmt.Errorf("delete the stale documents of %s: %w", name, client.Explain(err))
@@ -85,7 +100,7 @@ func (s *sink) sweptIdentity(sweep *sinkstate.Sweep, name mapping.Namespace, r *
 	s.mapper.Reset()
 	switch w, err := s.mapper.Map(r); {
 	case err != nil || w.Kind == mapping.Skip || w.Kind == mapping.Drop || w.Kind == mapping.Truncate:
-		return "", sweep.Failed(err != nil)
+		return "", sweep.Failed(err != nil && !r.Value.IsNull())
 	case w.Namespace != name:
 		return "", sweep.Unknown(name.String(), "the transforms choose the collection by the record")
 	case w.ID.Type == 0:

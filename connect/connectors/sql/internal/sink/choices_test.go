@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,10 @@ type memoryState struct {
 }
 
 func (m *memoryState) OtherTopics(context.Context, string) ([]string, error) { return m.others, nil }
+
+func (m *memoryState) Keys(_ context.Context, prefix string) ([]string, error) {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(m.values)), func(key string) bool { return !strings.HasPrefix(key, prefix) }), nil
+}
 
 func (m *memoryState) Get(_ context.Context, key string) (string, error) { return m.values[key], nil }
 

@@ -34,6 +34,8 @@ type eventSink struct {
 	// These outlast a task once [eventSink.resume] has set them.
 	state      *memoryState
 	conditions plugin.Conditions
+
+	withoutResends bool // the source does not send its rows again after a migration
 }
 
 func newEventSink(t *testing.T, statements ...string) *eventSink {

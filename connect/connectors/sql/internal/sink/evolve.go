@@ -102,7 +102,7 @@ func (df *definer) createTable(ctx context.Context, name database.Table, r *reco
 	statements, err := df.createStatements(ctx, name, r)
 	if err == nil {
 		df.ledger.forgetOldRows(name, r.placed.order)
-		err = cmp.Or(df.catalog.ResolveRows(ctx, name), df.historian.adopt(ctx, name))
+		err = cmp.Or(df.catalog.ResolveRows(ctx, name), df.historian.adopt(ctx, name), df.recordStart(ctx, name, r.topic, true))
 	}
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -127,7 +128,7 @@ func TestMigrationSparesTheRowsOfAQuietSource(t *testing.T) {
 		"another with the topic": {others: []string{"db.t"}, want: "1 -; 7 -"},
 	} {
 		e := newEventSink(t, "CREATE TABLE db_t (id INT PRIMARY KEY, v TEXT); INSERT INTO db_t VALUES (7, 'theirs')")
-		e.resume(newChangeLog())
+		e.resume(newChangeLog(), "stale.rows=delete")
 		e.state.values[`sources of "db_t"`], e.state.others = c.stored, c.others
 		records := script("r *id=1 v=a", "u *id=1")
 		for _, r := range records {
@@ -205,6 +206,52 @@ func TestExactValuesArePreferred(t *testing.T) {
 		r.SetExact(map[string]string{"v": c.exact}, nil)
 		if e.mustWrite(r); e.dump() != "t(id,v): 1 "+c.want || (e.note != "") != c.noted {
 			t.Errorf("%s: got %s and the note %q", c.exact, e.dump(), e.note)
+		}
+	}
+}
+
+func TestMigrationDiscardsOnlyWhatWillComeAgain(t *testing.T) {
+	t.Parallel()
+	const own, filled = "", "CREATE TABLE db_t (id INT PRIMARY KEY, v TEXT); INSERT INTO db_t VALUES (7, 'theirs')"
+	const before = "db_t(id,v): 1 a; 2 a"
+	for name, c := range map[string]struct {
+		ddl, setting, line, want string
+		resends, stops           bool
+	}{
+		"new key column":            {ddl: own, line: "c *n=3 v=c", want: "db_t(id,v,n): 1 a -; 2 a -", stops: true},
+		"key that two rows share":   {ddl: own, line: "c id=3 *v=c", want: before, stops: true},
+		"key that all rows have":    {ddl: own, line: "c *id=3 *v=c", want: before + "; 3 c"},
+		"rows will come":            {ddl: own, line: "c id=3 *v=c", want: "db_t(id,v): 3 c", resends: true},
+		"found rows, new key":       {ddl: filled, line: "c id=3 *v=c", want: before + "; 7 theirs", resends: true, stops: true},
+		"found rows, dropped":       {ddl: filled, line: "u *id=1", want: "db_t(id,v): 1 -; 2 a; 7 theirs", resends: true},
+		"found rows, said to be it": {ddl: filled, setting: "stale.rows=delete", line: "u *id=1", want: "db_t(id,v): 1 -; 2 -; 7 -"},
+		"a former topic":            {ddl: own, setting: "topics=db.t", line: "u *id=1", want: "db_t(id,v): 1 -; 2 a", resends: true},
+	} {
+		e, records := newEventSink(t, c.ddl), script("r *id=1 v=a", "r *id=2 v=a", c.line)
+		e.withoutResends = !c.resends
+		e.resume(newChangeLog(), c.setting)
+		if e.mustWrite(records[:2]...); name == "a former topic" {
+			e.state.values[`sources of "db_t"`] = `{"partitions":{"db.u":1}}`
+		}
+		failure, stops := errors.AsType[*plugin.TaskError](e.Write(t.Context(), records[2:]))
+		if e.dump() != c.want || stops != c.stops || stops && failure.Code != codes.TableDiffers {
+			t.Errorf("%s: got %s and %v, want %s", name, e.dump(), failure, c.want)
+		}
+	}
+}
+
+// The sink has no history then. It discards nothing, and stops if the record does not fit.
+func TestMigrationInTheFirstRecordAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"c *n=3 v=c": "", "d id=1 *v=5": "", "u *id=1 v=abc": "1 abc; 2 6", "u *id=1": "1 5; 2 6", "c *id=3 v=7 w=a": "1 5 -; 2 6 -; 3 7 a",
+	} {
+		e := newEventSink(t, "CREATE TABLE db_t (id INT PRIMARY KEY, v TEXT); INSERT INTO db_t VALUES (1, '5'), (2, '6')")
+		e.resume(newChangeLog())
+		e.state.topics = []string{"db.t"}
+		failure, stops := errors.AsType[*plugin.TaskError](e.Write(t.Context(), script(line)))
+		if _, rows, _ := strings.Cut(e.dump(), ": "); rows != cmp.Or(want, "1 5; 2 6") || stops != (want == "") || stops && failure.Code != codes.TableDiffers {
+			t.Errorf("%s: got %s and %v", line, rows, failure)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (fo *follower) isShared(ctx context.Context, b *batch, h *tableHistory, see
 	if !ok {
 		return false, nil
 	}
-	topics, err := neighbors.OtherTopics(ctx, sinkstate.Target(fo.address, database.QuotedName(seen.table)))
+	topics, err := neighbors.OtherTopics(ctx, fo.target(seen.table))
 	return slices.ContainsFunc(topics, func(topic string) bool { return topic != seen.at.Topic }), err
 }
 

@@ -94,6 +94,9 @@ func (nm *namer) tableOf(ctx context.Context, from *plugin.Record, e *changeeven
 	if err := nm.claimTable(ctx, t, from, e); err != nil {
 		return t, err
 	}
+	if err := nm.recordStart(ctx, t, from.Origin.SourceTopic, false); err != nil {
+		return t, err
+	}
 	if len(nm.routes) >= maxCached {
 		clear(nm.routes)
 	}

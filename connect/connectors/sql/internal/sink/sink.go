@@ -129,7 +129,7 @@ func (s *sink) Close() error { return s.db.Close() }
 // TargetOf implements [sinkstate.Overwriter].
 func (s *sink) TargetOf(topic string) (target string, overwrites bool) {
 	if name, err := s.names.Table(topic, changeevent.UsualFor(topic)); err == nil {
-		target = sinkstate.Target(s.address, database.QuotedName(name))
+		target = s.target(name)
 	}
 	return target, s.overwrites()
 }

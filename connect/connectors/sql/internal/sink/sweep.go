@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -35,21 +36,40 @@ func (s *sink) keyedRow(from *plugin.Record) (r *record, e changeevent.Event, fa
 	return r, e, err != nil
 }
 
-// KeyOf implements [sinkstate.Copy].
-func (s *sink) KeyOf(from *plugin.Record) string {
-	r, _, _ := s.keyedRow(from)
+// EffectOf implements [sinkstate.Copy].
+func (s *sink) EffectOf(from *plugin.Record) (e sinkstate.Effect) {
+	r, event, _ := s.keyedRow(from)
 	if r == nil {
-		return ""
+		return e
 	}
 	key := []byte(from.Topic)
 	for _, name := range r.key {
 		key = fmt.Appendf(key, "\x00%v", r.values[slices.Index(r.names, name)])
 	}
-	return string(key)
+	if e.Row = string(key); r.kind == dbtable.Remove {
+		return e
+	}
+	e.Partial = !r.captured && !hasFixedFields(event.Row.Schema) && s.missingFields != sinkkeys.ClearMissing
+	for i, name := range r.names {
+		switch {
+		case slices.Contains(r.key, name):
+		case r.values[i] != nil && s.placeholder.Matches(r.schemas[i], r.values[i]):
+			e.Partial = true
+		default:
+			e.Sets = append(e.Sets, name)
+		}
+	}
+	return e
+}
+
+// MayHaveRows implements [sinkstate.Copy].
+func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
+	name, err := s.names.Table(topic, changeevent.UsualFor(topic))
+	return err != nil || !s.catalog.LacksRows(ctx, name)
 }
 
 // Sweep implements [sinkstate.Copy]. It is one transaction.
-func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64, _ error) {
+func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (int64, error) {
 	if !s.deletes || !s.isKeyed() || s.events == nil && !sweep.HasTombstones() {
 		return 0, nil
 	}
@@ -57,7 +77,7 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 	if t == nil || err != nil || s.catalog.LacksRows(ctx, t.Table) {
 		return 0, err
 	}
-	if err := s.checkSources(ctx, sweep, t); err != nil {
+	if err := s.loadOrigins(ctx, sweep, t); err != nil {
 		return 0, err
 	}
 	tx, err := s.db.Begin(ctx, s.asReplica, false)
@@ -66,14 +86,18 @@ func (s *sink) Sweep(ctx context.Context, sweep *sinkstate.Sweep) (deleted int64
 	}
 	defer tx.End()
 	w := sweeper{sink: s, Sweep: sweep, table: t, tx: tx}
-	if deleted, err = w.deleteStale(ctx, columns); err != nil {
+	deleted, spared, err := w.deleteStale(ctx, columns)
+	if err != nil {
 		return 0, err
 	}
 	if waiting, waits := s.ledger.waiting[t.Table]; waits {
 		waiting.emptied = true // not by a user
 		s.ledger.waiting[t.Table] = waiting
 	}
-	return deleted, tx.Commit()
+	if err := tx.Commit(); err != nil || !spared {
+		return deleted, err
+	}
+	return deleted, sweep.Spared(report.TableName(t.Table))
 }
 
 // sweptTable returns the table of a sweep, or nil if it does not exist, and the columns that identify its rows.
@@ -83,7 +107,7 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*dbtable
 			return nil, nil, err
 		}
 		r, e, failed := s.keyedRow(from)
-		if err := sweep.Failed(failed); err != nil {
+		if err := sweep.Failed(failed && !from.Value.IsNull()); err != nil {
 			return nil, nil, err
 		}
 		if r == nil || r.kind == dbtable.Remove { // that may have the key from before a migration
@@ -132,7 +156,11 @@ func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name d
 			return name, nil
 		}
 	}
-	keys, err := sweep.StateKeys(ctx, sourcesKey)
+	neighbors, ok := s.state.(sinkstate.Neighbors)
+	if !ok {
+		return name, nil
+	}
+	keys, err := neighbors.Keys(ctx, sourcesKey)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		var sources tableSources
 		other := database.ParseTable(strings.TrimPrefix(keys[i], sourcesKey))
@@ -147,26 +175,11 @@ func (s *sink) tableOfEmpty(ctx context.Context, sweep *sinkstate.Sweep) (name d
 	return name, err
 }
 
-// checkSources returns an error if a table may have rows that are not those of the sweep's source table.
-func (s *sink) checkSources(ctx context.Context, sweep *sinkstate.Sweep, t *dbtable.Table) error {
-	var sources tableSources
-	if err := s.loadState(ctx, sourcesKey+database.QuotedName(t.Table), &sources); err != nil {
-		return err
-	}
-	for topic := range sources.Partitions {
-		if topic != sweep.Topic && !slices.Contains(sweep.Others, topic) {
-			sweep.Others = append(sweep.Others, topic)
-		}
-	}
-	switch name := report.TableName(t.Table); {
-	case len(sweep.Others) > 0 || sweep.Mixed:
-		return sweep.CheckOthers(name)
-	case len(sources.Tables) > 1:
-		return sweep.Shared(name, "it has those of several source tables")
-	case sources.Mixed:
-		return sweep.Shared(name, "it had rows before this connector wrote any")
-	}
-	return nil
+// loadOrigins gives a sweep the facts about its table, which the worker may not have known by its name.
+func (s *sink) loadOrigins(ctx context.Context, sweep *sinkstate.Sweep, t *dbtable.Table) error {
+	sources, err := s.loadProvenance(ctx, &sweep.Provenance, t.Table, sweep.Topic)
+	sweep.Mixed = sweep.Mixed || len(sources.Tables) > 1
+	return err
 }
 
 // sweeper is the transaction of a sweep.
@@ -176,6 +189,7 @@ type sweeper struct {
 
 	table *dbtable.Table
 	tx    *dbtable.Transaction
+	drops []*dbtable.Change // of its temporary tables
 }
 
 func (w *sweeper) run(ctx context.Context, changes ...*dbtable.Change) error {
@@ -185,60 +199,94 @@ func (w *sweeper) run(ctx context.Context, changes ...*dbtable.Change) error {
 	return nil
 }
 
-// deleteStale takes no columns if the sweep has no rows.
-func (w *sweeper) deleteStale(ctx context.Context, columns []string) (int64, error) {
-	condition, kept := "1 = 1", w.composer.NewKeyTable(w.table, "weir_keys", columns)
-	var drops []*dbtable.Change
-	if columns != nil {
-		if err := w.fillKeys(ctx, kept); err != nil {
-			return 0, err
-		}
-		condition, drops = "NOT "+kept.HasRow(), append(drops, kept.Drop())
-	}
-	if w.Scope != nil {
-		scope, err := w.fillScope(ctx)
-		if err != nil {
-			return 0, err
-		}
-		condition, drops = scope.HasRow()+" AND "+condition, append(drops, scope.Drop())
-	} else if err := w.forgetStaleWaiting(ctx, kept); err != nil {
-		return 0, err
-	}
-	result, err := w.tx.ExecContext(ctx, "DELETE FROM "+w.catalog.OwnRows(w.table)+" WHERE "+condition)
+// deleteStale takes no columns if the sweep has no rows. It reports whether it has spared rows of unknown origin.
+func (w *sweeper) deleteStale(ctx context.Context, columns []string) (deleted int64, spared bool, _ error) {
+	lacks, err := w.findLacking(ctx, columns)
 	if err != nil {
-		return 0, w.db.Explain(fmt.Errorf("delete the stale rows of %s: %w", w.table.Table, err), "SELECT, DELETE", w.table.Table)
+		return 0, false, err
 	}
-	deleted, _ := result.RowsAffected() // only for the log
-	return deleted, w.run(ctx, drops...)
+	isOwn, err := w.findOwn(ctx, columns)
+	if err != nil {
+		return 0, false, err
+	}
+	rows := " FROM " + w.catalog.OwnRows(w.table) + " WHERE " + lacks
+	result, err := w.tx.ExecContext(ctx, "DELETE"+rows+" AND "+isOwn)
+	var left string
+	if err == nil && w.Reach() != sinkstate.AllRows {
+		left, err = dbtable.QueryText(ctx, w.tx, "SELECT 1"+rows+" LIMIT 1")
+	}
+	if err != nil {
+		return 0, false, w.db.Explain(fmt.Errorf("delete the stale rows of %s: %w", w.table.Table, err), "SELECT, DELETE", w.table.Table)
+	}
+	deleted, _ = result.RowsAffected() // only for the log
+	return deleted, left != "", w.run(ctx, w.drops...)
 }
 
-func (w *sweeper) fillKeys(ctx context.Context, kept dbtable.KeyTable) error {
-	if err := w.run(ctx, kept.Create()...); err != nil {
+// findLacking returns the condition for the rows in the scope that the source has not sent again.
+func (w *sweeper) findLacking(ctx context.Context, columns []string) (string, error) {
+	condition, kept := "1 = 1", w.composer.NewKeyTable(w.table, "weir_keys", columns)
+	if columns != nil {
+		if err := w.fillKeys(ctx, kept, w.Records, true); err != nil {
+			return "", err
+		}
+		condition = "NOT " + kept.HasRow()
+	}
+	if w.Scope == nil {
+		return condition, w.forgetStaleWaiting(ctx, kept)
+	}
+	scope, err := w.fillScope(ctx)
+	w.drops = append(w.drops, scope.Drop())
+	return scope.HasRow() + " AND " + condition, err
+}
+
+// findOwn returns the condition for the rows that are known to be those of the sweep's table.
+func (w *sweeper) findOwn(ctx context.Context, columns []string) (string, error) {
+	if columns == nil {
+		columns = w.table.PrimaryKey()
+	}
+	switch reach := w.Reach(); {
+	case reach == sinkstate.AllRows:
+		return "1 = 1", nil
+	case reach == sinkstate.NoRows || len(columns) == 0:
+		return "1 = 0", nil
+	}
+	sent := w.composer.NewKeyTable(w.table, "weir_sent", columns)
+	return sent.HasRow(), w.fillKeys(ctx, sent, w.Earlier, false)
+}
+
+// fillKeys leaves out the records whose keys do not fit, unless strict is set.
+func (w *sweeper) fillKeys(ctx context.Context, keys dbtable.KeyTable, records iter.Seq2[*plugin.Record, error], strict bool) error {
+	if err := w.run(ctx, keys.Create()...); err != nil {
 		return err
 	}
+	w.drops = append(w.drops, keys.Drop())
 	var values []any
-	for from, err := range w.Records {
-		if err == nil {
-			values, err = w.appendKey(values, kept.Columns, from)
-		}
-		if err == nil && len(values) >= sweepChunk {
-			values, err = nil, w.run(ctx, kept.Insert(values))
-		}
+	for from, err := range records {
 		if err != nil {
 			return err
+		}
+		if more, err := w.appendKey(values, keys.Columns, from); err == nil {
+			values = more
+		} else if strict {
+			return err
+		}
+		if len(values) >= sweepChunk {
+			if values, err = nil, w.run(ctx, keys.Insert(values)); err != nil {
+				return err
+			}
 		}
 	}
 	if len(values) == 0 {
 		return nil
 	}
-	return w.run(ctx, kept.Insert(values))
+	return w.run(ctx, keys.Insert(values))
 }
 
 // appendKey appends the parameters of a record's key, unless no row can have that.
 func (w *sweeper) appendKey(values []any, columns []string, from *plugin.Record) ([]any, error) {
 	r, _, failed := w.keyedRow(from)
 	if r == nil {
-		return values, w.Failed(failed)
+		return values, w.Failed(failed && !from.Value.IsNull())
 	}
 	all := values
 	for _, column := range columns {
@@ -303,7 +351,7 @@ func (w *sweeper) fillScope(ctx context.Context) (scope dbtable.KeyTable, _ erro
 
 // forgetStaleWaiting deletes the waiting rows that the source no longer has, which would be written after the sweep.
 func (w *sweeper) forgetStaleWaiting(ctx context.Context, kept dbtable.KeyTable) error {
-	if w.ledger.waiting[w.table.Table].count == 0 {
+	if w.ledger.waiting[w.table.Table].count == 0 || w.Reach() == sinkstate.NoRows {
 		return nil
 	}
 	target, h := database.QuotedName(w.table.Table), w.db.Placeholder

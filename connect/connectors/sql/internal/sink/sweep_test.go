@@ -1,10 +1,9 @@
 package sink
 
 import (
-	"context"
 	"errors"
-	"maps"
-	"slices"
+	"fmt"
+	"iter"
 	"strings"
 	"testing"
 
@@ -13,20 +12,21 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+func sequenceOf(records ...*plugin.Record) iter.Seq2[*plugin.Record, error] {
+	return func(yield func(*plugin.Record, error) bool) {
+		for i := 0; i < len(records) && yield(records[i], nil); i++ {
+		}
+	}
+}
+
 func sweepOf(records ...*plugin.Record) *sinkstate.Sweep {
 	return &sinkstate.Sweep{
 		Topic: "db.a", Passed: true, Deletions: []*plugin.Record{{Topic: "db.a", Origin: plugin.Origin{SourceTopic: "db.a"}}},
-		Records: func(yield func(*plugin.Record, error) bool) {
-			for i := 0; i < len(records) && yield(records[i], nil); i++ {
-			}
-		},
+		Records: sequenceOf(records...), Earlier: sequenceOf(),
 	}
 }
 
 func (e *eventSink) sweep(s *sinkstate.Sweep) error {
-	s.StateKeys = func(_ context.Context, prefix string) ([]string, error) {
-		return slices.DeleteFunc(slices.Collect(maps.Keys(e.state.values)), func(key string) bool { return !strings.HasPrefix(key, prefix) }), nil
-	}
 	_, err := e.Sink.(sinkstate.Copy).Sweep(e.t.Context(), s)
 	return err
 }
@@ -34,6 +34,14 @@ func (e *eventSink) sweep(s *sinkstate.Sweep) error {
 func TestSweep(t *testing.T) {
 	t.Parallel()
 	const all, unknown = "1 x; 2 x; 3 y", "cannot tell which"
+	const filled = "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT); INSERT INTO db_a VALUES (1, 'own')"
+	sent := func(ids ...int) func(*sinkstate.Sweep) {
+		var earlier []*plugin.Record
+		for _, id := range ids {
+			earlier = append(earlier, newChangeLog().add("a", 0, "c", id, "x"))
+		}
+		return func(s *sinkstate.Sweep) { s.Earlier = sequenceOf(earlier...) }
+	}
 	scope := func(field string) func(*sinkstate.Sweep) {
 		return func(s *sinkstate.Sweep) {
 			s.Scope = &sourcestate.Scope{Fields: []plugin.Field{{Name: field, Schema: &plugin.Schema{Kind: plugin.String}}}, Values: []plugin.Struct{{"x"}, {nil}}}
@@ -44,15 +52,24 @@ func TestSweep(t *testing.T) {
 		change       func(*sinkstate.Sweep)
 		want, err    string
 	}{
-		"the whole table":        {want: "2 x"},
-		"an empty table":         {change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
-		"named by its source":    {setting: "table.name.format=${source.table}", change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
-		"a cascade":              {change: scope("v"), want: "2 x; 3 y"},
-		"a renamed foreign key":  {change: scope("w"), want: all, err: unknown},
-		"without deletes":        {setting: "delete.enabled=false", want: all},
-		"another topic":          {change: func(s *sinkstate.Sweep) { s.Others = []string{"db.b"} }, want: all, err: "also has those of db.b"},
+		"the whole table":       {want: "2 x"},
+		"an empty table":        {change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
+		"named by its source":   {setting: "table.name.format=${source.table}", change: func(s *sinkstate.Sweep) { *s = *sweepOf() }},
+		"a cascade":             {change: scope("v"), want: "2 x; 3 y"},
+		"a renamed foreign key": {change: scope("w"), want: all, err: unknown},
+		"without deletes":       {setting: "delete.enabled=false", want: all},
+		"another table":         {change: func(s *sinkstate.Sweep) { sent(1, 3)(s); s.Mixed = true }, want: all, err: "also has those of other"},
+		"filled, all sent":      {ddl: filled, change: sent(1, 2, 3), want: "2 x"},
+		"filled, one sent":      {ddl: filled, change: sent(3), want: "1 x; 2 x", err: "had rows before"},
+		"filled, now empty":     {ddl: filled, change: func(s *sinkstate.Sweep) { *s = *sweepOf(); sent(1, 2, 3)(s) }},
+		"filled, a cascade":     {ddl: filled, change: scope("v"), want: "2 x; 3 y"},
+		"a skipped record": {want: all, err: sinkstate.ErrRecordFailed.Error(), change: func(s *sinkstate.Sweep) {
+			keyless := newChangeLog().add("a", 0, "r", 1, "x")
+			keyless.Key = plugin.Value{}
+			*s = *sweepOf(newChangeLog().add("a", 0, "r", 2, "x"), keyless)
+		}},
 		"by the user's decision": {change: func(s *sinkstate.Sweep) { s.Mixed, s.Forced = true, true }, want: "2 x"},
-		"rows from before":       {ddl: "CREATE TABLE db_a (id INTEGER PRIMARY KEY, v TEXT); INSERT INTO db_a VALUES (1, 'own')", want: all, err: "had rows before"},
+		"rows from before":       {ddl: filled, want: all, err: "had rows before"},
 		"a row that is about to fail": {want: all, err: sinkstate.ErrTooEarly.Error(), change: func(s *sinkstate.Sweep) {
 			keyless := newChangeLog().add("a", 0, "r", 1, "x")
 			keyless.Key = plugin.Value{}
@@ -163,5 +180,20 @@ func TestSweepComparesKeysByTheCollationOfTheTarget(t *testing.T) {
 	}
 	if err := e.sweep(sweepOf(renamed)); err != nil || strings.ToLower(e.dump()) != "db_a(id,v): a new" {
 		t.Errorf("got %q and %v", e.dump(), err)
+	}
+}
+
+func TestEffectOfARecord(t *testing.T) {
+	t.Parallel()
+	e := newEventSink(t).start()
+	for line, want := range map[string]string{
+		"u *id=1 v=a w=b": "false [v w]", "d *id=1 v=a": "false []", "u *id=1 v=a w=__debezium_unavailable_value": "true [v]",
+	} {
+		if effect := e.Sink.(sinkstate.Copy).EffectOf(script(line)[0]); effect.Row == "" || fmt.Sprint(effect.Partial, effect.Sets) != want {
+			t.Errorf("%s: got %+v, want %s", line, effect, want)
+		}
+	}
+	if effect := e.Sink.(sinkstate.Copy).EffectOf(schemaless(t, `{"id":1}`, `{"v":null}`)); fmt.Sprint(effect.Partial, effect.Sets) != "true [v]" {
+		t.Errorf("without a schema: got %+v", effect)
 	}
 }
