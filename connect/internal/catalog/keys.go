@@ -76,7 +76,7 @@ func Keys(c *plugin.Connector) []plugin.Key {
 			plugin.Key{
 				Name: "stale.rows", OneOf: []string{"delete", "keep"}, Importance: plugin.Low, Group: groupCommon, Label: "Stale rows",
 				Doc: "What a sink that applies deletes does with the rows that were not among those of a table that the source has sent again. " +
-					"If unset, it deletes those that are known to be that table's, and stops if there are others.",
+					"If unset, it deletes those that are known to be that table's, and stops if there are others. With delete, all rows count as the table's, also in a migration.",
 			},
 		)
 	}

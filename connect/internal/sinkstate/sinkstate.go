@@ -53,6 +53,12 @@ type RetentionUser interface {
 	UseRetention(describe func(ctx context.Context, topic string) (time.Duration, error))
 }
 
+// ResendUser is a sink that follows migrations. The worker calls UseResends once, before the task reads any record. The function may be
+// called during a write. It reports whether the source of a topic has recorded that it sends all rows again after a migration.
+type ResendUser interface {
+	UseResends(resends func(ctx context.Context, topic string) (bool, error))
+}
+
 // LogUser is a sink that reads from its topics. The worker calls UseLogs once, before the task reads any record.
 type LogUser interface {
 	// UseLogs takes a function that may be called during a write or a sweep. alone says that no other task writes, so that the records

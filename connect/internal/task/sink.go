@@ -175,6 +175,9 @@ func (s *Sink) open(ctx context.Context) error {
 	if user, ok := sink.(sinkstate.LogUser); ok {
 		user.UseLogs(func() sinkstate.Logs { return s.reader() }, s.Tasks <= 1)
 	}
+	if user, ok := sink.(sinkstate.ResendUser); ok {
+		user.UseResends(s.resends)
+	}
 	if user, ok := sink.(sinkstate.LineageUser); ok {
 		user.UseLineage(s.describeLineage)
 	}

@@ -189,6 +189,13 @@ func (s *Sink) mayMissTombstones(ctx context.Context, tp plugin.Place, next int6
 	return s.reader().HasOldGap(ctx, tp, next, retention)
 }
 
+// resends serves a [sinkstate.ResendUser].
+func (s *Sink) resends(ctx context.Context, topic string) (bool, error) {
+	err := s.refreshMarks(ctx)
+	o, _ := s.marks.Origin(topic)
+	return o.Resends && !o.Shared && o.Log == s.logOf(topic), err
+}
+
 // refreshMarks goes on without the marks if nobody may read them, since ACLs from before them must not stop a sink.
 func (s *Sink) refreshMarks(ctx context.Context) error {
 	own, err := s.anchors.client()

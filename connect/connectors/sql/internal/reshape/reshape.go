@@ -21,8 +21,12 @@ type Table struct {
 	DB        *database.DB
 	Name      database.Table
 	AsReplica bool
+	Discards  bool // the values and rows that are in the way of a change may go. Otherwise it fails with [ErrLoss].
 	Log       *slog.Logger
 }
+
+// ErrLoss is the error of a change that would discard values or rows.
+var ErrLoss = errors.New("the sink would have to discard values or rows")
 
 // Relax lets a column be null, and removes its default.
 func (t Table) Relax(ctx context.Context, c *database.Column) error {
@@ -47,16 +51,17 @@ func (t Table) Retype(ctx context.Context, c *database.Column, declared string) 
 	switch t.DB.Kind {
 	case database.SQLite:
 		edit := func(d *definition) { d.declared, d.fallback = declared, sql.NullString{} }
-		if err := t.rebuild(ctx, nil, c.Name, edit); !isAboutValues(err) {
+		if err := t.allowLoss(t.rebuild(ctx, nil, c.Name, edit)); !isAboutValues(err) {
 			return err
 		}
 		return t.rebuild(ctx, discard, c.Name, edit)
 	case database.PostgreSQL:
 		clause := "ALTER " + name + " DROP DEFAULT, ALTER " + name + " TYPE " + declared + " USING "
-		for _, cast := range []string{name + "::", name + "::text::"} {
-			if err := t.Run(ctx, t.alter(clause+cast+declared)); !isAboutValues(err) {
-				return err
-			}
+		if err := t.Run(ctx, t.alter(clause+name+"::"+declared)); !isAboutValues(err) {
+			return err
+		}
+		if err := t.allowLoss(t.Run(ctx, t.alter(clause+name+"::text::"+declared))); !isAboutValues(err) {
+			return err
 		}
 		if c.Key == 0 {
 			clause = "ALTER " + name + " DROP NOT NULL, " + clause
@@ -65,7 +70,7 @@ func (t Table) Retype(ctx context.Context, c *database.Column, declared string) 
 	default:
 	}
 	modify := t.alter("MODIFY " + name + " " + declared + null)
-	if err := t.Run(ctx, modify); !isAboutValues(err) {
+	if err := t.allowLoss(t.Run(ctx, modify)); !isAboutValues(err) {
 		return err
 	}
 	if c.Key == 0 {
@@ -87,7 +92,10 @@ func (t Table) SetKey(ctx context.Context, columns []string) (deleted bool, err 
 	if err := t.DB.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1"+keyless+")").Scan(&deleted); err != nil {
 		return false, err
 	}
-	if err = t.setKey(ctx, "DELETE"+keyless, columns); dberror.IsDuplicate(err) {
+	if deleted && !t.Discards {
+		return false, fmt.Errorf("some rows lack the new key, so %w", ErrLoss)
+	}
+	if err = t.allowLoss(t.setKey(ctx, "DELETE"+keyless, columns)); dberror.IsDuplicate(err) {
 		return true, t.setKey(ctx, t.deleteAll(), columns)
 	}
 	return deleted, err
@@ -136,6 +144,14 @@ func (t Table) alter(clause string) string {
 }
 
 func (t Table) deleteAll() string { return "DELETE FROM " + database.Quoted(t.DB, t.Name) }
+
+// allowLoss takes the result of a change that keeps all values. Unless the table may lose them, it turns a failure that they cause into [ErrLoss].
+func (t Table) allowLoss(err error) error {
+	if t.Discards || !isAboutValues(err) && !dberror.IsDuplicate(err) {
+		return err
+	}
+	return fmt.Errorf("its rows do not fit (%s), so %w", err.Error(), ErrLoss)
+}
 
 // isAboutValues reports whether a change has failed because of the rows, or because two types have no conversion.
 func isAboutValues(err error) bool {

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
 	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/toast"
 	"github.com/weirstream/weir/internal/testing/conditiontest"
@@ -71,6 +73,7 @@ func (e *eventSink) start(settings ...string) *eventSink {
 	}
 	e.t.Cleanup(func() { _ = s.Close() })
 	e.Sink = s
+	s.(sinkstate.ResendUser).UseResends(func(context.Context, string) (bool, error) { return !e.withoutResends, nil })
 	return e
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A captured record has the definition of its table at its time. The connector's state has the last one of each source table, so a newer
-// record with another definition shows a migration, which the copy follows (migrate.go). The source then sends the rows that it has changed.
+// record with another definition shows a migration, which the copy follows (migrate.go). Weir's sources then send the rows that they have changed.
 
 // sighting is a record whose shape is not known to be the current one.
 type sighting struct {
@@ -33,6 +33,7 @@ type follower struct {
 	definer   *definer
 	binder    *binder
 	guard     *guard
+	resends   func(ctx context.Context, topic string) (bool, error) // nil outside of a worker
 }
 
 // follow compares a row with the history of its source table. It reports whether the record is to be skipped.

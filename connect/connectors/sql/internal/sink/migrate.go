@@ -20,12 +20,16 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// migration changes a copy as its source has changed. It discards only values and rows that the source cannot have any more.
+// migration changes a copy as its source has changed.
+//
+// The invariant is that it loses nothing that cannot come back. It changes values only if all rows are the source table's, and it discards
+// those that are in its way only if the source has also recorded that it sends the rows again.
 type migration struct {
 	follower *follower
 	table    *dbtable.Table
 	row      *record // the first with the new definition
 	change   reshape.Table
+	isCopy   bool // see [sinkstate.Provenance]
 }
 
 // migrate applies a migration to a table that mirrors one source table. Others stay as they are, and stop the task if a record does not fit.
@@ -46,12 +50,32 @@ func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen
 	if err := fo.guard.checkEffects(ctx, t, seen.record, b.began); err != nil {
 		return err
 	}
-	m := &migration{fo, t, seen.record, reshape.Table{DB: fo.db.DB, Name: t.Table, AsReplica: fo.asReplica, Log: fo.log}}
-	err = m.apply(ctx, steps)
-	if delete(fo.catalog.Tables, t.Table); dberror.IsRefusal(err) || dberror.IsRecordError(err) || errors.Is(err, reshape.ErrConstraints) {
-		return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
+	m, err := fo.newMigration(ctx, t, seen)
+	if err != nil {
+		return err
 	}
-	return err
+	err = m.apply(ctx, steps)
+	switch delete(fo.catalog.Tables, t.Table); {
+	case errors.Is(err, reshape.ErrLoss) && m.isCopy:
+		err = fmt.Errorf("%w, which the source does not send again", err)
+	case errors.Is(err, reshape.ErrLoss):
+		err = fmt.Errorf("%w, which may not be the source's (%s=delete says that they are)", err, sinkstate.StaleRowsKey)
+	case !dberror.IsRefusal(err) && !dberror.IsRecordError(err) && !errors.Is(err, reshape.ErrConstraints):
+		return err
+	}
+	return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
+}
+
+func (fo *follower) newMigration(ctx context.Context, t *dbtable.Table, seen *sighting) (_ *migration, err error) {
+	origin := sinkstate.Provenance{Forced: fo.ownsRows}
+	if _, err := fo.loadProvenance(ctx, &origin, seen.table, seen.at.Topic); err != nil {
+		return nil, err
+	}
+	m := &migration{fo, t, seen.record, reshape.Table{DB: fo.db.DB, Name: t.Table, AsReplica: fo.asReplica, Log: fo.log}, origin.IsCopy()}
+	if m.isCopy && fo.resends != nil {
+		m.change.Discards, err = fo.resends(ctx, seen.at.Topic)
+	}
+	return m, err
 }
 
 // isShared reports whether a table may have the rows of another source table. The history alone lacks one that has been quiet since an
@@ -111,6 +135,9 @@ func (m *migration) retype(ctx context.Context, c *database.Column, i int) error
 		return err
 	}
 	m.follower.definer.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
+	if !m.isCopy { // a conversion may round. The column stays, and stops the task if a value does not fit.
+		return nil
+	}
 	return m.setType(ctx, c, i)
 }
 
@@ -135,6 +162,11 @@ func (m *migration) refill(ctx context.Context, c *database.Column, i int) error
 }
 
 func (m *migration) update(ctx context.Context, c *database.Column, literal, test string) error {
+	if !m.isCopy {
+		m.follower.report.Raise(codes.RowsUncertain, m.table.Table, c.Name, "keeps its older values after a migration, because the table may have rows "+
+			"that are not the source's; if it has none, set "+sinkstate.StaleRowsKey+"=delete")
+		return nil
+	}
 	name := m.follower.db.Quote(c.Name)
 	return m.change.Run(ctx, "UPDATE "+m.follower.catalog.OwnRows(m.table)+" SET "+name+" = "+literal+" WHERE "+name+" "+test)
 }

@@ -29,6 +29,7 @@ type setup struct {
 	exactlyOnce bool // offsets are stored in the same database as the rows
 	asReplica   bool
 	tolerates   bool // the worker skips records that fail
+	ownsRows    bool // the user has said that a table has only the rows of its source
 
 	db       *dbtable.Conn
 	catalog  *dbtable.Catalog
@@ -51,6 +52,7 @@ func newSetup(t plugin.Task, m mapping, db *dbtable.Conn) *setup {
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		asReplica: c.Flag(sinkkeys.Replica), guards: !c.Has(sinkkeys.Replica), tolerates: sinkkeys.Enum(c, "errors.tolerance") == "all",
 	}
+	s.ownsRows = sinkkeys.Enum(c, sinkstate.StaleRowsKey) == "delete"
 	s.adopts = s.create && !c.Has("auto.evolve") && !c.Has("schema.evolution")
 	s.catalog = &dbtable.Catalog{Db: db, Log: t.Log, Report: s.report, AsReplica: s.asReplica, ExactlyOnce: s.exactlyOnce, Tables: map[database.Table]*dbtable.Table{}}
 	s.composer = &dbtable.Composer{Db: db, Report: s.report, Catalog: s.catalog}

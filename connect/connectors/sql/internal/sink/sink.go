@@ -113,6 +113,11 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 	return s.resolveEmptyTables(ctx)
 }
 
+// UseResends implements [sinkstate.ResendUser].
+func (s *sink) UseResends(resends func(context.Context, string) (bool, error)) {
+	s.follower.resends = resends
+}
+
 // Write implements plugin.Sink.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
 	return s.write(ctx, records, func(*sql.Tx) error { return nil })
