@@ -76,6 +76,24 @@ func (r Reader) Before(ctx context.Context, spans []plugin.Span) (_ iter.Seq2[*p
 	return r.all(ctx, before, func() error { return nil }), count, err
 }
 
+// Oldest visits the first record of each partition that has a key, among the first few.
+func (r Reader) Oldest(ctx context.Context, visit func(*plugin.Record)) error {
+	ends, _ := kadm.NewClient(r.Consumer).ListCommittedOffsets(ctx, r.Topic) // a partition without a leader must not hold up the others
+	for partition := range ends[r.Topic] {
+		span, left := plugin.Span{Place: plugin.Place{Topic: r.Topic, Partition: partition}}, sampledKeys
+		span.Next = listed(ends, span.Place, 0)
+		if err := r.scan(ctx, span, nil, func(record *plugin.Record) bool {
+			if left--; !record.Key.IsNull() {
+				visit(record)
+			}
+			return record.Key.IsNull() && left > 0
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // all returns the records of some spans, and then the error of check.
 func (r Reader) all(ctx context.Context, spans []plugin.Span, check func() error) iter.Seq2[*plugin.Record, error] {
 	return func(yield func(*plugin.Record, error) bool) {

@@ -313,6 +313,9 @@ func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pac
 	if s.hasUnchecked(b.items) {
 		return errRejoin
 	}
+	if err := s.checkKeyTypes(ctx, b.items); err != nil {
+		return err
+	}
 	s.setOrigins(b.items)
 	if err := s.dropOutdatedReplays(ctx, b.items); err != nil {
 		return err

@@ -104,11 +104,12 @@ func (s *Sink) awaitTurn(ctx context.Context, started func()) error {
 			}
 			return err
 		}
-		if started(); !reported && time.Since(began) >= longWait {
+		merges, _ := s.State.Get(ctx, mergesKey) // then this is no stall; the next round reports an error
+		if started(); !reported && merges != "true" && time.Since(began) >= longWait {
 			reported = true
 			stall.Report(ctx, stall.Cause{
 				Kind: stall.Blocked, Partial: true, Text: "task 0 reads all partitions for a while, because keys have moved between them or rows must be deleted",
-				Advice: "This task continues when task 0 has caught up, and no earlier than ten minutes after partitions were added.",
+				Advice: "This task continues when task 0 has caught up, and no earlier than ten minutes after partitions were added or the type of a key has changed.",
 			})
 		}
 		if !env.Sleep(ctx, env.RealClock(), waitCheckInterval) {
@@ -120,7 +121,7 @@ func (s *Sink) awaitTurn(ctx context.Context, started func()) error {
 // endAlone lets the other tasks return once task 0 has written the records that it had to read alone.
 func (s *Sink) endAlone(ctx context.Context) error {
 	a := &s.order.alone
-	if !a.isActive() || time.Now().UnixMilli() <= a.until || len(s.order.targets) == 0 || s.hasOtherMembers(ctx) {
+	if !a.isActive() || s.order.mergesTopics || time.Now().UnixMilli() <= a.until || len(s.order.targets) == 0 || s.hasOtherMembers(ctx) {
 		return nil
 	}
 	for _, topic := range slices.Sorted(maps.Keys(s.order.targets)) {

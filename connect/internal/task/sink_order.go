@@ -31,6 +31,11 @@ type ordering struct {
 
 	alone  aloneState
 	sweeps map[string]*sweepState // by topic
+
+	// See sink_moves.go. The maps are by topic.
+	mergesTopics bool
+	partitions   map[string]int // 0 if they could not be listed
+	keyTypes     map[string]string
 }
 
 // ownership is a change of the task's partitions, which the client's callbacks leave for the poll loop.
@@ -47,7 +52,10 @@ func (s *Sink) newOrdering(ctx context.Context) *ordering {
 		return nil
 	}
 	convert := func(from *kgo.Record, to *plugin.Record) bool { return s.convert(ctx, s.original(from), to) == nil }
-	return &ordering{Merger: sinkorder.New(convert), targets: map[string]string{}, sweeps: map[string]*sweepState{}}
+	return &ordering{
+		Merger: sinkorder.New(convert), targets: map[string]string{}, sweeps: map[string]*sweepState{},
+		partitions: map[string]int{}, keyTypes: map[string]string{},
+	}
 }
 
 func (s *Sink) noteOwnership(change ownership) {
@@ -90,6 +98,7 @@ func (s *Sink) applyOwnerships(ctx context.Context, b *sinkBatch) error {
 			continue
 		}
 		s.order.Assign(c.Place, c.next, c.partitions, target)
+		s.order.partitions[c.Topic] = max(s.order.partitions[c.Topic], c.partitions)
 		if err := s.checkResumed(ctx, c.Place, c.next); err != nil {
 			return err
 		}
@@ -98,7 +107,10 @@ func (s *Sink) applyOwnerships(ctx context.Context, b *sinkBatch) error {
 		return nil
 	}
 	s.upkeepAt = time.Time{} // a sweep that is due may have to precede the next write
-	return s.refreshAlone(ctx)
+	if err := s.refreshAlone(ctx); err != nil {
+		return err
+	}
+	return s.checkMergedTopics(ctx)
 }
 
 // targetOf returns the target of a topic, and whether the order of its records matters. That of replayed dead letters does not.
