@@ -62,7 +62,7 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	base := plan.Preset(c.Name, c.Source.Kind)
 	if p.Continues {
 		p.left, p.triggers = c.deselected(d, stored), triggersToSuspend(d, tables, s.Consent)
-		base = stored.Overlay(plan.Connectors{Source: plan.Config{toleranceKey: ""}}) // a repair that was killed may have left it
+		base = d.OwnRows(tables).Overlay(stored, plan.Connectors{Source: plan.Config{toleranceKey: ""}}) // a repair that was killed may have left it
 	} else if tables, err = c.planTables(ctx, d, s.Consent, p); err != nil {
 		return nil, err
 	}

@@ -22,19 +22,20 @@ const (
 	trimInterval      = 10 * time.Minute
 )
 
-// Supervisor watches a copy that has been started. It reports its status, adds new tables, and trims the topics. The connectors
+// Supervisor watches a copy that has been started. It reports its status, adds new tables and columns, and trims the topics. The connectors
 // work without it.
 type Supervisor struct {
 	copy     *Copy
 	onChange func(copystate.Status)
 
-	newTables newTables
-	estimates map[string]int64 // of the rows of each table
-	snapshots map[string]int64 // the tables whose rows are being copied, with the end of the topic once all are in it, or else -1
-	earlier   offsets          // for each table, the end of its topic before its snapshot
-	trimAt    time.Time
-	trimError error
-	say       func(format string, args ...any)
+	newTables  newTables
+	newColumns newColumns
+	estimates  map[string]int64 // of the rows of each table
+	snapshots  map[string]int64 // the tables whose rows are being copied, with the end of the topic once all are in it, or else -1
+	earlier    offsets          // for each table, the end of its topic before its snapshot
+	trimAt     time.Time
+	trimError  error
+	say        func(format string, args ...any)
 
 	status    atomic.Pointer[copystate.Status]
 	published time.Time
@@ -100,6 +101,9 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 			}
 			t, err = c.track(ctx)
 		}
+	}
+	if err == nil {
+		err = c.addNewColumns(ctx, &s.newColumns, t)
 	}
 	if now := c.Clock.Now(); now.After(s.trimAt) && len(t.tables) > 0 {
 		s.trimAt, s.trimError = now.Add(trimInterval), c.Trim(ctx, t.tables)

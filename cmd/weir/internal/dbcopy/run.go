@@ -44,7 +44,7 @@ func runCommand(c *commands) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only check, and print the statements and the two connectors")
-	flags.BoolVar(&f.consent.ExistingRows, "allow-existing-rows", false, "copy into tables that have rows: overwrite those with the same keys; a repair deletes the others")
+	flags.BoolVar(&f.consent.ExistingRows, "allow-existing-rows", false, "copy into tables that have rows: overwrite those with the same keys; a repair deletes the others, also one that the copy starts by itself")
 	flags.StringVar(&f.consent.Triggers, "triggers", plan.RefuseTriggers,
 		"what to do about the target's triggers in MySQL and SQLite: refuse, suspend them until the copy ends, or keep them")
 	flags.StringVar(&f.listen, "listen", "", "host:port of /metrics, /healthz and /readyz")

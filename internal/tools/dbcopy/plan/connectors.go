@@ -63,6 +63,7 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	}, Sink: Config{
 		"name": name.Sink(), "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "insert.mode": "upsert", "pk.mode": "record_key",
 		"delete.enabled": "true", "truncate.enabled": "true", "write.as.replica": "true", "schema.evolution": "basic", "quote.sql.identifiers": "true",
+		staleRowsKey: "delete", // a table starts empty, or with the user's consent
 	}}
 	for key, value := range TopicConfigs() {
 		c.Source["topic.creation.default."+key] = value
@@ -83,6 +84,22 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	}
 	return c.Overlay(Connectors{common, common}, Connectors{Source: own})
 }
+
+const staleRowsKey = "stale.rows"
+
+// OwnRows returns the key with which the sink of a copy that an earlier release began takes all rows for the source's, if the copy has
+// created all its tables. The others may have rows that their user was told would stay.
+func (d Databases) OwnRows(tables []string) Connectors {
+	for _, table := range tables {
+		if t := d.Target.Find(d.Selection.Target(d.Source.Kind, d.Target, d.NameOf(table))); t != nil && !d.HasCreated(t) {
+			return Connectors{}
+		}
+	}
+	return Connectors{Sink: Config{staleRowsKey: "delete"}}
+}
+
+// AddsColumns reports whether a sink may alter its tables, which a user can override.
+func AddsColumns(sink Config) bool { return sink["schema.evolution"] == "basic" }
 
 // Logins returns the keys with which the connectors reach the databases. The endpoints have references in place of their passwords.
 func Logins(source, target sqldb.Endpoint) Connectors {

@@ -48,6 +48,19 @@ func (d Databases) Create(t *sqldb.Table) (statements []string, found Findings) 
 	}
 }
 
+// AddColumns returns the statements that add the columns which the copy of a table lacks, without values.
+func (d Databases) AddColumns(t *sqldb.Table) (statements []string) {
+	to, existing := d.Target.Kind, d.Target.Find(d.TargetName(t))
+	for _, c := range d.Selection.Columns(t) {
+		if existing == nil || existing.Column(c.Name) != nil || c.Generated != "" || d.typeFor(c).declared == "" || !d.fitsName(c.Name) {
+			continue
+		}
+		statements = append(append(statements, d.createEnum(c)...),
+			"ALTER TABLE "+to.Qualified(existing.Name)+" ADD COLUMN "+to.Quote(c.Name)+" "+d.typeFor(c).declared+" NULL")
+	}
+	return statements
+}
+
 // mark is the comment of a table that this copy has created, and may therefore create again.
 func (d Databases) mark() string { return "created by weir copy " + string(d.Name) + "." }
 

@@ -90,7 +90,7 @@ func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
 	p.Add(d.CheckExisting(t, existing))
 	if hasRows && !consent.ExistingRows {
 		p.fail("the target's table %s has rows; empty it, or pass --allow-existing-rows to overwrite those with the same keys; "+
-			"a repair deletes the others", existing.Name)
+			"a repair deletes the others, also one that the copy starts by itself", existing.Name)
 	}
 	if d.Target.MayHideTriggers && consent.Triggers != KeepTriggers && !d.HasCreated(existing) {
 		p.fail("MySQL hides the triggers of the target's table %s from its user; grant that TRIGGER on the database, or pass --triggers keep", existing.Name)
