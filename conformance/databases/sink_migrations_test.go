@@ -1,6 +1,8 @@
 package databases
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -261,6 +263,38 @@ func TestSinksCreateTheOffsetsTableAtOnce(t *testing.T) {
 	all.Wait()
 }
 
+// follower returns a sink with the facts that a worker would give it: its table is a copy, and whether its source sends rows again.
+func (d *database) follower(resends bool) *sink {
+	s := d.sink(copying("connector.class", "io.debezium.connector.jdbc.JdbcSinkConnector", "stale.rows", "delete"))
+	s.sink.(interface {
+		UseResends(func(context.Context, string) (bool, error))
+	}).UseResends(func(context.Context, string) (bool, error) { return resends, nil })
+	return s
+}
+
+func TestMigrationStopsBeforeALossThatNobodyMakesUpFor(t *testing.T) {
+	t.Parallel()
+	number, text := &plugin.Schema{Kind: plugin.Int32}, &plugin.Schema{Kind: plugin.String}
+	for name, migrated := range map[string]func() *plugin.Record{
+		"column":     func() *plugin.Record { return captured("id", "id", text, "c", "v", number, int32(5)) },
+		"key column": func() *plugin.Record { return captured("id", "id", number, int32(3), "v", text, "x") },
+		"shared key": func() *plugin.Record { return captured("v", "id", text, "c", "v", text, "y") },
+		"new key":    func() *plugin.Record { return captured("n", "n", number, int32(3), "id", text, "c", "v", text, "x") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+				s := db.follower(false)
+				s.mustWrite(captured("id", "id", text, "a", "v", text, "x"), captured("id", "id", text, "b", "v", text, "x"))
+				err := s.write(migrated()) // SQLite keeps text in a column of any type
+				if failure, ok := errors.AsType[*plugin.TaskError](err); err != nil && (!ok || failure.Code != "table_differs") {
+					t.Errorf("got %v", err)
+				}
+				equal(t, db.rows("SELECT id, v FROM t WHERE concat(id, '') IN ('a', 'b') ORDER BY id"), "id=a v=x", "id=b v=x")
+			})
+		})
+	}
+}
+
 // TestCopyFollowsMigrations sends what a source sends that repairs its table after each migration.
 func TestCopyFollowsMigrations(t *testing.T) {
 	t.Parallel()
@@ -270,7 +304,7 @@ func TestCopyFollowsMigrations(t *testing.T) {
 		return &plugin.Record{Key: captured(key, fields...).Key}
 	}
 	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
-		s := db.sink(copying("connector.class", "io.debezium.connector.jdbc.JdbcSinkConnector"))
+		s := db.follower(true)
 		step := func(columns string, want string, records ...*plugin.Record) {
 			t.Helper()
 			for _, r := range records {

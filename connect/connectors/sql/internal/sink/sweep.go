@@ -62,10 +62,10 @@ func (s *sink) EffectOf(from *plugin.Record) (e sinkstate.Effect) {
 	return e
 }
 
-// MayHaveRows implements [sinkstate.Copy].
+// MayHaveRows implements [sinkstate.Copy]. A table under its plain name counts too, since the user may rename it.
 func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
 	name, err := s.names.Table(topic, changeevent.UsualFor(topic))
-	return err != nil || !s.catalog.LacksRows(ctx, name)
+	return err != nil || !s.catalog.LacksRows(ctx, name) || s.namer.isPlainTopic(topic) && !s.catalog.LacksRows(ctx, s.names.PlainTable(topic))
 }
 
 // Sweep implements [sinkstate.Copy]. It is one transaction.
