@@ -123,3 +123,24 @@ func TestGrantsForTheCurrentSchemaAndASequence(t *testing.T) {
 	}
 	t.Error("ten grants were not enough")
 }
+
+// A unique index that could not be built stays in the catalog, although the table has duplicates.
+func TestInvalidIndexIsNotAKeyOfTheSink(t *testing.T) {
+	db := open(t, "postgresql")
+	db.run("CREATE TABLE t (n int PRIMARY KEY, id int NOT NULL, v int)", "INSERT INTO t VALUES (1, 1, 1), (2, 1, 2)")
+	if _, err := db.Exec("CREATE UNIQUE INDEX CONCURRENTLY ON t (id)"); err == nil {
+		t.Fatal("the index was built")
+	}
+	var e events
+	wantWords(t, db.sink(debeziumSink(nil)).write(e.row("t", 0, "d", 1, 1)), "need a unique index")
+	equal(t, db.rows("SELECT n FROM t ORDER BY n"), "n=1", "n=2")
+}
+
+// The server sorts such a key as citext, but compares it as text.
+func TestKeyOfATypeOutsideTheSearchPathSkipsNoRows(t *testing.T) {
+	db := open(t, "postgresql")
+	db.run("CREATE SCHEMA extensions", "CREATE EXTENSION citext SCHEMA extensions",
+		`CREATE TABLE t (name extensions.citext COLLATE "C" PRIMARY KEY, at timestamp NOT NULL DEFAULT '2020-01-01')`,
+		"INSERT INTO t VALUES ('a'), ('B'), ('c'), ('D')", "INSERT INTO t VALUES ('e', '2020-01-02')")
+	db.poller("mode=timestamp", "batch.max.rows=1").want(true, "a", "B", "c", "D", "e")
+}

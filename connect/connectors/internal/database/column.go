@@ -1,33 +1,46 @@
 package database
 
 import (
+	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
-// Column describes a column.
+// Column is a column, with what its database implies for its values.
 type Column struct {
-	Name               string
-	Kind               string // the database's type, in lower case, without its length
-	Nullable           bool
-	UnvalidatedNotNull bool // it is NOT NULL, but the constraint was not validated for existing rows
-	HasDefault         bool // it has a default value
-	AutoIncrement      bool // auto-increment
-	Key                int  // position in the primary key, from 1; 0 for none
-	Precision          int  // digits of a decimal; 0 for unlimited
-	Scale              int
-	Unsigned           bool
-	Tick               time.Duration // resolution of its times
-	Zoned              bool          // its times are instants rather than wall-clock times
-	Bits               bool          // a PostgreSQL column; PostgreSQL returns bits as text
-	IsSQLite           bool          // a SQLite column; its integers and reals have 64 bits
+	sqlcatalog.Shape
+	Tick     time.Duration // resolution of its times
+	Zoned    bool          // its times are instants rather than wall-clock times
+	Bits     bool          // a PostgreSQL column; PostgreSQL returns bits as text
+	IsSQLite bool          // a SQLite column; its integers and reals have 64 bits
+}
 
-	Declared  string // the type with its modifiers, such as numeric(9,2)[]; domains are replaced by their types
-	Collation string // of text in MariaDB and MySQL
-	Number    int    // PostgreSQL's attnum, which a column keeps until it is dropped; 0 in other databases
-	Generated bool   // the database computes it, and it cannot be written
-	Identity  bool   // GENERATED ALWAYS AS IDENTITY: an INSERT needs OVERRIDING SYSTEM VALUE, and an UPDATE fails
+// Describe reads a table from the catalog. It has no columns if it does not exist.
+func Describe(ctx context.Context, d Dialect, q Querier, t Table) (sqlcatalog.Table, error) {
+	return d.reader().Table(ctx, sqlcatalog.Through(q), sqlcatalog.Scope{Schema: t.Schema, Name: t.Name})
+}
+
+// Columns returns a table's columns in order, or none if the table does not exist.
+func (d *DB) Columns(ctx context.Context, q Querier, t Table) ([]Column, error) {
+	found, err := Describe(ctx, d, q, t)
+	return d.ColumnsOf(found), err
+}
+
+// ColumnsOf returns the columns of a description.
+func (d *DB) ColumnsOf(t sqlcatalog.Table) (all []Column) {
+	for i := range t.Columns {
+		c := Column{Shape: t.Columns[i].Shape}
+		if d.Kind != PostgreSQL || IsTimestamp(c.Kind) {
+			c.Tick = time.Second / time.Duration(math.Pow10(c.Digits))
+		}
+		d.Annotate(&c)
+		all = append(all, c)
+	}
+	return all
 }
 
 // Find returns a column by name. An exact match is preferred to a case-insensitive one.
@@ -43,16 +56,4 @@ func Find(columns []Column, name string) *Column {
 // IsTimestamp reports whether a type of a column has a date and a time.
 func IsTimestamp(kind string) bool {
 	return kind == "datetime" || strings.HasPrefix(kind, "timestamp") && !strings.HasSuffix(kind, "[]")
-}
-
-// tick returns the resolution of a time with the given fractional digits. A negative number means PostgreSQL's default, six.
-func tick(digits int) time.Duration {
-	if digits < 0 {
-		digits = 6
-	}
-	between := time.Second
-	for range digits {
-		between /= 10
-	}
-	return between
 }

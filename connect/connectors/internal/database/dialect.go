@@ -1,8 +1,6 @@
 package database
 
-import (
-	"context"
-)
+import "github.com/weirstream/weir/internal/schema/sqlcatalog"
 
 // Kind is a kind of database.
 type Kind int
@@ -28,8 +26,8 @@ type Dialect interface {
 	// MaxParams returns the maximum number of parameters in a statement.
 	MaxParams() int
 
-	// Columns returns a table's columns in order, or none if the table does not exist.
-	Columns(ctx context.Context, db Querier, t Table) ([]Column, error)
+	// reader returns the reader of the catalog.
+	reader() sqlcatalog.Reader
 	// Annotate sets the database-specific fields of a column.
 	Annotate(c *Column)
 

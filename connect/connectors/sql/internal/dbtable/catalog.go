@@ -39,7 +39,8 @@ func (ca *Catalog) Describe(ctx context.Context, name database.Table) (*Table, e
 	stored := ca.storedTable(name)
 	// The version is read first, so that a change in between makes the description stale, not wrong.
 	version, versionErr := ca.Db.version(ctx, ca.Db, stored)
-	columns, err := ca.Db.Columns(ctx, ca.Db, stored)
+	found, err := database.Describe(ctx, ca.Db, ca.Db, stored)
+	columns := ca.Db.ColumnsOf(found)
 	switch {
 	case err != nil:
 		return nil, ca.Db.Advise(err)
@@ -49,7 +50,7 @@ func (ca *Catalog) Describe(ctx context.Context, name database.Table) (*Table, e
 		return nil, ca.Db.Explain(versionErr, "SELECT, INSERT, UPDATE", name)
 	}
 	t := &Table{
-		Table: name, version: version, Columns: columns,
+		Table: name, version: version, Columns: columns, uniqueKeys: found.Keys, inherited: found.Inherited,
 		Types: map[string]*coerce.Column{}, LongNames: map[string]string{}, Units: map[string]string{}, IsBase64: map[string]bool{},
 	}
 	for _, c := range columns {

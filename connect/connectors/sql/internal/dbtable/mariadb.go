@@ -29,19 +29,12 @@ const (
 	maxDeletes = 64
 )
 
-func (m mariadb) describe(ctx context.Context, db *database.DB, t *Table) (err error) {
+func (mariadb) describe(ctx context.Context, db *database.DB, t *Table) (err error) {
 	if t.Engine, err = QueryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
 		"ON e.engine = t.engine AND e.transactions = 'NO'"+WhereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err
 	}
-	for i, c := range t.Columns { // MariaDB's catalog has the default NULL as text
-		t.Columns[i].HasDefault = c.HasDefault && !strings.Contains(ColumnDefinition(t, m.Quote(c.Name)), " DEFAULT NULL")
-	}
 	t.HidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
-	if err := t.readUniqueKeys(ctx, db, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+WhereTable+
-		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema); err != nil {
-		return err
-	}
 	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.MaxValue)
 }
 
@@ -57,8 +50,8 @@ func (m mariadb) version(ctx context.Context, q database.Querier, t database.Tab
 	rows, err := q.QueryContext(ctx, "SHOW CREATE TABLE "+database.Quoted(m, t))
 	found, err := database.Collect(rows, err, func(r *sql.Rows, text *string) error { return r.Scan(new(string), text) })
 	if err != nil || len(found) != 1 { // a view, privileges on columns only, or no table
-		columns, err := m.Columns(ctx, q, t)
-		return fmt.Sprint(columns), err
+		described, err := database.Describe(ctx, m, q, t)
+		return fmt.Sprint(described), err
 	}
 	definition := found[0]
 	if i := strings.LastIndex(definition, "\n)"); i >= 0 { // the table options include the next AUTO_INCREMENT value

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 type postgres struct{ database.Dialect }
@@ -30,19 +31,13 @@ func RecordFullName(d database.Dialect, t database.Table) string {
 func (p postgres) describe(ctx context.Context, db *database.DB, t *Table) error {
 	var comment string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false),
-		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p')), EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind = 'r' AND relhassubclass)
-		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.HidesKeys, &t.inherited)
+		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p'))
+		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.HidesKeys)
 	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && truncateName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL truncates the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
 	}
 	if err != nil {
-		return err
-	}
-	if err := t.readUniqueKeys(ctx, db, `SELECT indexrelid::text, attname::text FROM pg_index
-		JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])
-		WHERE indrelid = to_regclass($1) AND indisunique AND indpred IS NULL AND indexprs IS NULL ORDER BY 1`,
-		database.Quoted(p, t.Table)); err != nil {
 		return err
 	}
 	return p.resolveTypes(ctx, db, t)
@@ -61,7 +56,7 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *Table) e
 				UNION ALL SELECT 0, y.typbasetype, y.typtypmod WHERE y.typtype = 'd'
 				UNION ALL SELECT 0, y.typelem, -1 WHERE y.typtype = 'b' AND y.typelem <> 0) p)
 		SELECT format_type(whole, NULL), kind::text, format_type(id, modifier) FROM part
-		WHERE kind <> 'b' AND `+database.PlainTypeNames+` ORDER BY whole, n`, database.Quoted(p, t.Table))
+		WHERE kind <> 'b' AND `+sqlcatalog.PlainTypeNames+` ORDER BY whole, n`, database.Quoted(p, t.Table))
 	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.whole, &p.kind, &p.declared) })
 	compounds := map[string]coerce.Compound{}
 	for _, p := range parts {
@@ -76,7 +71,7 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *Table) e
 // version relies on xmin, which changes with each new version of a row of the catalog.
 func (p postgres) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
 	return QueryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) ||
-		ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = to_regclass($1) AND indisunique ORDER BY 1)::text ||
+		ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = to_regclass($1) AND indisunique AND indisvalid ORDER BY 1)::text ||
 		ARRAY(SELECT oid::text || tgenabled::text FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY 1)::text FROM pg_attribute
 		WHERE attrelid = to_regclass($1) AND attnum > 0`, database.Quoted(p, t))
 }

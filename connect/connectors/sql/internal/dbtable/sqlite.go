@@ -13,10 +13,9 @@ import (
 
 type sqlite struct{ database.Dialect }
 
-func (sqlite) describe(ctx context.Context, db *database.DB, t *Table) error {
+func (sqlite) describe(_ context.Context, _ *database.DB, t *Table) error {
 	t.HidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
-	return t.readUniqueKeys(ctx, db, `SELECT l.name, coalesce(i.name, '') FROM pragma_index_list(?) l, pragma_index_info(l.name) i
-		WHERE l."unique" AND NOT l.partial ORDER BY l.name`, t.Name)
+	return nil
 }
 
 // version is the definition of the table, its indexes and its triggers. For a view, whose types are those of other tables, it is the

@@ -3,8 +3,6 @@
 package dbtable
 
 import (
-	"context"
-	"database/sql"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // Table is the description of a table at one version.
@@ -24,14 +23,14 @@ type Table struct {
 	LongNames      map[string]string         // maps a column to the field whose name was truncated to it
 	Units          map[string]string         // by field, the time schemas that have been checked
 	IsBase64       map[string]bool           // by field, whether text without a schema has proved not to be hexadecimal
-	uniqueKeys     [][]string                // the columns of each unique index
-	Owned          bool                      // the sink has created it, and lets it evolve although auto.evolve is not set
-	GotSnapshot    bool                      // since it was described
-	HidesKeys      bool                      // it is a view, or the user may not see its indexes
-	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
-	inherited      bool                      // other tables in PostgreSQL inherit from it
-	Effects        *Effects                  // nil until a captured change has arrived
-	bulk           bulkState                 // for PostgreSQL
+	uniqueKeys     []sqlcatalog.Key
+	Owned          bool      // the sink has created it, and lets it evolve although auto.evolve is not set
+	GotSnapshot    bool      // since it was described
+	HidesKeys      bool      // it is a view, or the user may not see its indexes
+	rowSecurity    bool      // PostgreSQL's policies apply to the sink
+	inherited      bool      // other tables in PostgreSQL inherit from it
+	Effects        *Effects  // nil until a captured change has arrived
+	bulk           bulkState // for PostgreSQL
 
 	// These are set for MariaDB and MySQL.
 	Engine   string // set only if the engine has no transactions
@@ -68,26 +67,11 @@ func (t *Table) PrimaryKey() (names []string) {
 
 // IsUnique reports whether some columns are exactly those of a unique key.
 func (t *Table) IsUnique(columns []string) bool {
-	same := func(key []string) bool { return SameColumns(key, columns) }
-	return same(t.PrimaryKey()) || slices.ContainsFunc(t.uniqueKeys, same)
+	return slices.ContainsFunc(t.uniqueKeys, func(k sqlcatalog.Key) bool { return SameColumns(k.Columns, columns) }) ||
+		SameColumns(t.PrimaryKey(), columns)
 }
 
 // SameColumns reports whether two lists have the same names, in any order.
 func SameColumns(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
-}
-
-// readUniqueKeys runs a query for pairs of an index and a column, ordered by index.
-func (t *Table) readUniqueKeys(ctx context.Context, q database.Querier, query string, args ...any) error {
-	type part struct{ index, column string }
-	rows, err := q.QueryContext(ctx, query, args...)
-	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.index, &p.column) })
-	for i, p := range parts {
-		if i == 0 || parts[i-1].index != p.index {
-			t.uniqueKeys = append(t.uniqueKeys, nil)
-		}
-		last := &t.uniqueKeys[len(t.uniqueKeys)-1]
-		*last = append(*last, p.column)
-	}
-	return err
 }

@@ -119,5 +119,3 @@ func (s *scan) setLater(ctx context.Context, c database.Column) (later bool, err
 	err = s.db.QueryRowContext(ctx, "SELECT count(*) > 0 AND count(v) = 0 FROM ("+sample+") AS sent", f.args...).Scan(&later)
 	return later, err
 }
-
-func scanDefault(r *sql.Rows, d *columnDefault) error { return r.Scan(&d.column, &d.expr, &d.certain) }

@@ -20,8 +20,6 @@ const timeLayout = "2006-01-02 15:04:05.999999"
 type dialect interface {
 	// relations lists the tables and views in the wanted schemas.
 	relations(ctx context.Context, db *database.DB, wanted func(schema string) bool) ([]relation, error)
-	// uniqueIndexes lists the columns of the indexes that are unique over all rows of a table, the primary key first.
-	uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error)
 	// constantDefaults lists the defaults of a table that are the same for each row. A view has none.
 	constantDefaults(ctx context.Context, db *database.DB, t database.Table) ([]columnDefault, error)
 	// origin examines the tables that a scan reads, also through views.
@@ -108,7 +106,7 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 func (c *conn) columns(ctx context.Context, t database.Table) ([]database.Column, error) {
 	columns, err := c.Columns(ctx, c, t)
 	for i := range columns {
-		columns[i].Nullable = columns[i].Nullable || columns[i].UnvalidatedNotNull
+		columns[i].Nullable = !columns[i].NeverNull()
 	}
 	return columns, err
 }

@@ -1,8 +1,8 @@
 package source
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // keyColumn is a column of a unique key. Only the database compares its values, so that types and collations order them
@@ -24,36 +25,25 @@ type keyColumn struct {
 	compare operand // compares the column with a value that read returned
 }
 
-// indexColumn is a column of a unique index; name is null if the index does not order it as ORDER BY does.
-type indexColumn struct {
-	index string
-	name  sql.NullString
-}
-
-func scanIndexColumn(r *sql.Rows, c *indexColumn) error { return r.Scan(&c.index, &c.name) }
-
 // uniqueKey returns the primary key of a table, or else the first unique index whose columns are NOT NULL; nil for none.
-func uniqueKey(ctx context.Context, db *conn, t database.Table, columns []database.Column) ([]keyColumn, error) {
-	all, err := db.uniqueIndexes(ctx, db.DB, t)
-	if err != nil {
+func uniqueKey(ctx context.Context, db *conn, name database.Table, columns []database.Column) (key []keyColumn, err error) {
+	t, err := database.Describe(ctx, db, db, name)
+	keys := slices.DeleteFunc(t.Keys, func(k sqlcatalog.Key) bool { return t.Inherited || !k.Sorted || !t.Identifies(k) })
+	if len(keys) == 0 {
 		return nil, err
 	}
-	var key []keyColumn
-	usable := true
-	for i, part := range all {
-		at := slices.IndexFunc(columns, func(c database.Column) bool { return part.name.Valid && c.Name == part.name.String })
-		if usable = usable && at >= 0 && !columns[at].Nullable; usable {
-			key = append(key, db.keyColumn(db.DB, columns[at]))
-		}
-		if i+1 < len(all) && all[i+1].index == part.index {
-			continue
-		}
-		if usable {
-			return key, nil
-		}
-		key, usable = nil, true
+	best := keys[0]
+	if db.Kind == database.PostgreSQL && !best.Primary { // the shortest, and of those the oldest
+		best = slices.MinFunc(keys, func(a, b sqlcatalog.Key) int { return cmp.Or(len(a.Columns)-len(b.Columns), cmp.Compare(a.OID, b.OID)) })
 	}
-	return nil, nil
+	for _, part := range best.Columns {
+		at := slices.IndexFunc(columns, func(c database.Column) bool { return c.Name == part })
+		if at < 0 { // it was added meanwhile, so the scan will describe the table again
+			return nil, nil
+		}
+		key = append(key, db.keyColumn(db.DB, columns[at]))
+	}
+	return key, nil
 }
 
 // keyValue is the value of a key column in an offset. It names the column and its type, so that the offset is

@@ -51,14 +51,6 @@ func (*mariadb) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return all, nil
 }
 
-// uniqueIndexes marks prefix and hash indexes as unusable: their values may be too long to be sorted in full.
-func (*mariadb) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
-	rows, err := db.QueryContext(ctx, `SELECT index_name, CASE WHEN sub_part IS NULL AND index_type <> 'HASH' THEN column_name END
-		FROM information_schema.statistics WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END
-		AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.Name, t.Schema, t.Schema)
-	return database.Collect(rows, err, scanIndexColumn)
-}
-
 // keyColumn compares every numerically ordered type as an exact number. With a plain parameter, an enum would be compared
 // by its name, a large integer as a float, and a zero date not at all.
 func (*mariadb) keyColumn(db *database.DB, c database.Column) keyColumn {

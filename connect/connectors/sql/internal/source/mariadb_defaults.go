@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"regexp"
 	"strings"
@@ -13,21 +12,24 @@ import (
 
 // constantDefaults has the server evaluate the defaults, because the catalog shows floats, bytes and some characters inexactly.
 func (*mariadb) constantDefaults(ctx context.Context, db *database.DB, t database.Table) (all []columnDefault, err error) {
-	type entry struct{ name, kind, text, extra string }
-	const where = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
-	rows, err := db.QueryContext(ctx, "SELECT column_name, lower(data_type), column_default, extra FROM information_schema.columns"+where+
-		" AND column_default IS NOT NULL AND extra NOT LIKE '%INVISIBLE%' AND NOT EXISTS (SELECT 1 FROM information_schema.views"+where+")",
-		t.Name, t.Schema, t.Schema, t.Name, t.Schema, t.Schema)
-	found, err := database.Collect(rows, err, func(r *sql.Rows, e *entry) error { return r.Scan(&e.name, &e.kind, &e.text, &e.extra) })
-	for _, e := range found {
-		constant := !strings.Contains(e.extra, "DEFAULT_GENERATED") && (!database.IsTimestamp(e.kind) || !strings.HasPrefix(e.text, "CURRENT_"))
+	view, err := queryNumber(ctx, db, "SELECT 1 FROM information_schema.views WHERE table_name = ? AND table_schema = coalesce(nullif(?, ''), database())",
+		t.Name, t.Schema)
+	if view != nil || err != nil {
+		return nil, err
+	}
+	found, err := database.Describe(ctx, db, db, t)
+	for _, c := range found.Columns {
+		if !c.HasDefault || c.AutoIncrement || strings.Contains(c.Extra, "INVISIBLE") {
+			continue
+		}
+		constant := !strings.Contains(c.Extra, "DEFAULT_GENERATED") && (!database.IsTimestamp(c.Kind) || !strings.HasPrefix(c.Default, "CURRENT_"))
 		if db.Kind == database.MariaDB {
-			constant = literal.MatchString(strings.NewReplacer(`\\`, "", `\'`, "").Replace(e.text))
+			constant = literal.MatchString(strings.NewReplacer(`\\`, "", `\'`, "").Replace(c.Default))
 		}
 		if constant {
-			all = append(all, columnDefault{column: e.name, expr: "DEFAULT(" + db.Quote(e.name) + ")", fromRow: true})
-		} else if expr := constantExpression(e.kind, e.text); expr != "" && db.Kind == database.MySQL {
-			all = append(all, columnDefault{column: e.name, expr: expr})
+			all = append(all, columnDefault{column: c.Name, expr: "DEFAULT(" + db.Quote(c.Name) + ")", fromRow: true})
+		} else if expr := constantExpression(c.Kind, c.Default); expr != "" && db.Kind == database.MySQL {
+			all = append(all, columnDefault{column: c.Name, expr: expr})
 		}
 	}
 	return all, err

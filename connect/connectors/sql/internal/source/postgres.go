@@ -31,20 +31,6 @@ func (postgres) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return slices.DeleteFunc(all, func(r relation) bool { return !wanted(r.Schema) }), err
 }
 
-// uniqueIndexes returns none for a table that others inherit from, since its indexes do not cover their rows.
-func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
-	rows, err := db.QueryContext(ctx, `SELECT i.indexrelid::text,
-			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' THEN a.attname::text END
-		FROM pg_index i JOIN pg_class c ON c.oid = i.indrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-		CROSS JOIN generate_series(0, i.indnkeyatts - 1) k
-		JOIN pg_opclass o ON o.oid = i.indclass[k] JOIN pg_am m ON m.oid = o.opcmethod
-		LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = i.indkey[k]
-		WHERE n.nspname = $1 AND c.relname = $2 AND i.indisunique AND i.indisvalid AND i.indpred IS NULL
-		AND NOT (c.relkind = 'r' AND c.relhassubclass)
-		ORDER BY NOT i.indisprimary, i.indnkeyatts, i.indexrelid, k`, t.Schema, t.Name)
-	return database.Collect(rows, err, scanIndexColumn)
-}
-
 // keyColumn reads a value as text, which round-trips for every type. coalesce gives the parameter the type of the column,
 // which a comparison alone does not do for composite types; the planner removes it.
 func (postgres) keyColumn(db *database.DB, c database.Column) keyColumn {
@@ -194,7 +180,7 @@ func (postgres) constantDefaults(ctx context.Context, db *database.DB, t databas
 		CROSS JOIN LATERAL (SELECT coalesce(d.adbin, y.typdefaultbin) AS tree) x
 		WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped AND (a.atthasmissing OR tree::text !~ $3)`,
 		t.Schema, t.Name, `[{](?!CONST |FUNCEXPR |RELABELTYPE |COERCETODOMAIN |ARRAY|CASETESTEXPR )|:funcformat [03]|:funcid \d{5}`)
-	return database.Collect(rows, err, scanDefault)
+	return database.Collect(rows, err, func(r *sql.Rows, d *columnDefault) error { return r.Scan(&d.column, &d.expr, &d.certain) })
 }
 
 func (postgres) errorCode(err error) string {

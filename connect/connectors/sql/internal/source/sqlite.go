@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"math/big"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,14 +21,6 @@ func (sqlite) relations(ctx context.Context, db *database.DB, _ func(string) boo
 	rows, err := db.QueryContext(ctx, `SELECT name, upper(type) FROM sqlite_master
 		WHERE name NOT LIKE 'sqlite\_%' ESCAPE '\' AND type IN ('table', 'view') ORDER BY 1`)
 	return database.Collect(rows, err, func(r *sql.Rows, t *relation) error { return r.Scan(&t.Name, &t.kind) })
-}
-
-// uniqueIndexes takes the primary key from the columns, since one that is the rowid has no index.
-func (sqlite) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
-	rows, err := db.QueryContext(ctx, `SELECT owner, name FROM (SELECT '' AS owner, name, pk AS place FROM pragma_table_info(?) WHERE pk > 0
-		UNION ALL SELECT l.name, i.name, i.seqno FROM pragma_index_list(?) l, pragma_index_info(l.name) i WHERE l."unique" AND NOT l.partial)
-		ORDER BY owner, place`, t.Name, t.Name)
-	return database.Collect(rows, err, scanIndexColumn)
 }
 
 // keyColumn orders by bytes, which differ whenever any collation distinguishes two values. The unary plus hides the
@@ -116,10 +107,14 @@ func (sqlite) toInstant(context.Context, *database.DB) (string, error) { return 
 
 func (sqlite) origin(context.Context, *scan) (origin, error) { return origin{}, nil }
 
-func (sqlite) constantDefaults(ctx context.Context, db *database.DB, t database.Table) ([]columnDefault, error) {
-	rows, err := db.QueryContext(ctx, "SELECT name, dflt_value, false FROM pragma_table_info(?) WHERE dflt_value IS NOT NULL", t.Name)
-	all, err := database.Collect(rows, err, scanDefault)
-	return slices.DeleteFunc(all, func(d columnDefault) bool { return !literal.MatchString(d.expr) }), err
+func (sqlite) constantDefaults(ctx context.Context, db *database.DB, t database.Table) (all []columnDefault, err error) {
+	found, err := database.Describe(ctx, db, db, t)
+	for _, c := range found.Columns {
+		if literal.MatchString(c.Default) {
+			all = append(all, columnDefault{column: c.Name, expr: c.Default})
+		}
+	}
+	return all, err
 }
 
 func (sqlite) role(context.Context, *database.DB) (server, error) { return server{}, nil }
