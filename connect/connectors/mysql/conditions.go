@@ -2,11 +2,13 @@ package mysql
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 const changesNotLogged = "changes_not_logged"
@@ -45,12 +47,12 @@ func (s *source) reportUnlogged(tables []catalog.Name) {
 
 // reportKeys lists the captured tables for which message.key.columns may give two rows one key.
 func (s *source) reportKeys(ctx context.Context, tables []catalog.Name) error {
-	var all []debezium.Indexes
+	var all []sqlcatalog.Table
 	for _, t := range tables {
 		if s.Captures(t.Database, t.Table) && s.KeyColumns.Names(t.String()) {
-			keys, err := s.server.Catalog.Keys(ctx, t)
+			keys, err := catalog.Describe(ctx, s.db, t.Database, t.Table)
 			if err != nil {
-				return err
+				return fmt.Errorf("list the unique indexes of %s: %w", t, err)
 			}
 			all = append(all, keys)
 		}

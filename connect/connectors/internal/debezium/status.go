@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/internal/conditions"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // The codes that both connectors raise.
@@ -163,24 +164,21 @@ func (s *Status) ShowSignals(problem string) {
 	}
 }
 
-// Indexes has the columns of a table, and those of each unique index without nulls.
-type Indexes struct {
-	Name    string
-	Columns []string
-	Unique  [][]string
-}
-
 // ShowKeys lists the tables for which message.key.columns may give two rows one key.
-func (s *Status) ShowKeys(chosen KeyColumns, tables []Indexes) {
+func (s *Status) ShowKeys(chosen KeyColumns, tables []sqlcatalog.Table) {
 	var found []plugin.TaskCondition
 	for _, t := range tables {
-		key, _ := chosen.ForTable(t.Name, t.Columns)
-		inKey := func(index []string) bool {
-			return !slices.ContainsFunc(index, func(column string) bool { return !slices.Contains(key, column) })
+		name, columns := t.Schema+"."+t.Name, make([]string, len(t.Columns))
+		for i := range t.Columns {
+			columns[i] = t.Columns[i].Name
 		}
-		if key != nil && !slices.ContainsFunc(t.Unique, inKey) {
+		key, _ := chosen.ForTable(name, columns)
+		inKey := func(index sqlcatalog.Key) bool {
+			return !slices.ContainsFunc(index.Columns, func(column string) bool { return !slices.Contains(key, column) })
+		}
+		if key != nil && !slices.ContainsFunc(t.RowKeys(), inKey) {
 			found = append(found, plugin.TaskCondition{
-				Table: t.Name, Text: fmt.Sprintf("Nothing makes the key (%s) of %s unique, so a copy may keep only one of several rows.", strings.Join(key, ", "), t.Name),
+				Table: name, Text: fmt.Sprintf("Nothing makes the key (%s) of %s unique, so a copy may keep only one of several rows.", strings.Join(key, ", "), name),
 			})
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // ErrNoTable is returned for a table that does not exist.
@@ -25,9 +26,7 @@ var ErrNoTable = errors.New("the table does not exist, or the user has no privil
 const Select = "SELECT HIGH_PRIORITY "
 
 // Querier is a *sql.DB or a *sql.Conn.
-type Querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
+type Querier = sqlcatalog.Querier
 
 // Catalog describes the tables of one server. It is not safe for concurrent use.
 type Catalog struct {
@@ -124,8 +123,8 @@ func (c *Catalog) readTable(ctx context.Context, q Querier, t *table.Table) erro
 	if err != nil {
 		return err
 	}
-	for _, r := range rows {
-		column := c.parseColumn(r)
+	for _, d := range rows {
+		column := c.parseColumn(d)
 		if err := checkColumn(&column); err != nil {
 			return err
 		}
@@ -152,9 +151,9 @@ func (c *Catalog) Columns(ctx context.Context, database, name string) (*table.Ta
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	for _, r := range rows {
-		if t.Columns = append(t.Columns, c.parseColumn(r)); r["column_key"] == "PRI" {
-			t.Unique = append(t.Unique, r["column_name"])
+	for _, d := range rows {
+		if t.Columns = append(t.Columns, c.parseColumn(d)); d.Marked {
+			t.Unique = append(t.Unique, d.Name)
 		}
 	}
 	return t, nil
@@ -178,12 +177,24 @@ func (c *Catalog) Mapped(ctx context.Context, m *logevent.Table) (*table.Table, 
 	return t, nil
 }
 
-func (c *Catalog) queryColumns(ctx context.Context, q Querier, t *table.Table) ([]row, error) {
-	columns, err := query(ctx, q, `SELECT column_name, data_type, column_type, is_nullable, character_maximum_length, numeric_precision,
-		numeric_scale, datetime_precision, collation_name, column_key, column_default, extra, column_comment
-		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, t.Database, t.Name)
+// Describe returns a table as the catalog has it. It has no columns if the user sees no such table.
+func Describe(ctx context.Context, q Querier, database, name string) (sqlcatalog.Table, error) {
+	return sqlcatalog.Reader(sqlcatalog.MySQL).Table(ctx, sqlcatalog.Through(q), sqlcatalog.Scope{Schema: database, Name: name})
+}
+
+// definition is a column of the catalog.
+type definition struct {
+	sqlcatalog.Column
+	exact bool // Default is the value itself, as [Catalog.readExactDefaults] has read it
+}
+
+func (c *Catalog) queryColumns(ctx context.Context, q Querier, t *table.Table) (columns []*definition, err error) {
+	found, err := Describe(ctx, q, t.Database, t.Name)
 	if err != nil {
 		return nil, err
+	}
+	for _, column := range found.Columns {
+		columns = append(columns, &definition{Column: column})
 	}
 	return columns, c.readExactDefaults(ctx, q, t, columns)
 }

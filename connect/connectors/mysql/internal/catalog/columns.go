@@ -12,23 +12,23 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
-// parseColumn parses a row of information_schema.columns. An unknown type is empty.
-func (c *Catalog) parseColumn(r row) table.Column {
-	column := parseType(r)
-	column.Name, column.Nullable = r["column_name"], r["is_nullable"] == "YES"
-	column.Declared, column.Comment = r["column_type"], r["column_comment"]
-	column.AutoIncrement = strings.Contains(r["extra"], "auto_increment")
-	column.DefaultsToNow = strings.HasPrefix(strings.ToLower(r["column_default"]), "current_timestamp")
+// parseColumn converts a column of the catalog. An unknown type is empty.
+func (c *Catalog) parseColumn(d *definition) table.Column {
+	column := parseType(d)
+	column.Name, column.Nullable = d.Name, d.Nullable
+	column.Declared, column.Comment = d.Declared, d.Comment
+	column.AutoIncrement = d.AutoIncrement
+	column.DefaultsToNow = !d.exact && strings.HasPrefix(strings.ToLower(d.Default), "current_timestamp")
 	if column.Type == table.Text || column.Labels != nil {
 		var ok bool
-		if column.Collation, ok = c.collations[r["collation_name"]]; !ok {
+		if column.Collation, ok = c.collations[d.Collation]; !ok {
 			column.Collation = c.collations[charset.Binary]
 		}
 	}
 	if column.Type == table.Vector && c.mariaDB { // its binlog shows a VARBINARY
-		column.Type, column.Length = table.Blob, r.number("character_maximum_length")
+		column.Type, column.Length = table.Blob, d.Length
 	}
-	if text, ok := c.defaultText(&column, r); ok {
+	if text, ok := c.defaultText(&column, d); ok {
 		if cell, err := column.Parse(text); err == nil {
 			column.Default = &cell
 		}
@@ -36,17 +36,17 @@ func (c *Catalog) parseColumn(r row) table.Column {
 	return column
 }
 
-func parseType(r row) table.Column {
-	c, length := table.Column{Type: table.Type(r["data_type"])}, r.number("character_maximum_length")
-	switch r["data_type"] {
+func parseType(d *definition) table.Column {
+	c, length := table.Column{Type: table.Type(d.Kind)}, d.Length
+	switch d.Kind {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":
-		c.Unsigned = strings.Contains(r["column_type"], "unsigned")
+		c.Unsigned = d.Unsigned
 	case "decimal", "bit":
-		c.Length, c.Scale = r.number("numeric_precision"), r.number("numeric_scale")
+		c.Length, c.Scale = d.Precision, d.Scale
 	case "time", "datetime", "timestamp":
-		c.Scale = r.number("datetime_precision")
+		c.Scale = d.Digits
 	case "enum", "set":
-		for _, label := range quoted.FindAllString(r["column_type"], -1) {
+		for _, label := range quoted.FindAllString(d.Declared, -1) {
 			c.Labels = append(c.Labels, unquote(label))
 		}
 	case "char", "varchar":
@@ -94,14 +94,13 @@ func unquote(literal string) string {
 }
 
 // defaultText returns a column's default, unless that is NULL or an expression. Text is in UTF-8.
-func (c *Catalog) defaultText(column *table.Column, r row) (string, bool) {
-	if text, ok := r[exactDefault]; ok {
-		return text, true
-	}
-	text, ok := r["column_default"]
+func (c *Catalog) defaultText(column *table.Column, d *definition) (string, bool) {
+	text := d.Default
 	switch {
-	case !ok || strings.Contains(r["extra"], "GENERATED"):
+	case !d.hasConstant():
 		return "", false
+	case d.exact:
+		return text, true
 	case column.Type == table.Bit:
 		n, err := strconv.ParseUint(strings.Trim(text, "b'"), 2, 64)
 		return strconv.FormatUint(n, 10), err == nil
@@ -133,8 +132,8 @@ func binaryDefault(text string) (string, bool) {
 
 // primaryKey returns the key that table maps have. The server lists that index first, and marks its columns PRI even if it
 // is a unique index in place of a primary key.
-func primaryKey(columns, indexes []row) (key []string) {
-	if !slices.ContainsFunc(columns, func(r row) bool { return r["column_key"] == "PRI" }) {
+func primaryKey(columns []*definition, indexes []row) (key []string) {
+	if !slices.ContainsFunc(columns, func(d *definition) bool { return d.Marked }) {
 		return nil
 	}
 	for _, r := range indexes {

@@ -23,7 +23,8 @@ func TestDefaults(t *testing.T) {
 		{false, "timestamp", "CURRENT_TIMESTAMP", "DEFAULT_GENERATED", "none"},
 		{true, "decimal", "-1.50", "", "-1.50"},
 	} {
-		column, got := (&Catalog{mariaDB: c.mariaDB}).parseColumn(row{"data_type": c.kind, "column_default": c.shown, "extra": c.extra}), "none"
+		d := &definition{Kind: c.kind, HasDefault: true, Default: c.shown, Extra: c.extra}
+		column, got := (&Catalog{mariaDB: c.mariaDB}).parseColumn(d), "none"
 		if column.Default != nil {
 			got = column.Default.Text
 		}
@@ -34,7 +35,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestLabels(t *testing.T) {
-	got := parseType(row{"data_type": "enum", "column_type": `enum('','a,b','it''s','\\',')')`}).Labels
+	got := parseType(&definition{Kind: "enum", Declared: `enum('','a,b','it''s','\\',')')`}).Labels
 	if !slices.Equal(got, []string{"", "a,b", "it's", `\`, ")"}) {
 		t.Errorf("got %q", got)
 	}
@@ -42,7 +43,7 @@ func TestLabels(t *testing.T) {
 
 func TestUnsupportedColumns(t *testing.T) {
 	c := &Catalog{}
-	for _, r := range []row{{"data_type": "novel"}, {"data_type": "time", "datetime_precision": "3", "column_type": "time(3) /* mariadb-5.3 */"}} {
+	for _, r := range []*definition{{Kind: "novel"}, {Kind: "time", Digits: 3, Declared: "time(3) /* mariadb-5.3 */"}} {
 		if err := checkColumn(new(c.parseColumn(r))); err == nil || !strings.Contains(err.Error(), "table.exclude.list") {
 			t.Errorf("%v: got %v", r, err)
 		}

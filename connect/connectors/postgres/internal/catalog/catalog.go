@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // Catalog looks up the tables and types of a database.
@@ -85,34 +86,72 @@ func identifiesRows() string {
 const isSent = `coalesce(` + listed + `, a.attgenerated = '' OR a.attgenerated = 's' AND current_setting('server_version_num')::int >= $3
 	AND coalesce(to_jsonb(pub)->>'pubgencols', 's') = 's')`
 
-// columns returns a table's current columns. If the connector has yet to create the publication, stored generated
-// columns count as sent on servers that can publish them.
-func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) {
-	rows, err := c.DB.Query(ctx, `
-		WITH RECURSIVE other AS (
-			SELECT `+keyOf("i")+` AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
-			WHERE i.indrelid = $1 AND NOT i.indisprimary AND `+identifiesRows()+`
-			ORDER BY i.indisreplident DESC, (`+keyOf("i")+` = $4::int2[]) IS TRUE DESC, x.relname LIMIT 1),
-		up(oid) AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
-		SELECT a.attname, a.atttypid, a.atttypmod, `+neverNull("a")+` OR t.typtype = 'd' AND t.typnotnull,
-			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
-			coalesce(col_description(a.attrelid, a.attnum), ''),
-			coalesce(array_position(`+keyOf("p")+`, a.attnum), 0), coalesce(array_position((SELECT keys FROM other), a.attnum), 0),
-			`+isSent+`, a.attgenerated <> '' AND (`+listed+`) IS NULL, a.attnum, t.typtype = 'd' AND t.typnotnull,
-			ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
-		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-		LEFT JOIN pg_index p ON p.indrelid = a.attrelid AND p.indisprimary
-		LEFT JOIN pg_publication pub ON pub.pubname = $2
-		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = a.attrelid
-		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, oid, c.Publication, generatedSince, c.Keys[oid])
+// publishedColumns is a query for whether table $1 exists, the numbers of its columns that publication $2 sends, whether that has a
+// column list, and the tables that the table inherits from.
+const publishedColumns = `WITH RECURSIVE up(oid) AS (
+		SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
+	SELECT count(*) > 0, array_agg(a.attnum) FILTER (WHERE ` + isSent + `), bool_or((` + listed + `) IS NOT NULL) IS TRUE,
+		ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
+	FROM pg_attribute a LEFT JOIN pg_publication pub ON pub.pubname = $2
+	LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = a.attrelid WHERE a.attrelid = $1`
+
+// describe reads a table from the catalog. It has no columns if it was dropped.
+func (c *Catalog) describe(ctx context.Context, oid uint32) (sqlcatalog.Table, error) {
+	return sqlcatalog.Reader(sqlcatalog.PostgreSQL).Table(ctx, c.queryText, sqlcatalog.Scope{OID: oid})
+}
+
+// queryText is the [sqlcatalog.Query] of the connection.
+func (c *Catalog) queryText(ctx context.Context, query string, args ...any) ([][]string, error) {
+	rows, err := c.DB.Query(ctx, query, append([]any{pgx.QueryResultFormats{pgx.TextFormatCode}}, args...)...)
 	if err != nil {
 		return nil, err
 	}
-	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f attribute, err error) {
-		return f, r.Scan(&f.name, &f.typeOID, &f.modifier, &f.required, &f.defaultExpr, &f.comment, &f.primary, &f.unique, &f.sent,
-			&f.generated, &f.number, &f.domainRequired, &f.ancestors)
+	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (row []string, _ error) {
+		for _, value := range r.RawValues() {
+			row = append(row, string(value))
+		}
+		return row, nil
 	})
+}
+
+// otherKey returns the columns of the unique index that identifies rows in place of a primary key: the replica identity, or else the
+// key so far, or else the first by name. [Catalog.layoutQuery] makes the same choice.
+func (c *Catalog) otherKey(oid uint32, t *sqlcatalog.Table) (columns []string) {
+	isNumber := func(name string, number int) bool { return t.Column(name).Number == number }
+	for _, k := range t.RowKeys() {
+		switch {
+		case k.Primary:
+		case k.Identity, slices.EqualFunc(k.Columns, c.Keys[oid], isNumber):
+			return k.Columns
+		case columns == nil:
+			columns = k.Columns
+		}
+	}
+	return columns
+}
+
+// columns returns a table's current columns. If the connector has yet to create the publication, stored generated
+// columns count as sent on servers that can publish them.
+func (c *Catalog) columns(ctx context.Context, oid uint32) (all []attribute, err error) {
+	// In this order, the second query covers each column of the first, also one that is dropped in between.
+	t, err := c.describe(ctx, oid)
+	if err != nil {
+		return nil, err
+	}
+	var sent []int
+	var exists, hasList bool
+	var ancestors []string
+	if err := c.DB.QueryRow(ctx, publishedColumns, oid, c.Publication, generatedSince).Scan(&exists, &sent, &hasList, &ancestors); err != nil || !exists {
+		return nil, err
+	}
+	other := c.otherKey(oid, &t)
+	for _, f := range t.Columns {
+		all = append(all, attribute{
+			name: f.Name, number: f.Number, typeOID: f.TypeOID, modifier: f.Modifier, defaultExpr: f.Default, comment: f.Comment,
+			required: f.NeverNull() || f.NotNullDomain == 1, domainRequired: f.NotNullDomain == 1, primary: f.Key, unique: 1 + slices.Index(other, f.Name),
+			sent: slices.Contains(sent, f.Number), generated: f.Generated && !hasList, ancestors: ancestors,
+		})
+	}
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
 	inKey := func(f attribute) bool { return f.primary > 0 || !primary && f.unique > 0 }
 	if slices.ContainsFunc(all, func(f attribute) bool { return inKey(f) && !f.sent }) {
@@ -120,7 +159,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 			all[i].partial = true
 		}
 	}
-	return all, err
+	return all, nil
 }
 
 // table builds a table from the columns that the server sends. They are followed by those of the known columns that are generated, and
