@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // Catalog describes a database.
@@ -115,7 +117,7 @@ type Column struct {
 	Generated string   // its expression, or ""
 	Sequence  Sequence // from which it gets its values, if any
 	Collation string   // in MySQL
-	Unique    bool     // in MySQL, it is part of a unique index
+	Unique    bool     // it is part of a unique index
 	TypeName  Name     // in PostgreSQL, of a type that is not built in
 	Labels    []string // of an enum of PostgreSQL
 }
@@ -216,12 +218,36 @@ func (t *Table) KeyOn(names []string) *Key {
 	return nil
 }
 
-// tableRows calls add for each row of a query whose first value identifies one of the tables. It passes the other values.
-func tableRows(ctx context.Context, db *DB, tables map[string]*Table, query string, add func(t *Table, row []string)) error {
+// describe gives the listed tables their columns and keys. column converts a column, and reports whether an index on it is sorted.
+func (c *Catalog) describe(ctx context.Context, db *DB, read sqlcatalog.Reader, column func(*Table, *sqlcatalog.Column) (*Column, bool)) error {
+	rows := func(ctx context.Context, query string, _ ...any) ([][]string, error) { return db.Rows(ctx, query) } // this scope has no parameters
+	found, err := read(ctx, rows, sqlcatalog.Scope{Details: true})
+	described := map[Name]sqlcatalog.Table{}
+	for _, d := range found {
+		described[Name{d.Schema, d.Name}] = d
+	}
+	for _, t := range c.Tables {
+		d, unsorted := described[t.Name], map[string]bool{}
+		for i := range d.Columns {
+			from := &d.Columns[i]
+			to, sorted := column(t, from)
+			to.Name, to.NotNull, unsorted[from.Name] = from.Name, from.NeverNull() || from.NotNullDomain > 0, !sorted
+			to.Unique = slices.ContainsFunc(d.Keys, func(k sqlcatalog.Key) bool { return slices.Contains(k.Columns, from.Name) })
+			t.Columns = append(t.Columns, to)
+		}
+		for _, k := range d.RowKeys() {
+			t.Keys = append(t.Keys, Key{k.Columns, k.Sorted && !slices.ContainsFunc(k.Columns, func(name string) bool { return unsorted[name] })})
+		}
+	}
+	return err
+}
+
+// readTriggers runs a query for a value that identifies one of the tables, and a trigger.
+func readTriggers(ctx context.Context, db *DB, tables map[string]*Table, query string) error {
 	rows, err := db.Rows(ctx, query)
 	for _, row := range rows {
 		if t := tables[row[0]]; t != nil { // otherwise it is a view, or was created meanwhile
-			add(t, row[1:])
+			t.Triggers = append(t.Triggers, row[1])
 		}
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 func newMySQLSession(e Endpoint) (_ session, err error) {
@@ -70,13 +71,6 @@ func mysqlTLS(e Endpoint) (*tls.Config, error) {
 const (
 	mysqlTables = `SELECT table_name, table_type, table_rows, table_comment FROM information_schema.tables WHERE table_schema = database()`
 
-	mysqlColumns = `SELECT table_name, column_name, data_type, column_type, is_nullable, extra, generation_expression, collation_name,
-		coalesce(character_maximum_length, numeric_precision), coalesce(numeric_scale, datetime_precision), column_key, column_default
-		FROM information_schema.columns WHERE table_schema = database() ORDER BY ordinal_position`
-
-	mysqlKeys = `SELECT table_name, index_name, column_name, sub_part IS NULL AND index_type = 'BTREE', seq_in_index
-		FROM information_schema.statistics WHERE table_schema = database() AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`
-
 	mysqlTriggers = `SELECT event_object_table, trigger_name FROM information_schema.triggers WHERE trigger_schema = database() ORDER BY action_order, 2`
 
 	// MariaDB lists the collations that serve several character sets without those.
@@ -107,19 +101,8 @@ func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
 			tables[row[0]], c.Tables = t, append(c.Tables, t)
 		}
 	}
-	primary := map[*Column]bool{} // without a primary key, the server marks the index that stands in for it
-	err = errors.Join(
-		tableRows(ctx, db, tables, mysqlColumns, func(t *Table, row []string) {
-			column := mysqlColumn(t, row)
-			t.Columns, primary[column] = append(t.Columns, column), row[9] == "PRI"
-		}),
-		tableRows(ctx, db, tables, mysqlKeys, addKeyColumn),
-		tableRows(ctx, db, tables, mysqlTriggers, func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }),
+	return errors.Join(c.describe(ctx, db, sqlcatalog.MySQL, mysqlColumn), readTriggers(ctx, db, tables, mysqlTriggers),
 		readSet(ctx, db, c.Collations, mysqlCollations), readMySQLPrivileges(ctx, db, c))
-	for _, t := range c.Tables {
-		t.keepMySQLKeys(primary)
-	}
-	return err
 }
 
 // readMySQLPrivileges finds out what the catalog may have left out.
@@ -153,10 +136,10 @@ func readMySQLPrivileges(ctx context.Context, db *DB, c *Catalog) error {
 	return err
 }
 
-func mysqlColumn(t *Table, row []string) *Column {
-	c := &Column{
-		Name: row[0], Type: strings.ToLower(row[1]), Declared: row[2], NotNull: row[3] == "NO", Generated: row[5], Collation: row[6],
-		Length: number(row[7]), Scale: number(row[8]),
+func mysqlColumn(t *Table, from *sqlcatalog.Column) (c *Column, sorted bool) {
+	c = &Column{
+		Type: from.Kind, Declared: from.Declared, Generated: from.Expression, Collation: from.Collation,
+		Length: cmp.Or(from.Length, from.Precision), Scale: cmp.Or(from.Scale, from.Digits),
 	}
 	c.Class = classOf(c.Type, map[Class]string{
 		Number: "tinyint smallint mediumint int bigint decimal year", Float32: "float", Float64: "double", Bits: "bit",
@@ -164,44 +147,12 @@ func mysqlColumn(t *Table, row []string) *Column {
 		UUID: "uuid", JSON: "json",
 		Geometry: "geometry point linestring polygon multipoint multilinestring multipolygon geometrycollection geomcollection",
 	})
-	if strings.Contains(row[4], "auto_increment") {
+	if from.AutoIncrement {
 		c.Sequence = Sequence{Name: t.Name, OfTable: true}
-	} else if name, ok := strings.CutPrefix(row[10], "nextval("+MySQL.Quote(t.Name.Schema)+".`"); ok && strings.HasSuffix(name, "`)") {
+	} else if name, ok := strings.CutPrefix(from.Default, "nextval("+MySQL.Quote(t.Name.Schema)+".`"); ok && strings.HasSuffix(name, "`)") {
 		c.Sequence = Sequence{Name: Name{t.Name.Schema, strings.ReplaceAll(strings.TrimSuffix(name, "`)"), "``", "`")}} // of MariaDB
 	}
-	return c
-}
-
-// addKeyColumn takes the name of an index, that of a column, whether the index is sorted by it, and its position from 1.
-func addKeyColumn(t *Table, row []string) {
-	if row[3] == "1" || len(t.Keys) == 0 {
-		t.Keys = append(t.Keys, Key{Sorted: true})
-	}
-	if c := t.Column(row[1]); c != nil { // otherwise it is an expression
-		c.Unique = true
-	}
-	key := &t.Keys[len(t.Keys)-1]
-	key.Columns, key.Sorted = append(key.Columns, row[1]), key.Sorted && row[2] == "1"
-}
-
-// keepMySQLKeys drops the indexes with an expression or a nullable column, and puts the primary one first.
-func (t *Table) keepMySQLKeys(primary map[*Column]bool) {
-	var first, others []Key
-	for _, key := range t.Keys {
-		has := func(is func(*Column) bool) bool {
-			return slices.ContainsFunc(key.Columns, func(name string) bool { return is(t.Column(name)) })
-		}
-		if has(func(c *Column) bool { return c == nil || !c.NotNull }) {
-			continue
-		}
-		key.Sorted = key.Sorted && !has(sortsOddly)
-		if has(func(c *Column) bool { return !primary[c] }) {
-			others = append(others, key)
-		} else {
-			first = append(first, key)
-		}
-	}
-	t.Keys = append(first, others...)
+	return c, !sortsOddly(c)
 }
 
 // sortsOddly reports whether MySQL sorts a column in another way than it compares it with the text of its values.

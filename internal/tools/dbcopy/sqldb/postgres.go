@@ -3,13 +3,14 @@ package sqldb
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // With row_security off, a policy that would hide a row causes an error.
@@ -92,33 +93,6 @@ const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.r
 	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
 
-// A column's type may be a domain over an array of a domain. The sequence is that of an identity, or the one that the default calls.
-const postgresColumns = `WITH RECURSIVE base(id, base, modifier, required) AS (
-		SELECT oid, oid, -1, false FROM pg_type WHERE typtype <> 'd' UNION ALL
-		SELECT t.oid, b.base, greatest(t.typtypmod, b.modifier), t.typnotnull OR b.required FROM pg_type t JOIN base b ON b.id = t.typbasetype)
-	SELECT a.attrelid, a.attname, t.typname, n.nspname, format_type(t.oid, greatest(a.atttypmod, o.modifier, e.modifier)),
-		CASE WHEN t.oid = o.base THEN 0 ELSE greatest(a.attndims, 1) END, a.attnotnull OR o.required,
-		CASE WHEN a.attgenerated <> '' THEN pg_get_expr(d.adbin, d.adrelid) END,
-		CASE WHEN t.typtype = 'e' THEN to_json(array(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder)) END,
-		sn.nspname, s.relname
-	FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN base o ON o.id = a.atttypid
-	JOIN base e ON e.id = coalesce((SELECT typelem FROM pg_type WHERE oid = o.base AND typoutput = 'array_out'::regproc), o.base)
-	JOIN pg_type t ON t.oid = e.base JOIN pg_namespace n ON n.oid = t.typnamespace
-	LEFT JOIN pg_attrdef d ON (d.adrelid, d.adnum) = (a.attrelid, a.attnum)
-	LEFT JOIN LATERAL (SELECT relname, relnamespace FROM pg_class WHERE relkind = 'S' AND oid = ANY (array(
-		SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass UNION ALL
-		SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND (refobjid, refobjsubid) = (a.attrelid, a.attnum) AND deptype = 'i'
-	)) LIMIT 1) s ON true LEFT JOIN pg_namespace sn ON sn.oid = s.relnamespace
-	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.oid >= 16384 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attrelid, a.attnum`
-
-// The operators of a type outside the search path are not found, so its values would be compared as text, but sorted as the type.
-const postgresKeys = `SELECT i.indrelid, json_agg(a.attname ORDER BY k.place), bool_and(pg_type_is_visible(a.atttypid) OR t.typtype = 'e')
-	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid, unnest(i.indkey) WITH ORDINALITY k(number, place)
-	JOIN pg_attribute a ON a.attnum = k.number JOIN pg_type t ON t.oid = a.atttypid
-	WHERE a.attrelid = i.indrelid AND k.place <= i.indnkeyatts AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
-	AND i.indrelid >= 16384 GROUP BY i.indrelid, i.indisprimary, i.indisreplident, c.relname HAVING bool_and(a.attnotnull)
-	ORDER BY i.indisprimary DESC, i.indisreplident DESC, c.relname`
-
 const postgresTriggers = `SELECT DISTINCT coalesce(pg_partition_root(tgrelid)::oid, tgrelid), tgname FROM pg_trigger
 	WHERE NOT tgisinternal AND tgenabled IN ('A', 'R') ORDER BY 2`
 
@@ -155,10 +129,7 @@ func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 		}
 		tables[row[0]], c.Tables = t, append(c.Tables, t)
 	}
-	return errors.Join(
-		tableRows(ctx, db, tables, postgresColumns, func(t *Table, row []string) { t.Columns = append(t.Columns, postgresColumn(row)) }),
-		tableRows(ctx, db, tables, postgresKeys, func(t *Table, row []string) { t.Keys = append(t.Keys, Key{jsonList(row[0]), row[1] == "t"}) }),
-		tableRows(ctx, db, tables, postgresTriggers, func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }),
+	return errors.Join(c.describe(ctx, db, sqlcatalog.PostgreSQL, postgresColumn), readTriggers(ctx, db, tables, postgresTriggers),
 		readPostgresObjects(ctx, db, c))
 }
 
@@ -180,10 +151,11 @@ func readPostgresObjects(ctx context.Context, db *DB, c *Catalog) error {
 	return readSet(ctx, db, c.Schemas, "SELECT nspname FROM pg_namespace")
 }
 
-func postgresColumn(row []string) *Column {
-	c := &Column{
-		Name: row[0], Type: row[1], Declared: row[3], Dimensions: number(row[4]), NotNull: row[5] == "t", Generated: row[6],
-		Labels: jsonList(row[7]), Sequence: Sequence{Name: Name{row[8], row[9]}},
+// postgresColumn counts a composite type as not sorted, since the server cannot compare it with a literal.
+func postgresColumn(_ *Table, from *sqlcatalog.Column) (c *Column, sorted bool) {
+	c = &Column{
+		Type: from.Base[1], Declared: strings.TrimRight(from.Declared, "[]"), Dimensions: from.Dimensions, Generated: from.Expression,
+		Labels: from.Labels, Sequence: Sequence{Name: Name{from.Sequence[0], from.Sequence[1]}},
 	}
 	c.Class = classOf(c.Type, map[Class]string{
 		Number: "int2 int4 int8 oid numeric", Float32: "float4", Float64: "float8", Bool: "bool", Money: "money", Bits: "bit varbit", Bytes: "bytea",
@@ -201,18 +173,12 @@ func postgresColumn(row []string) *Column {
 		c.Scale = 6
 		_, _ = fmt.Sscanf(modifier, "(%d)", &c.Scale)
 	}
-	if row[2] != "pg_catalog" { // whether the server qualifies it depends on the search path
-		c.TypeName = Name{row[2], c.Type}
+	if from.Base[0] != "pg_catalog" { // whether the server qualifies it depends on the search path
+		c.TypeName = Name{from.Base[0], c.Type}
 		c.Declared = PostgreSQL.Qualified(c.TypeName) + modifier
 	}
 	if c.Labels != nil {
 		c.Type, c.Class = "enum", Text
 	}
-	return c
-}
-
-// jsonList reads a list of strings that the server has written, or nil for NULL.
-func jsonList(text string) (list []string) {
-	_ = json.Unmarshal([]byte(text), &list)
-	return list
+	return c, !from.Composite
 }

@@ -1,18 +1,19 @@
 package sqldb
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"io/fs"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	_ "modernc.org/sqlite" // for database/sql
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 func newSQLiteSession(ctx context.Context, e Endpoint, access Access) (session, error) {
@@ -41,14 +42,8 @@ func newSQLiteSession(ctx context.Context, e Endpoint, access Access) (session, 
 const (
 	sqliteTables = `SELECT name, sql FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND rootpage > 0`
 
-	sqliteColumns = `SELECT m.name, c.name, c.type, c."notnull", c.hidden, c.pk FROM sqlite_master m, pragma_table_xinfo(m.name) c
-		WHERE m.type = 'table' AND m.rootpage > 0 ORDER BY c.cid`
-
-	// A primary key that is the rowid has no index.
-	sqliteKeys = `SELECT m.name, '', c.name, 1, c.pk AS place, 0 AS secondary FROM sqlite_master m, pragma_table_info(m.name) c
-		WHERE m.type = 'table' AND m.rootpage > 0 AND c.pk > 0
-		UNION ALL SELECT m.name, i.name, c.name, 1, c.seqno + 1, 1 FROM sqlite_master m, pragma_index_list(m.name) i, pragma_index_info(i.name) c
-		WHERE m.type = 'table' AND m.rootpage > 0 AND i."unique" AND NOT i.partial AND i.origin <> 'pk' ORDER BY secondary, 2, place`
+	sqliteTriggers = `SELECT t.name, g.name FROM sqlite_master g, sqlite_master t
+		WHERE g.type = 'trigger' AND t.type = 'table' AND t.name = g.tbl_name COLLATE NOCASE ORDER BY g.rowid`
 )
 
 func readSQLite(ctx context.Context, db *DB, c *Catalog) error {
@@ -57,42 +52,22 @@ func readSQLite(ctx context.Context, db *DB, c *Catalog) error {
 	if err != nil {
 		return err
 	}
-	tables, counts := map[string]*Table{}, map[*Table]bool{}
+	tables := map[string]*Table{}
 	for _, row := range rows {
 		t := &Table{Name: Name{Table: row[0]}, Comment: row[1]}
-		tables[row[0]], counts[t], c.Tables = t, strings.Contains(strings.ToUpper(row[1]), " AUTOINCREMENT"), append(c.Tables, t)
+		tables[row[0]], c.Tables = t, append(c.Tables, t)
 	}
-	err = errors.Join(
-		tableRows(ctx, db, tables, sqliteColumns, func(t *Table, row []string) {
-			column := sqliteColumn(row)
-			if counts[t] && row[4] == "1" && column.Class == Number {
-				column.Sequence = Sequence{Name: t.Name, OfTable: true}
-			}
-			t.Columns = append(t.Columns, column)
-		}),
-		tableRows(ctx, db, tables, sqliteKeys, addKeyColumn),
-		tableRows(ctx, db, tables, "SELECT t.name, g.name FROM sqlite_master g, sqlite_master t "+
-			"WHERE g.type = 'trigger' AND t.type = 'table' AND t.name = g.tbl_name COLLATE NOCASE ORDER BY g.rowid",
-			func(t *Table, row []string) { t.Triggers = append(t.Triggers, row[0]) }))
-	for _, t := range c.Tables {
-		t.Keys = slices.DeleteFunc(t.Keys, func(key Key) bool {
-			return slices.ContainsFunc(key.Columns, func(name string) bool { return t.Column(name) == nil || !t.Column(name).NotNull })
-		})
-		for i, key := range t.Keys { // the text of a value without a type does not say whether it is a number
-			t.Keys[i].Sorted = !slices.ContainsFunc(key.Columns, func(name string) bool {
-				c := t.Column(name) // a type such as UUID may stand for text or for bytes
-				return c.Class == Untyped || c.Class == Text && !regexp.MustCompile(`char|text|clob|date|time|numeric|decimal|bool`).MatchString(c.Type)
-			})
-		}
-	}
-	return err
+	return errors.Join(c.describe(ctx, db, sqlcatalog.SQLite, sqliteColumn), readTriggers(ctx, db, tables, sqliteTriggers))
 }
 
-// sqliteColumn counts a column of the primary key as NOT NULL, as its author has meant it.
-func sqliteColumn(row []string) *Column {
-	c := &Column{Name: row[0], Type: strings.ToLower(row[1]), Declared: row[1], NotNull: row[2] == "1" || row[4] != "0"}
-	if row[3] != "0" {
+func sqliteColumn(t *Table, from *sqlcatalog.Column) (c *Column, sorted bool) {
+	declared := cmp.Or(from.Declared, from.Kind)
+	c = &Column{Type: strings.ToLower(declared), Declared: declared}
+	if from.Generated {
 		c.Generated = "hidden"
+	}
+	if from.AutoIncrement && strings.Contains(strings.ToUpper(t.Comment), " AUTOINCREMENT") {
+		c.Sequence = Sequence{Name: t.Name, OfTable: true}
 	}
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(c.Type, part) })
@@ -107,5 +82,6 @@ func sqliteColumn(row []string) *Column {
 	case has("real", "float", "double"):
 		c.Class = Float64
 	}
-	return c
+	// The text of a value without a type does not say whether it is a number, and a type such as UUID may stand for text or for bytes.
+	return c, c.Class != Untyped && (c.Class != Text || has("char", "text", "clob", "date", "time", "numeric", "decimal", "bool"))
 }
