@@ -248,3 +248,19 @@ func TestBatchesEndWithTransactions(t *testing.T) {
 		}
 	}
 }
+
+// TestBacklogIsReadAhead checks that full batches let the worker read ahead, and that the read after the last of them does not wait.
+func TestBacklogIsReadAhead(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(config{"max.batch.size": 10})
+	db.run("INSERT INTO a SELECT generate_series(2, 31)")
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Second) // less than status.update.interval.ms
+	defer stop()
+	for records, behind := 0, true; records < 30 || behind; {
+		b, err := x.Read(ctx)
+		if records, behind = records+len(b.Records), b.Behind; err != nil || behind != (len(b.Records) == 10) {
+			t.Fatalf("after %d records: got %d with Behind=%v, %v", records, len(b.Records), behind, err)
+		}
+	}
+}

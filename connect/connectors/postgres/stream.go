@@ -18,6 +18,10 @@ import (
 // maxBatchBytes limits the size of the changes in a batch.
 const maxBatchBytes = 8 << 20
 
+// fillTimeout is how long the batch after a full one may take to fill. During a backlog the server is often a moment behind the task, and
+// each batch that ended there would be a transaction of its own.
+const fillTimeout = 50 * time.Millisecond
+
 // streamState is the state of a task while it is streaming.
 type streamState struct {
 	relations map[uint32]*relation // by OID
@@ -36,6 +40,7 @@ type streamState struct {
 	size    int
 	pending []*plugin.Record    // records of the open transaction, held for the next batch
 	lookups map[lookup][][]byte // rows that were read from the tables for the changes in the inbox
+	moment  change.Moment       // of the last change
 	rowBuffers
 }
 
@@ -90,6 +95,7 @@ const (
 // batch.
 func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 	s.out, s.size, s.pending, s.tx.first = s.pending, s.tx.size, nil, 0
+	behind, fillUntil := s.stream.behind.Load(), time.Now().Add(fillTimeout)
 	for woken := false; ; woken = s.inbox == nil {
 		done, err := s.handleMessages(ctx)
 		if err == nil && !s.reached && (woken || !time.Now().Before(s.nextDeadline())) {
@@ -100,10 +106,18 @@ func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 		if err != nil {
 			return plugin.Batch{}, err
 		}
-		if done || len(s.out) > 0 && !s.tx.open && !s.stream.Waiting() {
-			return s.endBatch(), nil
+		wait, mayEnd := time.Until(s.nextDeadline()), !s.tx.open && !s.stream.Waiting()
+		if behind && mayEnd {
+			wait = min(wait, time.Until(fillUntil))
 		}
-		timer := time.NewTimer(time.Until(s.nextDeadline()))
+		if done || mayEnd && (behind && wait <= 0 || !behind && len(s.out) > 0) {
+			full := s.snapshot == nil && s.full()
+			s.stream.behind.Store(full)
+			batch := s.endBatch()
+			batch.Behind = full
+			return batch, nil
+		}
+		timer := time.NewTimer(wait)
 		s.inbox, err = s.stream.Next(ctx, timer.C)
 		if timer.Stop(); err != nil {
 			return s.interrupted(err)
@@ -242,7 +256,10 @@ func (s *source) handleBegin(m walMessage, x *pglogrepl.BeginMessage) {
 	}
 	s.tx = transaction{open: true, xid: int64(x.Xid), time: x.CommitTime, before: s.at, first: len(s.out)}
 	s.at.last, s.described = markOf(x), nil
-	if id := fmt.Sprint(x.Xid); s.Flag("provide.transaction.metadata") && s.at.counts.ID != id {
+	if !s.Flag("provide.transaction.metadata") {
+		return
+	}
+	if id := fmt.Sprint(x.Xid); s.at.counts.ID != id {
 		s.at.counts = change.Transaction{ID: id}
 		s.out = append(s.out, s.maker.Boundary(s.transactionTopic(), &s.at.counts, false, m.LSN, x.CommitTime))
 	}
@@ -278,15 +295,15 @@ func (s *source) trackChange(m walMessage) bool {
 	return true
 }
 
-// changeMetadata returns the source metadata of a change. Transaction metadata counts the change under table.
+// changeMetadata returns the source metadata of a change, which is valid until the next call. Transaction metadata counts the change under table.
 func (s *source) changeMetadata(table string) *change.Moment {
-	at := &change.Moment{
+	s.moment = change.Moment{
 		Time: s.tx.time, Now: time.Now(), Snapshot: "false", Xid: s.tx.xid, LSN: s.tx.lsn, Last: s.at.commit, Origin: s.tx.origin, OriginLSN: s.tx.originLSN,
 	}
 	if s.at.counts.ID != "" {
-		at.Count = func() any { return s.at.counts.Count(table, s.tx.lsn) }
+		s.moment.Count = func() any { return s.at.counts.Count(table, s.tx.lsn) }
 	}
-	return at
+	return &s.moment
 }
 
 // handleRow processes an insert, an update or a delete.
@@ -330,7 +347,8 @@ func (s *source) handleRow(ctx context.Context, m walMessage) error {
 
 // emitChange converts a change to records.
 func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, cells []change.Cell) (err error) {
-	if name := table.Table.String(); name == s.Signals {
+	name := table.Table.String()
+	if name == s.Signals {
 		if op == change.Create {
 			if err := s.handleSignalRow(ctx, table.Table, cells); err != nil {
 				return err
@@ -350,7 +368,7 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 	}
 	first := len(s.out)
 	table.watches.Check(cells)
-	s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), op, old, cells)
+	s.out = table.Append(s.out, s.changeMetadata(name), op, old, cells)
 	s.emitted(table, old, cells, s.out[first:])
 	s.notePlaceholders(table, old, cells, s.out[first:])
 	s.deduplicate(table.Table, old, cells, s.out[first:])

@@ -28,6 +28,10 @@ const (
 	packetSize      = 64 << 10 // bytes of messages that Next returns together
 	packetCount     = 32       // packets that can be queued
 	confirmInterval = time.Second
+
+	// backlogPause is how long a stream with a backlog lets messages collect. The server sends each one at once, and waking the reader for
+	// each is a large part of the work on both sides.
+	backlogPause = time.Millisecond
 )
 
 // walStream streams the write-ahead log from a logical replication slot.
@@ -40,6 +44,7 @@ type walStream struct {
 	notice         func(*pgconn.Notice) // nil for none
 
 	confirmed atomic.Uint64 // 0 until Confirm is called, since From may not be committed
+	behind    atomic.Bool   // the task's last batch was full
 	writing   sync.Mutex
 	done      chan struct{}
 	work      sync.WaitGroup
@@ -130,6 +135,9 @@ func (s *walStream) receive() {
 		if len(packet) > 0 && (err != nil || size >= packetSize || s.conn.Frontend.ReadBufferLen() == 0) {
 			select {
 			case s.packets <- packet:
+				if size < packetSize && s.behind.Load() {
+					<-time.After(backlogPause)
+				}
 				packet, size = nil, 0
 			case <-s.done:
 				err = io.ErrClosedPipe

@@ -1,7 +1,7 @@
 package slab
 
 // maxBufferBytes bounds the memory that a [Buffer] keeps.
-const maxBufferBytes = 4 << 20
+const maxBufferBytes = 8 << 20
 
 // Buffer allocates slices that are all given up at once, and then reuses their memory. A nil Buffer allocates each slice on its own.
 type Buffer[T any] struct{ items []T }

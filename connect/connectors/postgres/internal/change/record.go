@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/slab"
 )
 
 // errOmitted is returned for an unchanged TOAST value whose type has no placeholder.
@@ -46,11 +47,11 @@ func (at *Moment) transaction() any {
 }
 
 // orNull turns 0 into null.
-func orNull[N int64 | uint64](n N) any {
+func orNull[N int64 | uint64](v *slab.Values, n N) any {
 	if n == 0 {
 		return nil
 	}
-	return int64(n)
+	return v.Int64(int64(n))
 }
 
 // sourceKey holds all that the source field of a record depends on.
@@ -88,10 +89,11 @@ func (m *Maker) newSource(schema, table string, at *Moment) plugin.Struct {
 	if at.Origin != "" {
 		origin = at.Origin
 	}
-	return plugin.Struct{
-		m.Version, "postgresql", m.Server, at.Time.UnixMilli(), at.Snapshot, m.Database, string(sequence), at.Time.UnixMicro(), at.Time.UnixNano(),
-		schema, table, orNull(at.Xid), orNull(at.LSN), nil, origin, orNull(at.OriginLSN),
-	}
+	v := m.values
+	return append(v.Fields(len(m.source.Fields))[:0],
+		v.String(m.Version), "postgresql", v.String(m.Server), v.Int64(at.Time.UnixMilli()), v.String(at.Snapshot), v.String(m.Database),
+		v.Text(sequence), v.Int64(at.Time.UnixMicro()), v.Int64(at.Time.UnixNano()), v.String(schema), v.String(table),
+		orNull(v, at.Xid), orNull(v, at.LSN), nil, origin, orNull(v, at.OriginLSN))
 }
 
 // Append appends the records for one change to out. old is nil if the server did not send the old row.
