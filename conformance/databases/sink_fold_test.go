@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -75,6 +76,28 @@ func TestFoldedBatchEqualsSingleWrites(t *testing.T) {
 			if folded := statements == "one=true"; plain && folded != c.folds {
 				t.Errorf("%s, seed %d: folded is not %v", c.name, seed, c.folds)
 			}
+		}
+	}
+}
+
+// TestFoldedRowsAreSortedUnlessTheirOrderShows reads the rows in the order in which they were written.
+func TestFoldedRowsAreSortedUnlessTheirOrderShows(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	var records []*plugin.Record
+	for id := 150; id > 0; id-- {
+		r := captured("id", "id", kind(plugin.String), fmt.Sprint(id), "v", kind(plugin.String), fmt.Sprint(id))
+		r.Topic, r.Offset = "t", int64(len(records))
+		records = append(records, r)
+	}
+	for columns, order := range map[string]string{"v text": "id", "v text UNIQUE": "id DESC", "v text, own serial": "id DESC"} {
+		db.run("DROP TABLE IF EXISTS t", "CREATE TABLE t (id int PRIMARY KEY, "+columns+")")
+		s := db.sink(copying("connector.class", "io.debezium.connector.jdbc.JdbcSinkConnector", "exactly.once", "false"))
+		if err := errors.Join(s.sink.Write(t.Context(), records), s.sink.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got := db.rows("SELECT id FROM t ORDER BY ctid"); len(got) != len(records) || !slices.Equal(got, db.rows("SELECT id FROM t ORDER BY "+order)) {
+			t.Errorf("%s: got %v", columns, got)
 		}
 	}
 }

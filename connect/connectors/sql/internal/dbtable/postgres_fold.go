@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 )
 
@@ -107,7 +108,10 @@ type keyedRows struct {
 }
 
 // keyedRow has the parameters of a key's deletion and of the upsert after that. Either may be nil.
-type keyedRow struct{ remove, upsert []any }
+type keyedRow struct {
+	key            string
+	remove, upsert []any
+}
 
 func (k *keyedRows) accepts(st *Statement) bool {
 	for _, own := range []*Statement{k.remove, k.upsert} {
@@ -127,18 +131,36 @@ func (k *keyedRows) add(c *Change, key []int) {
 		}
 		at, found := k.byKey[string(k.text)]
 		if !found {
-			at, k.rows = len(k.rows), append(k.rows, keyedRow{})
-			k.byKey[string(k.text)] = at
+			at, k.rows = len(k.rows), append(k.rows, keyedRow{key: string(k.text)})
+			k.byKey[k.rows[at].key] = at
 		}
 		if c.Kind == Remove {
-			k.remove, k.rows[at] = c.Statement, keyedRow{remove: values}
+			k.remove, k.rows[at].remove, k.rows[at].upsert = c.Statement, values, nil
 		} else {
 			k.upsert, k.rows[at].upsert = c.Statement, values
 		}
 	}
 }
 
+// sort puts the rows about in the order of the key's index, so that consecutive rows use the same pages, which are then in the
+// processor's cache. Shorter keys are first, which orders numbers by their text.
+//
+// The rows keep their order if it shows: one of them may free a unique value for the next, or the table may number them.
+func (k *keyedRows) sort() {
+	isNumbered := func(c database.Column) bool { return c.AutoIncrement && c.Key == 0 }
+	if len(k.table.uniqueKeys) > 1 || slices.ContainsFunc(k.table.Columns, isNumbered) {
+		return
+	}
+	slices.SortFunc(k.rows, func(a, b keyedRow) int {
+		if len(a.key) != len(b.key) {
+			return len(a.key) - len(b.key)
+		}
+		return strings.Compare(a.key, b.key)
+	})
+}
+
 func (k *keyedRows) appendChanges(changes []*Change) []*Change {
+	k.sort()
 	removed, upserted := &Change{Statement: k.remove, folded: true}, &Change{Statement: k.upsert, folded: true}
 	if k.upsert != nil {
 		upserted.Values = make([]any, 0, len(k.rows)*len(k.upsert.Params))
