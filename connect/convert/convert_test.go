@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"fmt"
 	"math"
 	"math/big"
 	"strings"
@@ -303,7 +304,7 @@ func FuzzHeaderRoundTrip(f *testing.F) {
 	f.Add("")
 	f.Add("1969-12-31")
 	f.Add("1E20A")
-	c := &headerConverter{}
+	c := &headerConverter{inferred: map[string]plugin.Value{}}
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := c.Decode("", []byte(text))
 		if err != nil {
@@ -321,4 +322,27 @@ func FuzzHeaderRoundTrip(f *testing.F) {
 			t.Errorf("%q was written as %q: %v %s", text, written, err, d)
 		}
 	})
+}
+
+func TestRepeatedHeadersAreIndependent(t *testing.T) {
+	t.Parallel()
+	c := converter(t, "SimpleHeaderConverter", nil)
+	texts := []string{"shop", "0", "true", "[1,2]", `{"a":1}`, strings.Repeat("x", maxInferredBytes+1)}
+	for i := range 2 * maxInferred {
+		for _, text := range append(texts, fmt.Sprint(i)) {
+			got, err := c.Decode("h", []byte(text))
+			if diff := diffData(connecttext.Infer(text), got); diff != "" || err != nil {
+				t.Fatal(text, err, diff)
+			}
+			switch data := got.Data.(type) {
+			case []any:
+				clear(data)
+			case map[string]any:
+				clear(data)
+			}
+		}
+	}
+	if n := len(c.(*headerConverter).inferred); n > maxInferred {
+		t.Errorf("it keeps %d values", n)
+	}
 }

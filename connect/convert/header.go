@@ -10,11 +10,19 @@ import (
 func headerFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.storage.SimpleHeaderConverter",
-		New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return &headerConverter{}, nil },
+		New: func(plugin.Config, plugin.Use) (plugin.Converter, error) {
+			return &headerConverter{inferred: map[string]plugin.Value{}}, nil
+		},
 	}
 }
 
-type headerConverter struct{ output }
+type headerConverter struct {
+	output
+	inferred map[string]plugin.Value // by text; most headers are the same in all records of a topic
+}
+
+// The limits of [headerConverter.inferred].
+const maxInferred, maxInferredBytes = 256, 128
 
 // Encode implements plugin.Converter.
 func (c *headerConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
@@ -25,11 +33,25 @@ func (c *headerConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 }
 
 // Decode implements plugin.Converter.
-func (*headerConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (c *headerConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	if bytes == nil {
 		return plugin.Value{}, nil
 	}
-	return connecttext.Infer(string(bytes)), nil
+	if v, ok := c.inferred[string(bytes)]; ok {
+		return v, nil
+	}
+	text := string(bytes)
+	v := connecttext.Infer(text)
+	switch v.Data.(type) {
+	case string, bool, int8, int16, int32, int64: // a transform could change others in place
+		if len(c.inferred) >= maxInferred {
+			clear(c.inferred)
+		}
+		if len(text) <= maxInferredBytes {
+			c.inferred[text] = v
+		}
+	}
+	return v, nil
 }
 
 // Text formats a value as SimpleHeaderConverter does.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -79,6 +80,7 @@ func (p *Pipeline) convert(ctx context.Context, from *kgo.Record, r *plugin.Reco
 	if r.Value, err = p.decodePart(ctx, p.Converters.Value, from, from.Value); err != nil {
 		return &failure{stage: stageValue, class: "value.converter", err: err}
 	}
+	r.Headers = slices.Grow(r.Headers, len(from.Headers))
 	for _, h := range from.Headers {
 		if isSchemaHeader(p.Converters.Key, h.Key) || isSchemaHeader(p.Converters.Value, h.Key) {
 			continue
