@@ -116,6 +116,17 @@ func (w *Worker) start(ctx context.Context, plugins string) error {
 	})
 }
 
+// AwaitGroup waits until the worker has joined its group. It serves requests before that, but starts no task.
+func (w *Worker) AwaitGroup(ctx context.Context) error {
+	return w.Await(ctx, func(ctx context.Context) error {
+		groups, err := w.Kafka.DescribeGroups(ctx, w.ID)
+		if state := groups[w.ID].State; err == nil && state != "Stable" {
+			return fmt.Errorf("the worker's group is in the state %q", state)
+		}
+		return err
+	})
+}
+
 // linkPlugin returns a plugin.path with the jars as its only plugin. Kafka Connect would isolate the jars from each
 // other if the path were their own directory.
 func (w *Worker) linkPlugin(jars string) (string, error) {

@@ -14,7 +14,7 @@ import (
 )
 
 // Backlog is a run from table to table. Change capture with the SQL sink, and then a subscription, each apply the same changes to a
-// database of their own on a second server. Both times include the start.
+// database of their own on a second server. Both times include their start, but not that of the worker or the servers.
 type Backlog struct {
 	// Uniform selects updates of random rows of one table, one in twenty of them a deletion. Otherwise the transactions are those of
 	// pgbench at scale 1, with its foreign keys.
@@ -118,6 +118,9 @@ func (r *backlogRun) connect(ctx context.Context, w *rig.Worker) (*rig.Figures, 
 		topics[i] = w.ID + ".public." + table
 	}
 	if _, err := w.Kafka.CreateTopics(ctx, 1, 1, nil, topics...); err != nil {
+		return nil, err
+	}
+	if err := w.AwaitGroup(ctx); err != nil {
 		return nil, err
 	}
 	const converter = "org.apache.kafka.connect.json.JsonConverter"
