@@ -274,6 +274,38 @@ func TestRequiredFieldsStayRequired(t *testing.T) {
 	cdc.Equal(t, got, "retyped"+same, "unseen"+same, "swapped"+same+" c:false:5", "nulls at:true:<nil>")
 }
 
+// TestNewRequiredFieldsHaveDefaults adds a column as Django does, and loses its value in the old rows before a check sees it. A registry
+// would refuse a new field that is required and has no default.
+func TestNewRequiredFieldsHaveDefaults(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	const add, write = "ALTER TABLE @ ADD c int NOT NULL DEFAULT 5; ALTER TABLE @ ALTER c DROP DEFAULT; ", "INSERT INTO @ VALUES (2, 7)"
+	const replace = "DROP TABLE @; CREATE TABLE @ (id int PRIMARY KEY, c int NOT NULL)"
+	steps := map[string]string{
+		"vacuumed": add + "VACUUM FULL @; " + write, "replaced": replace + "; " + write, "dropped": add + write + "; " + replace,
+		"swapped": "DROP TABLE @; ALTER TABLE shadow RENAME TO @; " + write,
+	}
+	db.run("CREATE TABLE shadow (id int PRIMARY KEY, c int NOT NULL)")
+	for name := range steps {
+		db.script(name, newTable)
+	}
+	x := db.watching(nil)
+	x.Stop()
+	for name, statements := range steps {
+		db.script(name, statements)
+	}
+	all := x.mustStart().drain()
+	for _, r := range all {
+		after, _ := r.Value.Field("after")
+		if c, _ := after.Field("c"); c.Schema.Optional || c.Schema.Default != int32(0) || c.Data != int32(7) {
+			t.Errorf("%s has %v, with the schema %+v", r.Topic, c.Data, c.Schema)
+		}
+	}
+	if len(all) != len(steps) {
+		t.Errorf("got %q", cdc.Summaries(all))
+	}
+}
+
 // TestKeysThatDoNotIdentify deletes under a replica identity that is another index, and shifts a deferrable key.
 func TestKeysThatDoNotIdentify(t *testing.T) {
 	t.Parallel()

@@ -235,6 +235,7 @@ func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i
 	}
 	columns := make([]*continuity.Column, len(t.Columns))
 	for i := range columns {
+		columns[i] = &continuity.Column{Added: true, Unfilled: true} // if the table was dropped before a check saw the column
 		if n := number(i); n > 0 {
 			columns[i] = &layout.Columns[n-1]
 		}

@@ -19,7 +19,7 @@ import (
 func Amend(m *change.Maker, shape *change.Shape, columns []*continuity.Column) (unfit []*continuity.Column) {
 	keepKeyDefaults(m, shape, columns)
 	for i, f := range columns {
-		if f != nil && f.Added && !stateFill(m, shape, i, f.Fill) && f.Fill != nil {
+		if f != nil && f.Added && !stateFill(m, shape, i, f) && f.Fill != nil {
 			unfit = append(unfit, f)
 		}
 	}
@@ -68,16 +68,20 @@ func convert(m *change.Maker, t *change.Table, i int, text *string) (row plugin.
 var substituteDefault = regexp.MustCompile(`^(1970-01-01[ 0:+]*|0{8}-[0-]+)$`)
 
 // stateFill states the fill of a column if a sink would take another from the schema. It reports whether the schema can hold it.
-func stateFill(m *change.Maker, shape *change.Shape, i int, text *string) bool {
-	row := convert(m, shape.Table, i, text)
+func stateFill(m *change.Maker, shape *change.Shape, i int, f *continuity.Column) bool {
+	row := convert(m, shape.Table, i, f.Fill)
 	values, ok := row.Data.(plugin.Struct)
 	if len(values) == 0 {
 		return ok
 	}
 	field := row.Schema.Fields[0]
 	after, _ := recordOf(shape, nil).Value.Field("after")
-	s := after.Schema.Fields[slices.IndexFunc(after.Schema.Fields, func(f plugin.Field) bool { return f.Name == field.Name })].Schema
-	return field.Schema.Params["leading.zeros"] == "" && (impliesFill(s, values[0], text) || setFill(s, values[0]))
+	zero, _ := after.Field(field.Name)
+	s := zero.Schema
+	if f.Fill == nil && f.Unfilled { // as for a computed default
+		allowAbsence(s, zero.Data)
+	}
+	return field.Schema.Params["leading.zeros"] == "" && (impliesFill(s, values[0], f.Fill) || setFill(s, values[0]))
 }
 
 // impliesFill reports whether a sink takes the right fill from a schema's default. It ignores the epoch and the zero UUID, which stand
@@ -90,17 +94,23 @@ func impliesFill(s *plugin.Schema, value any, text *string) bool {
 	return !isSubstitute && fmt.Sprint(value) == fmt.Sprint(s.Default)
 }
 
-// setFill states a fill. A new field must also have a default or be optional, or the schema could not read older records.
+// setFill states a fill.
 func setFill(s *plugin.Schema, value any) bool {
 	if !fill.Set(s, value) {
 		return false
 	}
+	allowAbsence(s, value)
+	return true
+}
+
+// allowAbsence gives a new field a default or makes it optional. Otherwise the schema could not read older records, and a registry would
+// refuse it.
+func allowAbsence(s *plugin.Schema, value any) {
 	if value != nil && !s.Optional && s.Default == nil {
 		if s.Optional = !fitsDefault(s, value); !s.Optional {
 			s.Default = value
 		}
 	}
-	return true
 }
 
 // fitsDefault reports whether all converters can write a value as a default.

@@ -43,8 +43,20 @@ func (c *Check) addedColumn(old, t *Layout, i int, hasNewFile bool) {
 }
 
 func (t *Layout) markAdded(f *Column) {
-	if f.Added = true; f.Fill != nil { // the older records lack it
+	if f.Added, f.Unfilled = true, f.FillUnknown; f.Fill != nil { // the older records lack it
 		t.Note("column " + f.Name + " was added with a default")
+	}
+}
+
+// succeed marks the required columns without a default that the records of the last table with this name can lack.
+func (t *Layout) succeed(former *Layout) {
+	for i := range t.Columns {
+		if f := &t.Columns[i]; f.Required && f.Default == 0 {
+			n := former.Number(f.Name)
+			if n == 0 || former.Columns[n-1].Added {
+				f.Added, f.Unfilled = true, true
+			}
+		}
 	}
 }
 
@@ -84,6 +96,6 @@ func (t *Layout) unfilled() (cause string) {
 
 // DropFill forgets a fill that a schema cannot hold, and suspects a gap.
 func (t *Layout) DropFill(f *Column) {
-	f.Fill = nil
+	f.Fill, f.Unfilled = nil, true
 	t.Suspect(unfilled(f.Name))
 }

@@ -105,6 +105,7 @@ type Column struct {
 	Added        bool    `json:"ad,omitempty"` // copies may have rows that are older than it
 	Fill         *string `json:"f,omitempty"`  // its value in those rows; nil if that is null or not known
 	FillUnknown  bool    `json:"fu,omitempty"` // and no gap says so yet
+	Unfilled     bool    `json:"uf,omitempty"` // it was added, and only a repair brings its values in those rows
 	FirstDefault bool    `json:"fd,omitempty"` // it has the default that it was added with
 }
 

@@ -72,6 +72,9 @@ func (c *Check) Run() (changed bool) {
 		default:
 			c.compare(old, t, names[t.Name])
 		}
+		if former := cmp.Or(c.Old.ByName(t.Name), (&Layouts{Tables: c.Old.Former}).ByName(t.Name)); former != nil && former.OID != t.OID {
+			t.succeed(former)
+		}
 		t.Seen, changed = c.Now.LSN, true
 	}
 	c.rememberGone()
@@ -245,6 +248,7 @@ func (f *Column) inherit(was *Column) {
 	if f.Fill = was.Fill; !f.Dropped && (f.isRetyped(was.Type) || f.lacksParts(was)) {
 		f.Fill = nil
 	}
+	f.Unfilled = was.Unfilled || was.Fill != nil && f.Fill == nil
 	if f.Dropped {
 		f.Name, f.Excluded = was.Name, was.Excluded
 	}
