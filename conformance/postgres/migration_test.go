@@ -259,19 +259,24 @@ func TestRequiredFieldsStayRequired(t *testing.T) {
 	x.Stop()
 	db.script("retyped", create+write+"ALTER TABLE @ ALTER at TYPE timestamp(6); ALTER TABLE @ ALTER at TYPE timestamp(3)")
 	db.script("unseen", create+write+"DROP TABLE @; "+create+"SELECT")
+	db.script("whole", create+"ALTER TABLE @ REPLICA IDENTITY FULL; "+write+"DROP TABLE @; "+create+"SELECT")
+	db.script("gone", "CREATE TABLE @ (id int PRIMARY KEY); INSERT INTO @ VALUES (1); DROP TABLE @")
 	db.script("swapped", "ALTER TABLE @ ADD "+added+"; "+write+"DROP TABLE @; "+create+"ALTER TABLE @ ADD "+added)
 	db.script("nulls", "CREATE TABLE @ (id int PRIMARY KEY, at timestamp(3)); INSERT INTO @ VALUES (1); DROP TABLE @; "+create+"SELECT")
 	var got []string
 	for _, r := range x.mustStart().drain() {
 		after, _ := r.Value.Field("after")
 		line := cdc.Field(r, "source.table")
+		if r.Key.Schema == nil || r.Key.Schema.Fields[0].Schema.Optional {
+			line += " without a required key"
+		}
 		for _, f := range after.Schema.Fields[1:] {
 			line += fmt.Sprintf(" %s:%v:%v", f.Name, f.Schema.Optional, f.Schema.Default)
 		}
 		got = append(got, line)
 	}
 	const same = " at:false:<nil> n:true:<nil>"
-	cdc.Equal(t, got, "retyped"+same, "unseen"+same, "swapped"+same+" c:false:5", "nulls at:true:<nil>")
+	cdc.Equal(t, got, "retyped"+same, "unseen"+same, "whole"+same, "gone", "swapped"+same+" c:false:5", "nulls at:true:<nil>")
 }
 
 // TestNewRequiredFieldsHaveDefaults adds a column as Django does, and loses its value in the old rows before a check sees it. A registry

@@ -15,25 +15,27 @@ import (
 // table and its columns may have been altered or dropped since. past is nil if no check has seen the table.
 func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage, past *continuity.Past) (*change.Table, error) {
 	known, err := c.columns(ctx, r.RelationID)
+	model := known
+	if err == nil && len(known) == 0 {
+		model, err = c.successorColumns(ctx, r)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
 	}
 	columns := make([]attribute, len(r.Columns))
 	for i, column := range r.Columns {
 		if past == nil {
-			columns[i] = matchAttribute(r, i, known)
+			columns[i] = matchAttribute(r, i, model)
 		} else {
 			columns[i] = pastAttribute(past, i, known)
 		}
 		columns[i].name, columns[i].typeOID, columns[i].modifier = column.Name, column.DataType, column.TypeModifier
 	}
 	if past == nil {
-		fixKey(r, columns, known)
+		fixKey(r, columns, model)
 	}
 	if len(known) == 0 {
-		if err := c.followSuccessor(ctx, r, columns); err != nil {
-			return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
-		}
+		requireLike(columns, model)
 	}
 	t, err := c.table(ctx, r.Namespace, r.RelationName, columns, known)
 	if err == nil {
@@ -141,6 +143,7 @@ func fixKey(r *pglogrepl.RelationMessage, columns, known []attribute) {
 	if r.ReplicaIdentity == 'd' && !same || r.ReplicaIdentity == 'i' && uniqueColumns(columns) == nil {
 		for i, column := range r.Columns {
 			columns[i].primary = int(column.Flags&1) * (i + 1)
+			columns[i].required = columns[i].required || columns[i].primary > 0
 		}
 	}
 }

@@ -7,18 +7,22 @@ import (
 	"github.com/jackc/pglogrepl"
 )
 
-// followSuccessor gives the columns of a dropped table the NOT NULL constraints, with their defaults, of the table that has its name now.
+// successorColumns returns the columns of the table that now has the name of a dropped one, if any.
 //
-// The stream does not say which columns were NOT NULL, and no check may have seen them. The next schema in the topic is the successor's,
-// which a registry refuses if it requires a field that was optional. A change that has a null still gets an optional field.
-func (c *Catalog) followSuccessor(ctx context.Context, r *pglogrepl.RelationMessage, columns []attribute) error {
+// The stream does not say which columns were NOT NULL, or with REPLICA IDENTITY FULL the key, and no check may have seen them. The
+// successor stands in, because its schema is the next in the topic, and a registry refuses that if it requires a field that was optional.
+func (c *Catalog) successorColumns(ctx context.Context, r *pglogrepl.RelationMessage) ([]attribute, error) {
 	var oid uint32
 	err := c.DB.QueryRow(ctx, `SELECT coalesce(max(c.oid), 0) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE n.nspname = $1 AND c.relname = $2`, r.Namespace, r.RelationName).Scan(&oid)
 	if err != nil || oid == 0 {
-		return err
+		return nil, err
 	}
-	next, err := c.columns(ctx, oid)
+	return c.columns(ctx, oid)
+}
+
+// requireLike gives columns the NOT NULL constraints of a successor, with their defaults. A change that has a null still gets an optional field.
+func requireLike(columns, next []attribute) {
 	for i := range columns {
 		f := &columns[i]
 		at := slices.IndexFunc(next, func(other attribute) bool { return other.name == f.name })
@@ -26,5 +30,4 @@ func (c *Catalog) followSuccessor(ctx context.Context, r *pglogrepl.RelationMess
 			f.required, f.defaultExpr = true, next[at].defaultExpr
 		}
 	}
-	return err
 }
