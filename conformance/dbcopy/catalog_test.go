@@ -12,14 +12,14 @@ func TestCopyHasTheKeyThatTheBinlogUses(t *testing.T) {
 	target.has("SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 't'::regclass AND contype = 'p'", "PRIMARY KEY (a, b)")
 }
 
-// Since PostgreSQL 18, a column can be NOT NULL and still have nulls.
-func TestNullsFromBeforeAConstraintAreCopied(t *testing.T) {
+// Since PostgreSQL 18, a column can be NOT NULL and still have nulls. Its unique index is then not a key.
+func TestColumnWithOldNullsIsNotTheKey(t *testing.T) {
 	t.Parallel()
 	source, _, c := pair(t, postgres, postgres)
-	source.run("CREATE TABLE t (id int PRIMARY KEY, n int)", "INSERT INTO t VALUES (1, NULL)",
+	source.run("CREATE TABLE t (n int UNIQUE, z int NOT NULL UNIQUE)", "ALTER TABLE t REPLICA IDENTITY FULL", "INSERT INTO t VALUES (NULL, 1), (NULL, 2)",
 		`DO $$ BEGIN IF current_setting('server_version_num')::int >= 180000 THEN EXECUTE 'ALTER TABLE t ADD NOT NULL n NOT VALID'; END IF; END $$`)
 	c.Run()
-	says(t, c.Do("finish"), 0, "1 row in 1 table")
+	says(t, c.Do("finish"), 0, "2 rows in 1 table")
 }
 
 // The table has more rows than one page of the verification.
