@@ -34,7 +34,7 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 	for i := range p.Stages {
 		s := &p.Stages[i]
 		tombstone := r.Value.IsNull() // dropping those is routine
-		next, err := process(s, r)
+		next, err := s.ProcessExact(r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
 			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
 			if raised := (conditions.RemarkError{}); errors.As(err, &raised) {

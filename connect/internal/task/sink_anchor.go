@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/reconnect"
 	"github.com/weirstream/weir/connect/internal/sinkposition"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -41,7 +42,7 @@ const (
 // A failover withdraws records without a new connection. So an anchor says whether its topic was still mirrored, and the task rejoins
 // before it writes what it has fetched from such a topic after its failover. The assignment then finds out whether the sink is affected.
 type anchors struct {
-	reconnects
+	reconnect.Watcher
 
 	// The task's lock guards these.
 	committed map[plugin.Place]string // of the group's offsets, in the form of [formatAnchor]
@@ -210,7 +211,7 @@ func (s *Sink) targetEnds(
 // adoptAnchor chooses between the anchors of the group and the target, for a partition that resumes at next.
 func (s *Sink) adoptAnchor(tp plugin.Place, log kafka.LogID, next int64, inTarget string) {
 	delete(s.anchors.last, tp)
-	s.anchors.assigned(tp)
+	s.anchors.Assigned(tp)
 	for _, text := range []string{s.anchors.committed[tp], inTarget} {
 		// A record from the offset on is written again, so its loss matters only to a sink that would recognize its offset.
 		a, ok := parseAnchor(text, log)
@@ -313,7 +314,7 @@ func (s *Sink) dueAnchors(b *sinkBatch) map[plugin.Place]kafka.Anchor {
 	due := map[plugin.Place]kafka.Anchor{}
 	b.fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		tp := plugin.Place{Topic: p.Topic, Partition: p.Partition}
-		if len(p.Records) == 0 || !s.anchors.takeDue(tp, b.poll) {
+		if len(p.Records) == 0 || !s.anchors.TakeDue(tp, b.poll) {
 			return
 		}
 		// The client may have noticed a truncation, and gone back. That is all that a sink needs if it takes records twice.

@@ -16,7 +16,7 @@ import (
 // polled returns the batch of a poll that returns one record.
 func polled(s *Sink, r *kgo.Record) *sinkBatch {
 	partitions := []kgo.FetchPartition{{Records: []*kgo.Record{r}}}
-	return s.newBatch(kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: r.Topic, Partitions: partitions}}}}, s.anchors.beginPoll())
+	return s.newBatch(kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: r.Topic, Partitions: partitions}}}}, s.anchors.BeginPoll())
 }
 
 // The client reconnects, and fetches from the restored log, while the task still has a record that the restore has removed.

@@ -17,7 +17,7 @@ const maxBlock = time.Second
 // sinkBatch is the result of one poll.
 type sinkBatch struct {
 	fetches kgo.Fetches
-	poll    int64 // see [reconnects]
+	poll    int64 // see package reconnect
 	items   []item
 	bytes   int
 	records []plugin.Record // storage for the decoded items
@@ -59,7 +59,7 @@ func (s *Sink) nextBatch(ctx context.Context, p *pace) *sinkBatch {
 	if b := s.takeAhead(); b != nil {
 		return b
 	}
-	poll := s.anchors.beginPoll()
+	poll := s.anchors.BeginPoll()
 	fetches := s.poll(ctx)
 	p.began = time.Now()
 	p.blocked = p.began
@@ -95,7 +95,7 @@ func (s *Sink) release(b *sinkBatch) {
 // and transforms belong to that goroutine until [Sink.takeAhead]. Whatever has an effect, such as a fetch error or the
 // error policy, waits until the batch has its turn.
 func (s *Sink) startAhead(ctx context.Context) {
-	poll := s.anchors.beginPoll()
+	poll := s.anchors.BeginPoll()
 	fetches := s.cl.PollRecords(nil, s.MaxPollRecords) //nolint:staticcheck,contextcheck // a nil context makes the call non-blocking
 	if len(fetches) == 0 && !s.canTake() {
 		return

@@ -3,10 +3,8 @@ package task
 import (
 	"context"
 	"fmt"
-	"hash/crc32"
-	"maps"
-	"slices"
 
+	"github.com/weirstream/weir/connect/internal/sinkorder"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
@@ -17,18 +15,9 @@ import (
 const (
 	// mergesKey is "true" while task 0 reads alone for good.
 	mergesKey = "merges topics"
-	// keyTypeKey is followed by a topic. The value is the [keyType] of its latest records.
+	// keyTypeKey is followed by a topic. The value is the [sinkorder.KeyType] of its latest records.
 	keyTypeKey = "key type of "
 )
-
-// mergedTopics returns the topics that share their target with another.
-func mergedTopics(targets map[string]string) []string {
-	counts := map[string]int{}
-	for _, target := range targets {
-		counts[target]++
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(targets)), func(topic string) bool { return counts[targets[topic]] == 1 })
-}
 
 // checkMergedTopics goes by the subscription, since the task may have only one topic of a target.
 func (s *Sink) checkMergedTopics(ctx context.Context) error {
@@ -46,7 +35,7 @@ func (s *Sink) checkMergedTopics(ctx context.Context) error {
 			targets[topic] = target
 		}
 	}
-	merged := mergedTopics(targets)
+	merged := sinkorder.MergedTopics(targets)
 	for _, topic := range merged {
 		s.order.Expect(topic, targets[topic])
 	}
@@ -66,30 +55,6 @@ func (s *Sink) storeChanged(ctx context.Context, key, value string) error {
 	return s.State.Set(ctx, key, value)
 }
 
-// keyType describes all but the values that decides the bytes of a key.
-func keyType(key plugin.Value) string {
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(appendKeyType(nil, key.Schema, key.Data)))
-}
-
-func appendKeyType(text []byte, s *plugin.Schema, data any) []byte {
-	if s != nil {
-		text = fmt.Append(text, s.Kind, " ", s.Name, " ", s.Version, " ", s.Optional, " ", s.Default, " ", s.Params)
-		for _, f := range s.Fields {
-			text = append(appendKeyType(append(text, "("+f.Name+" "...), f.Schema, nil), ')')
-		}
-		return text
-	}
-	switch x := data.(type) {
-	case map[string]any:
-		for _, name := range slices.Sorted(maps.Keys(x)) {
-			text = append(appendKeyType(append(text, "("+name+" "...), nil, x[name]), ')')
-		}
-	case string:
-		text = append(text, '"')
-	}
-	return text
-}
-
 // checkKeyTypes is called before a batch is written. Only task 0, while it reads alone, writes a key of another type than the stored one,
 // and then stores that. The others stay away until no type has changed for [moveTime], so a topic with mixed keys has one reader.
 func (s *Sink) checkKeyTypes(ctx context.Context, items []item) error {
@@ -104,7 +69,7 @@ func (s *Sink) checkKeyTypes(ctx context.Context, items []item) error {
 			continue
 		}
 		last = it
-		isNew, err := s.meetKeyType(ctx, it.from.Topic, keyType(it.record.Key))
+		isNew, err := s.meetKeyType(ctx, it.from.Topic, sinkorder.KeyType(it.record.Key))
 		if err != nil {
 			return err
 		} else if isNew {
@@ -145,7 +110,7 @@ func (s *Sink) meetKeyType(ctx context.Context, topic, current string) (changed 
 	}
 	r, err := s.rereader(topic, nil)
 	if err == nil {
-		err = r.Oldest(ctx, func(old *plugin.Record) { changed = changed || keyType(old.Key) != current })
+		err = r.Oldest(ctx, func(old *plugin.Record) { changed = changed || sinkorder.KeyType(old.Key) != current })
 	}
 	if err != nil || changed {
 		return changed, err

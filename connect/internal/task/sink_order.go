@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sinkorder"
+	"github.com/weirstream/weir/connect/internal/sinksweep"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
@@ -30,7 +31,7 @@ type ordering struct {
 	reported bool
 
 	alone  aloneState
-	sweeps map[string]*sweepState // by topic
+	sweeps map[string]*sinksweep.State // by topic
 
 	// See sink_moves.go. The maps are by topic.
 	mergesTopics bool
@@ -53,7 +54,7 @@ func (s *Sink) newOrdering(ctx context.Context) *ordering {
 	}
 	convert := func(from *kgo.Record, to *plugin.Record) bool { return s.convert(ctx, s.original(from), to) == nil }
 	return &ordering{
-		Merger: sinkorder.New(convert), targets: map[string]string{}, sweeps: map[string]*sweepState{},
+		Merger: sinkorder.New(convert), targets: map[string]string{}, sweeps: map[string]*sinksweep.State{},
 		partitions: map[string]int{}, keyTypes: map[string]string{},
 	}
 }

@@ -2,9 +2,7 @@ package task
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -16,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/internal/sinksweep"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -45,61 +44,6 @@ type Sweeps struct {
 // upkeepInterval is how often a task looks for marks, and for the requests of other tasks.
 const upkeepInterval = 2 * time.Second
 
-// sweepState is what a connector remembers of the sweeps of a topic. Only task 0 changes it.
-type sweepState struct {
-	Log string `json:"log"`
-	// Next is the offset of the first mark that was not swept, and End the sum of the last one's end offsets. That tells a new mark if the
-	// topic of the marks was re-created.
-	Next int64 `json:"next"`
-	End  int64 `json:"end"`
-	// At has the sink's offsets at the last sweep. If it resumes before them, the stale rows may be back, and all marks count again.
-	// Those below Repeated have been swept before. A target that is restored to At itself may be from before the sweep, so At rises by one
-	// as soon as the sink has written a record, which Moved says.
-	At       []int64 `json:"at,omitempty"`
-	Moved    bool    `json:"moved,omitempty"`
-	Spared   bool    `json:"spared,omitempty"` // a sweep has left rows that stale.rows=delete is to delete
-	Repeated int64   `json:"repeated,omitempty"`
-	Missed   bool    `json:"missed,omitempty"` // tombstones may have expired unread
-
-	tooEarly bool // the next mark must wait for its end
-}
-
-func (st *sweepState) isDone(m *marks.Entry) bool { return m.Offset < st.Next && sum(m.End) <= st.End }
-
-// finish notes the sweep of a mark.
-func (st *sweepState) finish(m *marks.Entry, partitions []plugin.Place, next func(plugin.Place) int64) {
-	if m.Offset != wholeTopic {
-		st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
-	}
-	st.Missed, st.Moved, st.At = false, false, make([]int64, len(partitions))
-	for i, tp := range partitions {
-		st.At[i] = next(tp)
-	}
-}
-
-// move reports whether it has found the first write since the last sweep.
-func (st *sweepState) move(partitions []plugin.Place, next func(plugin.Place) int64) bool {
-	i := slices.IndexFunc(partitions, func(tp plugin.Place) bool { return int(tp.Partition) < len(st.At) && next(tp) > st.At[tp.Partition] })
-	if st.Moved || i < 0 {
-		return false
-	}
-	st.At[partitions[i].Partition]++
-	st.Moved = true
-	return true
-}
-
-// repeat makes all marks count again.
-func (st *sweepState) repeat() {
-	st.Repeated, st.Next, st.At, st.Spared = max(st.Repeated, st.Next), 0, nil, false
-}
-
-func sum(offsets []int64) (total int64) {
-	for _, o := range offsets {
-		total += o
-	}
-	return total
-}
-
 func (s *Sink) sweeps() bool {
 	_, isCopy := s.sink.(sinkstate.Copy)
 	return isCopy && s.State != nil && s.DeleteRetention != nil
@@ -111,31 +55,19 @@ func (s *Sink) logOf(topic string) string {
 	return s.logs[topic].String()
 }
 
-func (s *Sink) loadSweeps(ctx context.Context, topic string) (*sweepState, error) {
+func (s *Sink) loadSweeps(ctx context.Context, topic string) (*sinksweep.State, error) {
 	if st := s.order.sweeps[topic]; st != nil {
 		return st, nil
 	}
-	stored, err := s.State.Get(ctx, "sweeps of "+topic)
+	st, err := sinksweep.Load(ctx, s.State, topic, s.logOf(topic))
 	if err != nil {
-		return nil, fmt.Errorf("read the sink's state: %w", err)
-	}
-	st := &sweepState{}
-	if log := s.logOf(topic); json.Unmarshal([]byte(stored), st) != nil || st.Log != log {
-		st = &sweepState{Log: log}
+		return nil, err
 	}
 	if st.Spared && s.StaleRows == "delete" {
-		st.repeat()
+		st.Repeat()
 	}
 	s.order.sweeps[topic] = st
 	return st, nil
-}
-
-func (s *Sink) saveSweeps(ctx context.Context, topic string, st *sweepState) error {
-	encoded, _ := json.Marshal(st) //nolint:errchkjson // it has only plain fields
-	if err := s.State.Set(ctx, "sweeps of "+topic, string(encoded)); err != nil {
-		return fmt.Errorf("store the sink's state: %w", err)
-	}
-	return nil
 }
 
 // storeTarget tells the sweeps of all connectors that a target has the rows of a topic, which the transforms route to another.
@@ -164,10 +96,10 @@ func (s *Sink) checkResumed(ctx context.Context, tp plugin.Place, next int64) er
 	case s.Number > 0: // task 0 finds the same
 		return s.goAlone(ctx, 0)
 	case wentBack:
-		st.repeat()
+		st.Repeat()
 	}
 	st.Missed = st.Missed || missed
-	return s.saveSweeps(ctx, tp.Topic, st)
+	return st.Save(ctx, s.State, tp.Topic)
 }
 
 // mayMissTombstones reports whether compaction has removed unread records so old that tombstones may be among them, from a topic that
@@ -253,7 +185,7 @@ func (s *Sink) reportSwept() {
 	}
 	swept := s.marks.Next()
 	for topic, st := range s.order.sweeps {
-		if pending := s.pendingMarks(topic, st); len(pending) > 0 && len(s.ownedOf(topic)) > 0 {
+		if pending := st.Pending(&s.marks, topic); len(pending) > 0 && len(s.ownedOf(topic)) > 0 {
 			swept = min(swept, max(pending[0].Offset, 0))
 		}
 	}
@@ -272,27 +204,27 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 		return false, nil
 	}
 	st, err := s.loadSweeps(ctx, topic)
-	if err == nil && s.Number == 0 && st.move(owned, s.nextOffset) {
-		err = s.saveSweeps(ctx, topic, st)
+	if err == nil && s.Number == 0 && st.Move(owned, s.nextOffset) {
+		err = st.Save(ctx, s.State, topic)
 	}
 	if err != nil {
 		return false, err
 	}
-	for _, m := range s.pendingMarks(topic, st) {
-		if !s.hasWritten(ctx, owned, m.Start) || st.tooEarly && !s.hasWritten(ctx, owned, m.End) {
+	for _, m := range st.Pending(&s.marks, topic) {
+		if !s.hasWritten(ctx, owned, m.Start) || st.TooEarly && !s.hasWritten(ctx, owned, m.End) {
 			return false, nil
 		}
 		if !s.hasWholeTopic(ctx, &m, owned) {
 			return true, nil
 		}
 		err := s.sweep(ctx, &m, owned, st)
-		if st.tooEarly = errors.Is(err, sinkstate.ErrTooEarly); st.tooEarly {
+		if st.TooEarly = errors.Is(err, sinkstate.ErrTooEarly); st.TooEarly {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
-		st.finish(&m, owned, s.nextOffset)
-		if err := s.saveSweeps(ctx, topic, st); err != nil {
+		st.Finish(&m, owned, s.nextOffset)
+		if err := st.Save(ctx, s.State, topic); err != nil {
 			return false, err
 		}
 	}
@@ -303,22 +235,6 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 func (s *Sink) hasWholeTopic(ctx context.Context, m *marks.Entry, owned []plugin.Place) bool {
 	partitions, err := s.reader().Partitions(ctx, m.Topic)
 	return s.Number == 0 && s.order.Alone && err == nil && max(partitions, len(m.End)) == len(owned)
-}
-
-// wholeTopic is the offset of the mark that stands for a topic that holds every row.
-const wholeTopic = -1
-
-func (s *Sink) pendingMarks(topic string, st *sweepState) (pending []marks.Entry) {
-	if st.Missed {
-		origin, _ := s.marks.Origin(topic)
-		pending = append(pending, marks.Entry{Mark: marks.Mark{Topic: topic, Shared: origin.Shared}, Offset: wholeTopic})
-	}
-	for _, m := range s.marks.Marks(topic) {
-		if !m.Open() && m.Log == st.Log && !st.isDone(&m) {
-			pending = append(pending, m)
-		}
-	}
-	return pending
 }
 
 // offsetOf returns the offset of a partition among those of its topic. One that was added later starts at 0.
@@ -356,7 +272,7 @@ func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offset
 }
 
 // sweep has the sink delete the rows that a mark shows to be gone.
-func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, st *sweepState) error {
+func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, st *sinksweep.State) error {
 	_, deletions := s.tryDeletion(m.Topic)
 	target, isCopy := s.sink.(sinkstate.Copy)
 	if !isCopy || s.StaleRows == "keep" || len(deletions) == 0 {
@@ -373,13 +289,13 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 		s.Logger.Info("deleted the rows that the source no longer has", slog.String("topic", m.Topic), slog.Int64("rows", deleted))
 	}
 	if errors.Is(err, reread.ErrExpired) {
-		return s.reportUnswept(ctx, m.Topic, m.Offset != wholeTopic && m.Offset < st.Repeated)
+		return s.reportUnswept(ctx, m.Topic, m.Offset != sinksweep.WholeTopic && m.Offset < st.Repeated)
 	}
 	return s.reportRowsLeft(m, sweep, st, err)
 }
 
 // reportRowsLeft takes the result of a sweep, and turns the errors that must not stop the task into conditions.
-func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sweepState, err error) error {
+func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sinksweep.State, err error) error {
 	left := plugin.TaskCondition{Code: conditions.RowsLeft, Table: m.Topic}
 	switch unknown, isUnknown := errors.AsType[*plugin.TaskError](err); {
 	case err == nil && m.Scope == nil && s.Conditions != nil:
@@ -389,7 +305,7 @@ func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sweepS
 		left.Text = "The source has sent the table of topic " + m.Topic + " again, but the sink keeps its other rows, because it has skipped records that failed."
 	case !isUnknown || unknown.Code != sinkstate.StaleRowsUnknown:
 		return err
-	case m.Offset == wholeTopic: // perhaps no row is stale
+	case m.Offset == sinksweep.WholeTopic: // perhaps no row is stale
 		left.Code, left.Text = conditions.RecordsExpired, "Tombstones of topic "+m.Topic+
 			" may have expired before the sink read them, and it cannot tell which rows of its target are from that topic."
 	case sweep.Start == sinkstate.Upgraded:

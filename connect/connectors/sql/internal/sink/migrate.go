@@ -55,7 +55,13 @@ func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen
 		return err
 	}
 	err = m.apply(ctx, steps)
-	switch delete(fo.catalog.Tables, t.Table); {
+	delete(fo.catalog.Tables, t.Table)
+	return m.explain(t.Table, err)
+}
+
+// explain returns the error with which the task stops if a table cannot follow.
+func (m *migration) explain(t database.Table, err error) error {
+	switch {
 	case errors.Is(err, reshape.ErrLoss) && m.isCopy:
 		err = fmt.Errorf("%w, which the source does not send again", err)
 	case errors.Is(err, reshape.ErrLoss):
@@ -63,7 +69,7 @@ func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen
 	case !dberror.IsRefusal(err) && !dberror.IsRecordError(err) && !errors.Is(err, reshape.ErrConstraints):
 		return err
 	}
-	return needsRebuild(t.Table, fmt.Errorf("table %s cannot follow its source: %s", t.Table, err.Error()))
+	return needsRebuild(t, fmt.Errorf("table %s cannot follow its source: %s", t, err.Error()))
 }
 
 func (fo *follower) newMigration(ctx context.Context, t *dbtable.Table, seen *sighting) (_ *migration, err error) {

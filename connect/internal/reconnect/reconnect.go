@@ -1,4 +1,5 @@
-package task
+// Package reconnect tells a sink task which records it must check against its anchors.
+package reconnect
 
 import (
 	"net"
@@ -10,12 +11,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// reconnects finds the batches that may have been fetched from another log than the records before them.
+// Watcher finds the batches that may have been fetched from another log than the records before them.
 //
 // That is not simply the first batch after a new connection, because the client may still have records from the old one. But it reads
 // a partition again only when those have been polled. So the first records that it reads after a new connection are in a batch that is
 // being polled at the time, or in the partition's next one.
-type reconnects struct {
+type Watcher struct {
 	mu          sync.Mutex
 	connections int64                  // that the consumer has opened
 	polls       int64                  // that the task has begun
@@ -24,7 +25,7 @@ type reconnects struct {
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
-func (r *reconnects) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+func (r *Watcher) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err == nil {
@@ -33,7 +34,7 @@ func (r *reconnects) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ ne
 }
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead.
-func (r *reconnects) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, partition int32, _ kgo.FetchBatchMetrics) {
+func (r *Watcher) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, partition int32, _ kgo.FetchBatchMetrics) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.due == nil {
@@ -44,23 +45,23 @@ func (r *reconnects) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, partit
 	}
 }
 
-// assigned makes the next read of a partition count as the first on a new connection.
-func (r *reconnects) assigned(tp plugin.Place) {
+// Assigned makes the next read of a partition count as the first on a new connection.
+func (r *Watcher) Assigned(tp plugin.Place) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.readAfter, tp)
 }
 
-// beginPoll is called before a poll, and returns its number.
-func (r *reconnects) beginPoll() int64 {
+// BeginPoll is called before a poll, and returns its number.
+func (r *Watcher) BeginPoll() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.polls++
 	return r.polls
 }
 
-// takeDue reports whether the records that a poll has returned for a partition may be the first from a new connection.
-func (r *reconnects) takeDue(tp plugin.Place, poll int64) bool {
+// TakeDue reports whether the records that a poll has returned for a partition may be the first from a new connection.
+func (r *Watcher) TakeDue(tp plugin.Place, poll int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	since, due := r.due[tp]
