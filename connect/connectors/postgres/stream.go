@@ -95,7 +95,7 @@ const (
 // batch.
 func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 	s.out, s.size, s.pending, s.tx.first = s.pending, s.tx.size, nil, 0
-	behind, fillUntil := s.stream.behind.Load(), time.Now().Add(fillTimeout)
+	fillUntil := time.Now().Add(fillTimeout)
 	for woken := false; ; woken = s.inbox == nil {
 		done, err := s.handleMessages(ctx)
 		if err == nil && !s.reached && (woken || !time.Now().Before(s.nextDeadline())) {
@@ -106,11 +106,8 @@ func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 		if err != nil {
 			return plugin.Batch{}, err
 		}
-		wait, mayEnd := time.Until(s.nextDeadline()), !s.tx.open && !s.stream.Waiting()
-		if behind && mayEnd {
-			wait = min(wait, time.Until(fillUntil))
-		}
-		if done || mayEnd && (behind && wait <= 0 || !behind && len(s.out) > 0) {
+		wait, ends := s.nextWait(fillUntil)
+		if done || ends {
 			full := s.snapshot == nil && s.full()
 			s.stream.behind.Store(full)
 			batch := s.endBatch()
@@ -123,6 +120,20 @@ func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 			return s.interrupted(err)
 		}
 	}
+}
+
+// nextWait returns how long to wait for messages, and whether the batch ends instead. After a full batch, one ends by fillUntil even if
+// it is empty, because the worker has been promised that it does not wait for changes.
+func (s *source) nextWait(fillUntil time.Time) (wait time.Duration, ends bool) {
+	wait = time.Until(s.nextDeadline())
+	switch {
+	case s.tx.open || s.stream.Waiting():
+		return wait, false
+	case !s.stream.behind.Load():
+		return wait, len(s.out) > 0
+	}
+	wait = min(wait, time.Until(fillUntil))
+	return wait, wait <= 0
 }
 
 // interrupted returns the complete transactions read before the context or the stream ended, or else the error. The

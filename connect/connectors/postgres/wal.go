@@ -135,9 +135,7 @@ func (s *walStream) receive() {
 		if len(packet) > 0 && (err != nil || size >= packetSize || s.conn.Frontend.ReadBufferLen() == 0) {
 			select {
 			case s.packets <- packet:
-				if size < packetSize && s.behind.Load() {
-					<-time.After(backlogPause)
-				}
+				s.pauseAfter(size)
 				packet, size = nil, 0
 			case <-s.done:
 				err = io.ErrClosedPipe
@@ -147,6 +145,13 @@ func (s *walStream) receive() {
 			s.failed = err
 			return
 		}
+	}
+}
+
+// pauseAfter waits for backlogPause if a packet of a backlog was not full.
+func (s *walStream) pauseAfter(size int) {
+	if size < packetSize && s.behind.Load() {
+		<-time.After(backlogPause)
 	}
 }
 
