@@ -101,6 +101,12 @@ func (r *run) makePlan() error {
 	if len(state.Ends) == 0 {                                                  // no copy has a row of the table
 		return nil
 	}
+	return r.openMark(state, reason == errShared)
+}
+
+// openMark writes the mark that precedes the rows, if one can remove rows from copies.
+func (r *run) openMark(state TopicState, shared bool) error {
+	p := &r.plan
 	if !r.route.removes {
 		if r.route.deletes {
 			p.unmarked = "its transforms turn deletes into rows, which only a comparison with the topic can send"
@@ -109,12 +115,13 @@ func (r *run) makePlan() error {
 	}
 	p.mark = &marks.Mark{
 		Topic: p.topic.Name, Log: state.Log, Connector: r.engine.config.Task.Connector, Table: r.table.Name,
-		Shared: reason == errShared, Start: state.Ends,
+		Shared: shared, Start: state.Ends,
 	}
 	if !p.widened {
 		p.mark.Scope = r.table.Scope
 	}
-	if err = r.writeMark(p.mark); marks.Refused(err) && !r.mustDelete() {
+	err := r.writeMark(p.mark)
+	if marks.Refused(err) && !r.mustDelete() {
 		p.mark, p.unmarked, err = nil, "it may not write to the topic "+marks.Topic, nil
 	}
 	return err

@@ -96,16 +96,23 @@ func (r *Repairer) obstacle(g Gap, t Captured) string {
 		return sourcestate.OutboxObstacle
 	case slices.Contains([]string{"no_data", "never", "schema_only", "recovery", "schema_only_recovery"}, mode):
 		return "snapshot.mode is " + mode
-	case g.Kind == Lost && r.mode == "":
-		return "the server may be another or an older one, and snapshot.mode is not when_needed"
-	case g.Kind == Lost && r.mode != sourcestate.WhenNeeded:
-		return "the server may be another or an older one, and " + sourcestate.ModeKey + " is not when_needed"
 	case r.config.Has("skipped.operations") && len(skipped) > 0 && !slices.Contains(skipped, "none"):
 		return "skipped.operations is set"
 	case !r.snapshots.Includes(g.Table):
 		return SnapshotListKey + " omits it"
 	case r.overrides.ForTable(g.Table) != "":
 		return OverridesKey + " chooses its rows"
+	}
+	return r.modeObstacle(g, t, skipped)
+}
+
+// modeObstacle returns why repair.mode forbids the repair of a gap, or "".
+func (r *Repairer) modeObstacle(g Gap, t Captured, skipped []string) string {
+	switch {
+	case g.Kind == Lost && r.mode == "":
+		return "the server may be another or an older one, and snapshot.mode is not when_needed"
+	case g.Kind == Lost && r.mode != sourcestate.WhenNeeded:
+		return "the server may be another or an older one, and " + sourcestate.ModeKey + " is not when_needed"
 	case r.mode == sourcestate.Archive && !t.Keyed:
 		return "it has no key, and " + sourcestate.ModeKey + " is " + r.mode
 	case r.mode == sourcestate.Archive && g.Purged && !slices.Contains(skipped, "none"): // a connector that sends truncations feeds no archive
