@@ -299,6 +299,7 @@ func TestNewRequiredFieldsHaveDefaults(t *testing.T) {
 	for name, statements := range steps {
 		db.script(name, statements)
 	}
+	db.script("unseen", "CREATE TABLE @ (id int PRIMARY KEY); ALTER TABLE @ ADD c int NOT NULL DEFAULT 0; ALTER TABLE @ ALTER c DROP DEFAULT; "+write)
 	all := x.mustStart().drain()
 	for _, r := range all {
 		after, _ := r.Value.Field("after")
@@ -306,7 +307,7 @@ func TestNewRequiredFieldsHaveDefaults(t *testing.T) {
 			t.Errorf("%s has %v, with the schema %+v", r.Topic, c.Data, c.Schema)
 		}
 	}
-	if len(all) != len(steps) {
+	if len(all) != len(steps)+1 {
 		t.Errorf("got %q", cdc.Summaries(all))
 	}
 }

@@ -20,6 +20,7 @@ func (c *Check) firstColumn(t *Layout, i int, hasNewFile bool) {
 		return
 	}
 	c.findFill(t, i, hasNewFile)
+	f.Added = f.Required && f.Missing && c.Old.Publication != 0 // the topic may have records of a predecessor that no check has seen
 	f.FirstDefault = f.Default != 0 && (f.Computed && f.FillUnknown || f.Fill != nil && c.FillIsDefault(t, i+1))
 }
 
@@ -48,10 +49,10 @@ func (t *Layout) markAdded(f *Column) {
 	}
 }
 
-// succeed marks the required columns without a default that the records of the last table with this name can lack.
+// succeed marks the required columns that the records of the last table with this name can lack.
 func (t *Layout) succeed(former *Layout) {
 	for i := range t.Columns {
-		if f := &t.Columns[i]; f.Required && f.Default == 0 {
+		if f := &t.Columns[i]; f.Required {
 			n := former.Number(f.Name)
 			if n == 0 || former.Columns[n-1].Added {
 				f.Added, f.Unfilled = true, true
