@@ -185,13 +185,7 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	if s.fenced && server.replayedUntil != nil && server.replayedUntil.Before(now) {
 		now = *server.replayedUntil
 	}
-	if s.narrow(&p.filter, s.pos); s.pos.timed && s.numbered() {
-		p.addAfter(s.timeOperand(s.pos), s.numberOperand(s.pos.number))
-	} else if s.pos.timed {
-		p.add(s.timeOperand(s.pos), ">")
-	}
-	p.horizon = s.horizon(now)
-	p.add(operand{expr: s.timeExpr, value: s.db.time(p.horizon)}, "<")
+	s.addTimeRange(p, now)
 	from := s.pos
 	if err := s.checkReload(ctx, &p.filter); err != nil || s.pos != from {
 		return nil, err
@@ -209,6 +203,17 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 		p.fence = newFence(0)
 	}
 	return p, nil
+}
+
+// addTimeRange limits a plan to the rows between the position and the horizon.
+func (s *scan) addTimeRange(p *plan, now time.Time) {
+	if s.narrow(&p.filter, s.pos); s.pos.timed && s.numbered() {
+		p.addAfter(s.timeOperand(s.pos), s.numberOperand(s.pos.number))
+	} else if s.pos.timed {
+		p.add(s.timeOperand(s.pos), ">")
+	}
+	p.horizon = s.horizon(now)
+	p.add(operand{expr: s.timeExpr, value: s.db.time(p.horizon)}, "<")
 }
 
 // planByNumber plans the query for the rows after the position, up to the largest visible number.
