@@ -101,6 +101,7 @@ func (v *variant) connectorConfig(side string) config {
 		"topic.prefix": v.name, "slot.name": side + "_" + v.name, "publication.name": side + "_" + v.name, "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput",
 		"key.converter.schemas.enable": true, "value.converter.schemas.enable": true, "poll.interval.ms": 10,
 		"replace.null.with.default": true, // as in Kafka Connect's converters and transforms
+		"skipped.operations":        "t",  // the default of both; once it is set, no repair adds records
 	}
 	maps.Copy(c, v.config)
 	return c
