@@ -76,7 +76,6 @@ func TestDebezium(t *testing.T) {
 			"schema.history.internal.store.only.captured.databases.ddl": true,
 
 			"replace.null.with.default": true, // as in Kafka Connect's converters and transforms
-			"skipped.operations":        "t",  // the default of both; once it is set, no repair adds records
 		})
 		if variant["skipped.operations"] == nil {
 			variant["skipped.operations"] = "t" // the default of both; once it is set, no repair adds records
