@@ -367,12 +367,13 @@ func TestOpenTransactionIsNamedWhileRecordsWait(t *testing.T) {
 	r.waitUntilEqual()
 }
 
-func TestSinkThatHasMissedTombstonesEndsEqual(t *testing.T) {
-	t.Parallel()
+// missTombstone starts a sink again after a tombstone has expired unread. first says that the topic holds every row.
+func missTombstone(t *testing.T, first bool) *copyRig {
+	t.Helper()
 	r := newCopyRig(t, 1, map[string]*string{
 		"cleanup.policy": new("compact"), "segment.ms": new("1"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("1"),
 	})
-	r.must(marks.Write(t.Context(), r.cl, (&marks.Origin{Topic: "t", Log: r.log(), First: true}).Record()))
+	r.must(marks.Write(t.Context(), r.cl, (&marks.Origin{Topic: "t", Log: r.log(), First: first}).Record()))
 	r.set("a", "1", "b", "2")
 	r.start()
 	r.waitUntilEqual()
@@ -383,11 +384,24 @@ func TestSinkThatHasMissedTombstonesEndsEqual(t *testing.T) {
 		r.clock = r.clock.Add(time.Second)
 		r.set("c", r.clock.String())
 		scanner, end := kafka.Scanner{Client: r.cl, Topic: "t"}, r.ends()[0]
-		first, err := scanner.First(t.Context(), 0, end, func(record *kgo.Record) bool { return string(record.Key) == "a" })
-		return err == nil && first == end
+		found, err := scanner.First(t.Context(), 0, end, func(record *kgo.Record) bool { return string(record.Key) == "a" })
+		return err == nil && found == end
 	})
 	r.start()
+	return r
+}
+
+func TestSinkThatHasMissedTombstonesEndsEqual(t *testing.T) {
+	t.Parallel()
+	missTombstone(t, true).waitUntilEqual()
+}
+
+func TestSinkReportsMissedTombstonesOfATopicThatMayLackRows(t *testing.T) {
+	t.Parallel()
+	r := missTombstone(t, false)
+	r.table["a"] = "1" // no sweep may delete by such a topic
 	r.waitUntilEqual()
+	r.waitForStatus("c", "records_expired", "Tombstones of topic t")
 }
 
 // replayAll sends the first dead letters back in one batch.

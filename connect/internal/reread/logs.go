@@ -91,19 +91,20 @@ func (l Logs) Timestamp(ctx context.Context, p plugin.Place, offset int64) (at t
 	return at, err
 }
 
-// HasOldGap reports whether records from an offset on were removed that were older than some age, from a topic that has lost nothing at
-// its start.
-func (l Logs) HasOldGap(ctx context.Context, p plugin.Place, from int64, age time.Duration) (bool, error) {
-	adm := kadm.NewClient(l.Consumer)
-	starts, err := kafka.Check(adm.ListStartOffsets(ctx, p.Topic))
-	for _, start := range starts[p.Topic] {
+// BeginsAtZero reports whether no partition of a topic has lost records at its start. Compaction does not move that.
+func (l Logs) BeginsAtZero(ctx context.Context, topic string) (bool, error) {
+	starts, err := kafka.Check(kadm.NewClient(l.Consumer).ListStartOffsets(ctx, topic))
+	for _, start := range starts[topic] {
 		if start.Offset > 0 {
 			return false, nil
 		}
 	}
-	if err != nil {
-		return false, err
-	}
+	return err == nil, err
+}
+
+// HasOldGap reports whether records from an offset on were removed that were older than some age.
+func (l Logs) HasOldGap(ctx context.Context, p plugin.Place, from int64, age time.Duration) (bool, error) {
+	adm := kadm.NewClient(l.Consumer)
 	young, err := kafka.Check(adm.ListOffsetsAfterMilli(ctx, time.Now().Add(-age).UnixMilli(), p.Topic))
 	to := listed(young, p, 0)
 	if err != nil || to <= from {

@@ -59,6 +59,22 @@ func (s *Sink) gapCondition(tp plugin.Place, gap sinkposition.Gap, wasWhole bool
 		"Records of topic %s were deleted before the sink read them, such as offsets %d to %d of partition %d.", tp.Topic, max(gap.From, 0), gap.To-1, tp.Partition)}
 }
 
+// reportTombstones raises a condition for unread records that compaction has removed. A tombstone outlasts its row by the retention, so a
+// sink that has begun since then has missed none for a row that it has.
+func (s *Sink) reportTombstones(ctx context.Context, topic string, retention time.Duration) error {
+	s.mu.Lock()
+	state, err := s.loadTopic(ctx, topic)
+	s.mu.Unlock()
+	if err == nil && time.Since(time.UnixMilli(state.Began)) > retention {
+		s.raise(plugin.TaskCondition{
+			Code: conditions.RecordsExpired, Table: topic,
+			Text:   "Tombstones of topic " + topic + " may have expired before the sink read them, so its target may have rows that were deleted.",
+			Remedy: "Raise the topic's delete.retention.ms. Let the sink catch up, empty its target, and take a snapshot.",
+		})
+	}
+	return err
+}
+
 // reportEmptied finds the gaps that no record follows, which a fetch does not show. It reports one at the second check that finds it, and
 // only if the client holds no records, which it may have fetched before they were deleted.
 func (s *Sink) reportEmptied(ctx context.Context) error {
@@ -98,6 +114,7 @@ type topicState struct {
 	Partitions int    `json:"partitions"`
 	Whole      bool   `json:"whole"`             // retention had deleted nothing when the sink first got a partition of it
 	Checked    int    `json:"checked,omitempty"` // the partitions when several tasks last looked for moved keys
+	Began      int64  `json:"began,omitempty"`   // when the sink first got a partition of it, in milliseconds; 0 if an earlier release did
 
 	former string // the log that the sink had met before, if that is another one
 }
@@ -137,7 +154,7 @@ func (s *Sink) meetTopics(ctx context.Context, logs map[plugin.Place]partitionLo
 			return err
 		}
 		if state.Partitions == 0 {
-			state.Whole = log.whole
+			state.Whole, state.Began = log.whole, time.Now().UnixMilli()
 		}
 		if state.Partitions = max(state.Partitions, log.partitions); state == before {
 			continue

@@ -102,8 +102,8 @@ func (s *Sink) checkResumed(ctx context.Context, tp plugin.Place, next int64) er
 	return st.Save(ctx, s.State, tp.Topic)
 }
 
-// mayMissTombstones reports whether compaction has removed unread records so old that tombstones may be among them, from a topic that
-// holds every row.
+// mayMissTombstones reports whether compaction has removed unread records so old that tombstones may be among them, from a table's topic
+// that holds every row. No sweep can go by another table's topic, so there it raises a condition.
 func (s *Sink) mayMissTombstones(ctx context.Context, tp plugin.Place, next int64) (bool, error) {
 	if next == 0 {
 		return false, nil
@@ -111,14 +111,21 @@ func (s *Sink) mayMissTombstones(ctx context.Context, tp plugin.Place, next int6
 	if err := s.refreshMarks(ctx); err != nil {
 		return false, err
 	}
-	if o, _ := s.marks.Origin(tp.Topic); !o.First || o.Log != s.logOf(tp.Topic) || !s.OnlyCompacts(ctx, tp.Topic) {
+	o, _ := s.marks.Origin(tp.Topic)
+	if o.Log != s.logOf(tp.Topic) || !s.OnlyCompacts(ctx, tp.Topic) {
 		return false, nil
 	}
 	retention, err := s.DeleteRetention(ctx, tp.Topic)
 	if err != nil {
 		return false, err
 	}
-	return s.reader().HasOldGap(ctx, tp, next, retention)
+	if missed, err := s.reader().HasOldGap(ctx, tp, next, retention); !missed || err != nil {
+		return false, err
+	}
+	if whole, err := s.reader().BeginsAtZero(ctx, tp.Topic); whole && o.First || err != nil {
+		return err == nil, err
+	}
+	return false, s.reportTombstones(ctx, tp.Topic, retention)
 }
 
 // resends serves a [sinkstate.ResendUser].
