@@ -10,7 +10,10 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
@@ -173,6 +176,29 @@ func TestATopicWithoutASnapshotIsNotTakenToHoldEveryRow(t *testing.T) {
 	c := startCapture(t, startBroker(t), map[string]string{"snapshot.mode": "no_data"})
 	if c.repair("0 1 2 1 2"); len(c.marks()) != 1 {
 		t.Errorf("got the marks %v, want one", c.marks())
+	}
+}
+
+func TestANewTopicGetsItsOriginThoughABrokerLearnsOfItLate(t *testing.T) {
+	fake, err := kfake.NewCluster()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	denials := 0
+	fake.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		fake.KeepControl()
+		asked := req.(*kmsg.MetadataRequest)
+		if asked.UnknownTags.Len() == 0 || len(asked.Topics) != 1 || *asked.Topics[0].Topic != repairtest.Topic || denials == 3 { // only kafka.Lineages has a tag
+			return nil, nil, false
+		}
+		denials++
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: asked.Topics[0].Topic, ErrorCode: kerr.UnknownTopicOrPartition.Code}}
+		return resp, nil, true
+	})
+	if origin := startCapture(t, fake.ListenAddrs()[0], nil).origin(); !origin.First || !origin.Compacted {
+		t.Errorf("got the origin %+v", origin)
 	}
 }
 

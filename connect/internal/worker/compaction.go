@@ -29,25 +29,25 @@ import (
 // keepChanges is the least time for which the topic of a table keeps every change, and every tombstone.
 const keepChanges = 7 * 24 * time.Hour
 
-// createTableTopic creates a topic for a source of tables, and reports whether it has chosen to compact it. Without topic.creation
-// keys, a topic that it may not create is left to the broker.
-func (w *Worker) createTableTopic(ctx context.Context, values map[string]string, topic repair.Topic, log *slog.Logger) (compacted bool, _ error) {
+// createTableTopic creates a topic for a source of tables, and reports whether it has, and has chosen to compact it. Without
+// topic.creation keys, a topic that it may not create is left to the broker.
+func (w *Worker) createTableTopic(ctx context.Context, values map[string]string, topic repair.Topic, log *slog.Logger) (created, compacted bool, _ error) {
 	if !w.settings.flag("topic.creation.enable") {
-		return false, nil
+		return false, false, nil
 	}
 	cl, done, err := w.admin(ctx, values)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
 	defer done()
 	t := sourceTopic(values, topic.Name)
 	compacted = topic.KeepsRows && !isEventTopic(values, topic) && addCompaction(ctx, cl, &t)
-	created, err := w.create(ctx, cl, t)
+	created, err = w.create(ctx, cl, t)
 	if refusal, ok := errors.AsType[*kerr.Error](err); ok && !refusal.Retriable && !w.createsTopics(values) {
 		log.Warn("the worker cannot create the topic of a table, so that may not keep every row", slog.Any("error", err))
-		return false, nil
+		return false, false, nil
 	}
-	return compacted && created, err
+	return created, compacted && created, err
 }
 
 // isEventTopic reports whether a transform may have sent a table's records to a topic that is no copy of the table.

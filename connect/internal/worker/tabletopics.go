@@ -125,9 +125,7 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 	}
 	compacted := false
 	if err == nil && f.log == "" && (create || t.worker.createsTopics(t.values)) {
-		if compacted, err = t.worker.createTableTopic(ctx, t.values, topic, t.log); err == nil {
-			f, err = t.describe(ctx, topic.Name)
-		}
+		f, compacted, err = t.create(ctx, topic)
 	}
 	if err != nil || f.log == "" {
 		return f, origin, err
@@ -144,6 +142,20 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		}
 	}
 	return f, origin, nil
+}
+
+// create creates a topic if the worker may, and describes it. Brokers learn of a new topic one by one, and it must get its origin while it is empty.
+func (t *tableTopics) create(ctx context.Context, topic repair.Topic) (f topicFacts, compacted bool, _ error) {
+	const maxAttempts = 40 // about half a minute
+	created, compacted, err := t.worker.createTableTopic(ctx, t.values, topic, t.log)
+	if err != nil {
+		return f, false, err
+	}
+	err = env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}.Retry(ctx, env.RealClock(), func(attempt int) (again bool, err error) {
+		f, err = t.describe(ctx, topic.Name)
+		return created && f.log == "" && err == nil && attempt < maxAttempts, err
+	})
+	return f, compacted, err
 }
 
 // isFirst reports whether a log will have every key of a table. If the table has had another log, or sends only some rows, copies may
