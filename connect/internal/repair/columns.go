@@ -2,8 +2,29 @@ package repair
 
 import "github.com/weirstream/weir/connect/plugin"
 
-// column is a field with its logical type.
-type column struct{ name, kind string }
+// column is a field with the result of typeOf.
+type column struct {
+	name string
+	kind columnType
+}
+
+type columnType struct {
+	plain   plugin.Kind
+	logical string
+}
+
+// typeOf returns the type of a field, without the width of a number.
+func typeOf(s *plugin.Schema) columnType {
+	t := columnType{s.Kind, logicalType(s)}
+	switch s.Kind {
+	case plugin.Int8, plugin.Int16, plugin.Int32:
+		t.plain = plugin.Int64
+	case plugin.Float32:
+		t.plain = plugin.Float64
+	default:
+	}
+	return t
+}
 
 // absences knows when the records of a table have last lacked each column.
 //
@@ -23,15 +44,15 @@ func (a *absences) note(schema *plugin.Schema, at int64) {
 		a.lacked = map[column]int64{}
 	}
 	for _, f := range schema.Fields {
-		if _, known := a.lacked[column{f.Name, logicalType(f.Schema)}]; !known {
-			a.lacked[column{f.Name, logicalType(f.Schema)}] = a.latest
+		if _, known := a.lacked[column{f.Name, typeOf(f.Schema)}]; !known {
+			a.lacked[column{f.Name, typeOf(f.Schema)}] = a.latest
 		}
 	}
 	if a.latest = max(a.latest, at); len(a.lacked) == len(schema.Fields) {
 		return
 	}
 	for c, before := range a.lacked {
-		if i := schema.Index(c.name); at > before && (i < 0 || logicalType(schema.Fields[i].Schema) != c.kind) {
+		if i := schema.Index(c.name); at > before && (i < 0 || typeOf(schema.Fields[i].Schema) != c.kind) {
 			a.lacked[c] = at
 		}
 	}
@@ -42,7 +63,7 @@ func (a *absences) last(row plugin.Value) (at int64) {
 	values, _ := row.Data.(plugin.Struct)
 	for i, value := range values {
 		f := row.Schema.Fields[i]
-		lacked, known := a.lacked[column{f.Name, logicalType(f.Schema)}]
+		lacked, known := a.lacked[column{f.Name, typeOf(f.Schema)}]
 		if !known {
 			lacked = a.latest
 		}

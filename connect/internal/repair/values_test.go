@@ -91,3 +91,19 @@ func TestTheTypeOfAnArraysElementsCounts(t *testing.T) {
 		t.Errorf("the column as text[] was last missing at %d, want 2", got)
 	}
 }
+
+func TestAColumnThatHadAnotherTypeWasMissing(t *testing.T) {
+	row := func(kind plugin.Kind) *plugin.Schema {
+		return &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "code", Schema: &plugin.Schema{Kind: kind}}}}
+	}
+	for kinds, want := range map[[2]plugin.Kind]int64{
+		{plugin.String, plugin.Int32}: 2, {plugin.Float64, plugin.Int64}: 2, {plugin.Int64, plugin.Int32}: 0, {plugin.Float64, plugin.Float32}: 0,
+	} {
+		var a absences
+		a.note(row(kinds[0]), 1)
+		a.note(row(kinds[1]), 2)
+		if got := a.last(plugin.Value{Schema: row(kinds[0]), Data: plugin.Struct{"any"}}); got != want {
+			t.Errorf("%v: the column was last missing at %d, want %d", kinds, got, want)
+		}
+	}
+}
