@@ -439,3 +439,23 @@ func TestGeneratedValuesAreReadTogether(t *testing.T) {
 		t.Errorf("got %s transactions", many)
 	}
 }
+
+func TestOmittedValuesCountTowardsABatch(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	const rows = 30
+	db.run("CREATE TABLE a (id int PRIMARY KEY, seen bool, s text)", fmt.Sprintf("INSERT INTO a SELECT generate_series(1, %d), false, repeat('x', 1 << 20)", rows))
+	x := db.task(config{"snapshot.mode": "no_data"}).mustStart()
+	db.run("UPDATE a SET seen = true")
+	for got := 0; got < rows; {
+		batch, err := x.Batch(t.Context())
+		if got += len(batch); err != nil || len(batch) > 8 {
+			t.Fatalf("got %d records of 1 MiB in a batch, and the error %v", len(batch), err)
+		}
+		for _, r := range batch {
+			if n := len(cdc.Field(r, "after.s")); n != 1<<20 {
+				t.Fatalf("got a value of %d bytes", n)
+			}
+		}
+	}
+}

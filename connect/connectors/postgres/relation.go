@@ -30,6 +30,7 @@ type relation struct {
 	enumsReloaded bool      // do not reload the catalog for an unknown enum label
 	required      []int     // the columns that are NOT NULL in the shape
 	filter        *string   // the publication's row filter; nil until a value is read from the table
+	lookupRows    int       // the most rows that the next round trip reads; see [lookups]
 	visible       time.Time // when row security was last found to hide no row
 	schema        string    // the schema's name in the catalog, if it differs from the stream's
 	renamed       uint64    // LSN at which that name was seen

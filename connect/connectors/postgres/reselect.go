@@ -87,6 +87,7 @@ func (s *source) reselect(ctx context.Context, table *relation, missing []int, o
 	for i, value := range result[2:] {
 		if cells[missing[i]] = (change.Cell{Kind: change.Null}); value != nil {
 			cells[missing[i]] = change.Cell{Kind: change.Text, Text: string(value)}
+			s.lookups.used += len(value)
 		}
 	}
 	return nil
@@ -109,7 +110,7 @@ func lookupOf(table *relation, columns []int, key [][]byte) lookup {
 func (s *source) readAfterCommit(ctx context.Context, table *relation, columns []int, key [][]byte) ([][]byte, error) {
 	id := lookupOf(table, columns, key)
 	for end, fresh := time.Now().Add(commitTimeout), false; ; fresh = true {
-		row, keys := s.lookups[id], [][][]byte{key}
+		row, keys := s.lookups.rows[id], [][][]byte{key}
 		switch {
 		case row == nil:
 			keys = s.appendLaterKeys(keys, table, columns)
@@ -130,12 +131,25 @@ func (s *source) readAfterCommit(ctx context.Context, table *relation, columns [
 // maxLookups bounds the rows that are read in one round trip.
 const maxLookups = 128
 
+// lookups has the rows that were read from the tables for the changes in the inbox. The WAL does not show their size, so the rows of a
+// round trip grow from one, as long as they fit into a batch.
+type lookups struct {
+	rows  map[lookup][][]byte
+	bytes int // of rows
+	used  int // bytes that the current message has got
+}
+
+func (l *lookups) forget() {
+	clear(l.rows)
+	l.bytes = 0
+}
+
 // appendLaterKeys appends the keys of the received changes that lack the same columns of a table.
 func (s *source) appendLaterKeys(keys [][][]byte, table *relation, columns []int) [][][]byte {
 	var buffers rowBuffers
 	oid := string(binary.BigEndian.AppendUint32(nil, table.msg.RelationID))
 	for _, m := range s.inbox {
-		if len(keys) == maxLookups || strings.HasPrefix(m.Data, "R"+oid) { // later changes have other columns
+		if len(keys) >= table.lookupRows || strings.HasPrefix(m.Data, "R"+oid) { // later changes have other columns
 			break
 		}
 		if len(m.Data) < 6 || m.Data[0] != 'I' && m.Data[0] != 'U' || m.Data[1:5] != oid {
@@ -161,6 +175,9 @@ func (s *source) readRows(ctx context.Context, table *relation, columns []int, k
 		}
 		table.filter = &filter
 	}
+	if s.lookups.bytes >= maxBatchBytes {
+		s.lookups.forget()
+	}
 	var batch pgconn.Batch
 	var ids []lookup
 	for _, key := range keys {
@@ -168,7 +185,7 @@ func (s *source) readRows(ctx context.Context, table *relation, columns []int, k
 		case ids == nil: // this prepares the statement without a name
 			batch.ExecParams(table.selectRow(columns), key, nil, nil, nil)
 			ids = append(ids, id)
-		case s.lookups[id] == nil && !slices.Contains(ids, id):
+		case s.lookups.rows[id] == nil && !slices.Contains(ids, id):
 			batch.ExecPrepared("", key, nil, nil)
 			ids = append(ids, id)
 		}
@@ -177,9 +194,15 @@ func (s *source) readRows(ctx context.Context, table *relation, columns []int, k
 	if err != nil {
 		return err
 	}
+	largest := 1
 	for i, r := range results {
-		s.lookups[ids[i]] = r.Rows[0]
+		size := 0
+		for _, value := range r.Rows[0] {
+			size += len(value)
+		}
+		s.lookups.rows[ids[i]], s.lookups.bytes, largest = r.Rows[0], s.lookups.bytes+size, max(largest, size)
 	}
+	table.lookupRows = min(max(table.lookupRows, 2*len(ids)), maxLookups, maxBatchBytes/largest)
 	return nil
 }
 

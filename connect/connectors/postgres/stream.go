@@ -38,9 +38,9 @@ type streamState struct {
 
 	out     []*plugin.Record
 	size    int
-	pending []*plugin.Record    // records of the open transaction, held for the next batch
-	lookups map[lookup][][]byte // rows that were read from the tables for the changes in the inbox
-	moment  change.Moment       // of the last change
+	pending []*plugin.Record // records of the open transaction, held for the next batch
+	lookups lookups
+	moment  change.Moment // of the last change
 	rowBuffers
 }
 
@@ -78,7 +78,7 @@ func (s *source) follow(ctx context.Context) error {
 		return fmt.Errorf("follow slot %s: %w", s.Slot, err)
 	}
 	s.saved.commit, s.saved.time = s.at.commit, time.Now()
-	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, lookups: map[lookup][][]byte{}, resume: s.at}
+	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, lookups: lookups{rows: map[lookup][][]byte{}}, resume: s.at}
 	if !s.unchecked {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (s *source) idle(ctx context.Context) (ready bool, err error) {
 func (s *source) handleMessages(ctx context.Context) (full bool, err error) {
 	for len(s.inbox) > 0 && !full {
 		m, records := s.inbox[0], len(s.out)
-		s.inbox = s.inbox[1:]
+		s.inbox, s.lookups.used = s.inbox[1:], 0
 		if err := s.handleMessage(ctx, m); err != nil {
 			return false, err
 		}
@@ -188,7 +188,7 @@ func (s *source) handleMessages(ctx context.Context) (full bool, err error) {
 			}
 		}
 		if len(s.inbox) == 0 {
-			clear(s.lookups)
+			s.lookups.forget()
 		}
 		full = s.reached || s.full()
 	}
@@ -197,10 +197,11 @@ func (s *source) handleMessages(ctx context.Context) (full bool, err error) {
 
 // count accounts for a message that produced records.
 func (s *source) count(m walMessage) {
-	s.size += len(m.Data)
+	size := len(m.Data) + s.lookups.used
+	s.size += size
 	if s.tx.open && m.Data[0] != 'B' {
 		s.tx.changes++
-		s.tx.size += len(m.Data)
+		s.tx.size += size
 	}
 }
 
