@@ -87,7 +87,6 @@ func (s *searchServer) indexes(*http.Request, *json.Decoder) (int, any) {
 
 func (s *searchServer) search(r *http.Request, in *json.Decoder) (int, any) {
 	s.mu.Lock()
-	s.searches++
 	onSearch := s.onSearch
 	s.mu.Unlock()
 	var req struct {
@@ -99,6 +98,11 @@ func (s *searchServer) search(r *http.Request, in *json.Decoder) (int, any) {
 	}
 	if err := in.Decode(&req); err != nil {
 		return http.StatusBadRequest, nil
+	}
+	if req.Size > 1 { // a page of a scan, and not the question whether the index is empty
+		s.mu.Lock()
+		s.searches++
+		s.mu.Unlock()
 	}
 	if onSearch != nil {
 		if status := onSearch(r); status != 0 {

@@ -108,11 +108,7 @@ func (s *sink) Documents(ctx context.Context, index string, visit func(sinkstate
 // It pages by the sequence numbers of the shards, up to the highest at its start. A scroll would need a privilege on the cluster, and
 // a sort by id is disabled on some servers.
 func (s *sink) scan(ctx context.Context, index string, withSource bool, visit func([]hit) error) error {
-	// This needs a privilege of its own. Without it, the scan lacks the writes of the last refresh interval.
-	if err := s.cluster.call(ctx, http.MethodPost, segment(index)+"/_refresh", nil, nil); err != nil && !isRefusal(err) {
-		return fmt.Errorf("refresh index %s: %w", index, err)
-	}
-	last, err := s.search(ctx, index, "desc", 1, 0, math.MaxInt64, false)
+	last, err := s.lastDocument(ctx, index)
 	if len(last) == 0 {
 		return err
 	}
@@ -131,6 +127,15 @@ func (s *sink) scan(ctx context.Context, index string, withSource bool, visit fu
 				slog.String("index", index), slog.Int("documents", read), slog.Int64("percent", 100*from/(to+1)))
 		}
 	}
+}
+
+// lastDocument returns the document with the highest sequence number, or none.
+func (s *sink) lastDocument(ctx context.Context, index string) ([]hit, error) {
+	// This needs a privilege of its own. Without it, searches lack the writes of the last refresh interval.
+	if err := s.cluster.call(ctx, http.MethodPost, segment(index)+"/_refresh", nil, nil); err != nil && !isRefusal(err) {
+		return nil, fmt.Errorf("refresh index %s: %w", index, err)
+	}
+	return s.search(ctx, index, "desc", 1, 0, math.MaxInt64, false)
 }
 
 // search returns the first documents in a range of sequence numbers.

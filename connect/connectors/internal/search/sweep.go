@@ -2,7 +2,6 @@ package search
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -43,9 +42,12 @@ func appendLeaves(paths []string, prefix string, object map[string]any) []string
 
 // MayHaveRows implements [sinkstate.Copy].
 func (s *sink) MayHaveRows(ctx context.Context, topic string) bool {
-	found := errors.New("found") // it ends the scan
 	t, err := s.newTarget(topic)
-	return err != nil || s.scan(ctx, t.name, false, func([]hit) error { return found }) != nil
+	if err != nil {
+		return true
+	}
+	last, err := s.lastDocument(ctx, t.name)
+	return len(last) > 0 || err != nil
 }
 
 // Sweep implements [sinkstate.Copy].
