@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -350,4 +351,18 @@ func TestAWorkerThatMustNotCreateItsTopicsAsksForThatOfTheMarks(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })
+}
+
+func TestATopicThatHasGrownKeepsItsTombstones(t *testing.T) {
+	c := startCapture(t, startBroker(t), nil)
+	grown, err := c.adm.CreatePartitions(t.Context(), 2, repairtest.Topic)
+	if err = cmp.Or(err, grown.Error()); err != nil {
+		t.Fatal(err)
+	}
+	c.want(204, "POST", "/connectors/c/tasks/0/restart", nil)
+	c.waitUntil("the new origin", func() bool {
+		c.db.Write(7, &repairtest.Row{})
+		return c.origin().Partitions == 0
+	})
+	c.wantSettings("cleanup.policy=compact delete.retention.ms=3153600000000")
 }

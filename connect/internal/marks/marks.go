@@ -58,6 +58,8 @@ type Origin struct {
 	Shared bool `json:"shared,omitempty"`
 	// Compacted says that the worker, and not the user, has chosen to compact it.
 	Compacted bool `json:"compacted,omitempty"`
+	// Partitions is the number with which the worker has compacted it, or 0 once it has more and keeps its tombstones.
+	Partitions int `json:"partitions,omitempty"`
 	// Resends says that the source sends the table's rows again after a migration, so a sink may discard values that it cannot convert.
 	// It follows the source's settings, and changes before the first record to which the change applies.
 	Resends bool `json:"resends,omitempty"`

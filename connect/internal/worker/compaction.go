@@ -88,23 +88,37 @@ func addCompaction(ctx context.Context, cl *kgo.Client, t *kafka.Topic) bool {
 // stopCompacting lets a topic take records without a key. Its retention would at once delete the rows that have not changed for a week,
 // so it gets none.
 func (w *Worker) stopCompacting(ctx context.Context, values map[string]string, topic string) error {
+	return w.alterTopic(ctx, values, topic, "is compacted, and its table now sends records without a key", "cleanup.policy=delete", "retention.ms=-1")
+}
+
+// holdTombstones makes a topic keep its tombstones.
+func (w *Worker) holdTombstones(ctx context.Context, values map[string]string, topic string) error {
+	return w.alterTopic(ctx, values, topic, "has got more partitions, and must now keep its tombstones",
+		"delete.retention.ms="+strconv.FormatInt(keepTombstones.Milliseconds(), 10))
+}
+
+// alterTopic gives a topic some settings, each KEY=VALUE, unless it has the first: the user may have followed the advice of an error.
+func (w *Worker) alterTopic(ctx context.Context, values map[string]string, topic, why string, settings ...string) error {
+	var changes []kadm.AlterConfig
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		changes = append(changes, kadm.AlterConfig{Name: key, Value: &value})
+	}
+	if now, err := w.topicSettings(ctx, values, changes[0].Name, []string{topic}); err != nil || now[topic] == *changes[0].Value {
+		return err
+	}
 	cl, done, err := w.admin(ctx, values)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if policies, err := w.cleanupPolicies(ctx, values, []string{topic}); err != nil || policies[topic] == "delete" {
-		return err
-	}
-	altered, err := kadm.NewClient(cl).AlterTopicConfigs(ctx, []kadm.AlterConfig{
-		{Name: "cleanup.policy", Value: new("delete")}, {Name: "retention.ms", Value: new("-1")},
-	}, topic)
+	altered, err := kadm.NewClient(cl).AlterTopicConfigs(ctx, changes, topic)
 	if err == nil {
 		_, err = altered.On(topic, func(r *kadm.AlterConfigsResponse) error { return r.Err })
 	}
 	if err != nil {
-		return fmt.Errorf("topic %s is compacted, and its table now sends records without a key: %w; grant the connector's user AlterConfigs on it, "+
-			"or run: weir topic alter %[1]s --config cleanup.policy=delete --config retention.ms=-1", topic, err)
+		return fmt.Errorf("topic %s %s: %w; grant the connector's user AlterConfigs on it, or run: weir topic alter %[1]s --config %[4]s",
+			topic, why, err, strings.Join(settings, " --config "))
 	}
 	return nil
 }
@@ -173,9 +187,14 @@ func (c *compactionWatch) check(ctx context.Context) {
 	}
 }
 
-// cleanupPolicies returns the cleanup.policy of a connector's topics. It omits one that does not exist, or whose configs the
-// connector may not read; package kadm would drop the results of the other topics too.
+// cleanupPolicies returns the cleanup.policy of a connector's topics.
 func (w *Worker) cleanupPolicies(ctx context.Context, values map[string]string, topics []string) (map[string]string, error) {
+	return w.topicSettings(ctx, values, "cleanup.policy", topics)
+}
+
+// topicSettings returns the value of a key in a connector's topics. It omits one that does not exist, or whose configs the
+// connector may not read; package kadm would drop the results of the other topics too.
+func (w *Worker) topicSettings(ctx context.Context, values map[string]string, key string, topics []string) (map[string]string, error) {
 	cl, done, err := w.admin(ctx, values)
 	if err != nil {
 		return nil, err
@@ -184,20 +203,20 @@ func (w *Worker) cleanupPolicies(ctx context.Context, values map[string]string, 
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, topic := range topics {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"cleanup.policy"},
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{key},
 		})
 	}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
-	policies := map[string]string{}
+	found := map[string]string{}
 	for _, r := range resp.Resources {
 		for _, c := range r.Configs {
-			if c.Name == "cleanup.policy" && c.Value != nil {
-				policies[r.ResourceName] = *c.Value
+			if c.Name == key && c.Value != nil {
+				found[r.ResourceName] = *c.Value
 			}
 		}
 	}
-	return policies, nil
+	return found, nil
 }

@@ -36,19 +36,24 @@ type tableTopics struct {
 	mu      sync.Mutex // a repair runs beside the stream
 	marks   marks.Reader
 	warned  bool
-	claimed map[string]bool // the topics that this task has found, by name
+	claimed map[string]marks.Origin // of the topics that this task has found, by name
 }
 
 // newTableTopics connects at the first use, so other sources pay nothing.
 func (w *Worker) newTableTopics(ctx context.Context, cluster kafka.Cluster, values map[string]string, info plugin.Task) (t *tableTopics, release func()) {
 	var opened atomic.Pointer[kgo.Client]
-	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, claimed: map[string]bool{}}
+	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, claimed: map[string]marks.Origin{}}
 	t.client = sync.OnceValues(func() (*kgo.Client, error) {
 		cl, err := cluster.Client(ctx)
 		opened.Store(cl)
 		return cl, err
 	})
+	watching, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { t.watchGrowth(watching) })
 	return t, func() {
+		cancel()
+		running.Wait()
 		if cl := opened.Load(); cl != nil {
 			cl.Close()
 		}
@@ -131,17 +136,33 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		return f, origin, err
 	}
 	if origin = old; old.Log != f.log {
-		first := t.isFirst(topic, &f, written)
-		origin = marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: first, Compacted: compacted}
+		origin = t.newOrigin(topic, &f, written, compacted)
 	}
-	t.claimed[topic.Name] = true
+	if err := t.followGrowth(ctx, &origin, len(f.ends)); err != nil {
+		return f, origin, err
+	}
+	t.claimed[topic.Name] = origin
+	origin, err = t.storeOrigin(ctx, topic, old, origin)
+	return f, origin, err
+}
+
+func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, compacted bool) marks.Origin {
+	o := marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: t.isFirst(topic, f, written), Compacted: compacted}
+	if compacted {
+		o.Partitions = len(f.ends)
+	}
+	return o
+}
+
+// storeOrigin adds what a table says of its topic to an origin, and writes that unless it is the old one.
+func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, origin marks.Origin) (marks.Origin, error) {
 	origin.Shared = origin.Shared || origin.From != topic.From
 	if origin.Resends = topic.Resends && (origin.Resends || !origin.Shared); origin != old { // of a shared topic, it must hold for all tables
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
-			return f, marks.Origin{Shared: origin.Shared}, t.tolerate(err)
+			return marks.Origin{Shared: origin.Shared}, t.tolerate(err)
 		}
 	}
-	return f, origin, nil
+	return origin, nil
 }
 
 // create creates a topic if the worker may, and describes it. Brokers learn of a new topic one by one, and it must get its origin while it is empty.
@@ -161,7 +182,8 @@ func (t *tableTopics) create(ctx context.Context, topic repair.Topic) (f topicFa
 // isFirst reports whether a log will have every key of a table. If the table has had another log, or sends only some rows, copies may
 // have keys that this one never hears of. A table that is added later gets its rows from a repair, which skipped.operations forbids.
 func (t *tableTopics) isFirst(topic repair.Topic, f *topicFacts, written bool) bool {
-	snapshots := t.isNew.Load() && !t.claimed[topic.Name]
+	_, isClaimed := t.claimed[topic.Name]
+	snapshots := t.isNew.Load() && !isClaimed
 	continues := t.began.Load() && !written && t.values["skipped.operations"] == ""
 	return slices.Max(f.ends) == 0 && (snapshots || continues) && topic.KeepsRows && !omitsRows(t.values, topic.From)
 }
