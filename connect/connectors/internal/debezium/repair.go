@@ -113,6 +113,8 @@ func (r *Repairer) modeObstacle(g Gap, t Captured, skipped []string) string {
 		return "the server may be another or an older one, and snapshot.mode is not when_needed"
 	case g.Kind == Lost && r.mode != sourcestate.WhenNeeded:
 		return "the server may be another or an older one, and " + sourcestate.ModeKey + " is not when_needed"
+	case r.mode == sourcestate.Archive && g.Kind == Minor:
+		return "an archive that appends would get each row twice"
 	case r.mode == sourcestate.Archive && !t.Keyed:
 		return "it has no key, and " + sourcestate.ModeKey + " is " + r.mode
 	case r.mode == sourcestate.Archive && g.Purged && !slices.Contains(skipped, "none"): // a connector that sends truncations feeds no archive

@@ -112,6 +112,7 @@ func TestWhichGapsAreRepaired(t *testing.T) {
 		{"s.t", Minor, "skipped.operations=none", repaired},
 		{"s.t", Lost, "snapshot.mode=when_needed", repaired},
 		{"s.t", Lost, "", "is not when_needed"},
+		{"s.t", Minor, "repair.mode=archive", ""},
 		{"s.t", Lost, "snapshot.mode=when_needed skipped.operations=none repair.mode=auto", "repair.mode is not when_needed"},
 		{"s.t", Lost, "snapshot.mode=when_needed repair.mode=archive", "repair.mode is not when_needed"},
 		{"s.t", Lost, "repair.mode=when_needed", repaired},
