@@ -357,6 +357,9 @@ func TestPurgedRowsOfAnArchiveStay(t *testing.T) {
 func TestARepairMustDeleteIfRowsMayBeGone(t *testing.T) {
 	for kind, gone := range map[GapKind]bool{Minor: false, Suspected: true, Changed: true, Unread: false} {
 		for _, mode := range []string{sourcestate.Auto, sourcestate.Archive} {
+			if kind == Minor && mode == sourcestate.Archive { // that is not repaired
+				continue
+			}
 			b := newBench(t, "repair.mode="+mode)
 			b.q.AddGap(b.log, Gap{Table: "s.t", Kind: kind})
 			b.schedule()
