@@ -51,6 +51,25 @@ func TestAFinishedMarkReplacesTheOpenOneAndThoseOfItsScope(t *testing.T) {
 	}
 }
 
+func TestOnlyAFinishedMarkOfAWholeTableReplacesARecord(t *testing.T) {
+	for name, change := range map[string]func(*Mark){
+		"":                func(*Mark) {},
+		"open":            func(m *Mark) { m.End = nil },
+		"shared":          func(m *Mark) { m.Shared = true },
+		"with a scope":    func(m *Mark) { m.Scope = &sourcestate.Scope{} },
+		"of another log":  func(m *Mark) { m.Log = "before" },
+		"with the record": func(m *Mark) { m.Start[1] = 4 },
+		"of a partition":  func(m *Mark) { m.Start = m.Start[:1] },
+	} {
+		r, m := newReader(), Mark{Log: "now", Start: []int64{9, 5}, End: []int64{9, 9}}
+		change(&m)
+		r.marks["t"] = map[key]Entry{{}: {Mark: m}}
+		if got := r.Replaces("now", plugin.Place{Topic: "t", Partition: 1}, 4); got != (name == "") {
+			t.Errorf("a mark %s: got %t", name, got)
+		}
+	}
+}
+
 func TestMarksWithAScopeBecomeObsolete(t *testing.T) {
 	r := newReader()
 	r.marks["t"] = map[key]Entry{

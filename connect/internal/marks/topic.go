@@ -153,6 +153,13 @@ func (r *Reader) Marks(topic string) (found []Entry) {
 	return found
 }
 
+// Replaces reports whether all rows of a topic's only table have been sent again after a record.
+func (r *Reader) Replaces(log string, p plugin.Place, offset int64) bool {
+	return slices.ContainsFunc(r.Marks(p.Topic), func(e Entry) bool {
+		return e.Log == log && !e.Open() && !e.Shared && e.Scope == nil && int(p.Partition) < len(e.Start) && offset < e.Start[p.Partition]
+	})
+}
+
 // Origin returns the last origin that was recorded for a topic's name. Its Log may be an earlier one.
 func (r *Reader) Origin(topic string) (o Origin, found bool) {
 	r.mu.Lock()

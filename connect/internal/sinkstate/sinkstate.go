@@ -53,10 +53,17 @@ type RetentionUser interface {
 	UseRetention(describe func(ctx context.Context, topic string) (time.Duration, error))
 }
 
-// ResendUser is a sink that follows migrations. The worker calls UseResends once, before the task reads any record. The function may be
-// called during a write. It reports whether the source of a topic has recorded that it sends all rows again after a migration.
+// ResendUser is a sink that follows migrations. The worker calls UseResends once, before the task reads any record.
 type ResendUser interface {
-	UseResends(resends func(ctx context.Context, topic string) (bool, error))
+	UseResends(r Resends)
+}
+
+// Resends has what sources have recorded about sending their rows again. Its functions may be called during a write.
+type Resends struct {
+	// Promised reports whether the source of a topic sends all rows again after a migration.
+	Promised func(ctx context.Context, topic string) (bool, error)
+	// Done reports whether it has sent them all after a record. A sweep then deletes the others.
+	Done func(ctx context.Context, p plugin.Place, offset int64) (bool, error)
 }
 
 // LogUser is a sink that reads from its topics. The worker calls UseLogs once, before the task reads any record.

@@ -176,7 +176,7 @@ func (s *Sink) open(ctx context.Context) error {
 		user.UseLogs(func() sinkstate.Logs { return s.reader() }, s.Tasks <= 1)
 	}
 	if user, ok := sink.(sinkstate.ResendUser); ok {
-		user.UseResends(s.resends)
+		user.UseResends(sinkstate.Resends{Promised: s.resends, Done: s.hasResent})
 	}
 	if user, ok := sink.(sinkstate.LineageUser); ok {
 		user.UseLineage(s.describeLineage)

@@ -135,6 +135,16 @@ func (s *Sink) resends(ctx context.Context, topic string) (bool, error) {
 	return o.Resends && !o.Shared && o.Log == s.logOf(topic), err
 }
 
+// hasResent serves a [sinkstate.ResendUser]. It reads the marks only if the known ones say no.
+func (s *Sink) hasResent(ctx context.Context, p plugin.Place, offset int64) (bool, error) {
+	log := s.logOf(p.Topic)
+	if s.marks.Replaces(log, p, offset) {
+		return true, nil
+	}
+	err := s.refreshMarks(ctx)
+	return s.marks.Replaces(log, p, offset), err
+}
+
 // refreshMarks goes on without the marks if nobody may read them, since ACLs from before them must not stop a sink.
 func (s *Sink) refreshMarks(ctx context.Context) error {
 	own, err := s.anchors.client()

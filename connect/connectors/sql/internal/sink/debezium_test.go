@@ -73,7 +73,9 @@ func (e *eventSink) start(settings ...string) *eventSink {
 	}
 	e.t.Cleanup(func() { _ = s.Close() })
 	e.Sink = s
-	s.(sinkstate.ResendUser).UseResends(func(context.Context, string) (bool, error) { return !e.withoutResends, nil })
+	s.(sinkstate.ResendUser).UseResends(sinkstate.Resends{
+		Promised: func(context.Context, string) (bool, error) { return !e.withoutResends, nil },
+	})
 	return e
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -33,7 +34,7 @@ type follower struct {
 	definer   *definer
 	binder    *binder
 	guard     *guard
-	resends   func(ctx context.Context, topic string) (bool, error) // nil outside of a worker
+	resends   sinkstate.Resends // zero outside of a worker
 }
 
 // follow compares a row with the history of its source table. It reports whether the record is to be skipped.

@@ -78,8 +78,8 @@ func (fo *follower) newMigration(ctx context.Context, t *dbtable.Table, seen *si
 		return nil, err
 	}
 	m := &migration{fo, t, seen.record, reshape.Table{DB: fo.db.DB, Name: t.Table, AsReplica: fo.asReplica, Log: fo.log}, origin.IsCopy()}
-	if m.isCopy && fo.resends != nil {
-		m.change.Discards, err = fo.resends(ctx, seen.at.Topic)
+	if m.isCopy && fo.resends.Promised != nil {
+		m.change.Discards, err = fo.resends.Promised(ctx, seen.at.Topic)
 	}
 	return m, err
 }

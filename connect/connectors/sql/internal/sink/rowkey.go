@@ -41,9 +41,14 @@ type missingKeyError struct{ error }
 
 // explainRowError returns the error for a record that is not a row. If it lacks the key that its table has, the source's key may have
 // changed. A change event is not at fault then, since all later ones lack it too.
+//
+// It returns nil if the record is to be skipped, because its table has since got a key and has been sent again.
 func (s *sink) explainRowError(ctx context.Context, from *plugin.Record, e *changeevent.Event, cause error) error {
 	if !errors.As(cause, new(missingKeyError)) {
 		return recordError{cause}
+	}
+	if replaced, err := s.isReplaced(ctx, from, e); replaced || err != nil {
+		return err
 	}
 	name, err := s.namer.tableOf(ctx, from, e)
 	if err != nil {
@@ -53,19 +58,32 @@ func (s *sink) explainRowError(ctx context.Context, from *plugin.Record, e *chan
 	if err != nil {
 		return err
 	}
-	if t == nil || len(t.PrimaryKey()) == 0 {
+	switch hasKey := t != nil && len(t.PrimaryKey()) > 0; {
+	case !hasKey && e.IsCaptured():
+		return recordError{fmt.Errorf("%w; %s, or leave its topic out", cause, keyAdvice)}
+	case !hasKey:
 		return recordError{cause}
 	}
 	err = &plugin.TaskError{
 		Code: codes.KeyMissing, Table: report.TableName(name), Repair: plugin.Configure,
-		Cause: fmt.Errorf("table %s has %s, but %w", name, describeKey(t.PrimaryKey()), cause),
-		Remedy: "if the source's key has changed, give the records a key again (message.key.columns, pk.fields), " +
-			"or use pk.mode=none and drop the table",
+		Cause:  fmt.Errorf("table %s has %s, but %w", name, describeKey(t.PrimaryKey()), cause),
+		Remedy: "if the source's key has changed, " + keyAdvice + ", correct pk.fields, or use pk.mode=none and drop the table",
 	}
 	if e.IsCaptured() {
 		return migrationError{err}
 	}
 	return recordError{err}
+}
+
+const keyAdvice = "give the source table a key (in its database, or with message.key.columns)"
+
+// isReplaced reports whether a copy can do without a change. An archive cannot.
+func (s *sink) isReplaced(ctx context.Context, from *plugin.Record, e *changeevent.Event) (bool, error) {
+	done := s.follower.resends.Done
+	if done == nil || !s.deletes || !e.IsCaptured() && e.Op != changeevent.Tombstone {
+		return false, nil
+	}
+	return done(ctx, from.Origin.Place, from.Origin.Offset)
 }
 
 func describeKey(columns []string) string {

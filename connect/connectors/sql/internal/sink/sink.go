@@ -114,7 +114,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 }
 
 // UseResends implements [sinkstate.ResendUser].
-func (s *sink) UseResends(resends func(context.Context, string) (bool, error)) {
+func (s *sink) UseResends(resends sinkstate.Resends) {
 	s.follower.resends = resends
 }
 
