@@ -19,6 +19,7 @@ import (
 type batch struct {
 	changes []*dbtable.Change
 	tables  []*dbtable.Table // the descriptions that the values were checked against
+	absent  []database.Table // those that a deletion has not found
 	omitted map[tableColumn]*omissions
 
 	run      run  // that the last record belongs to
@@ -182,10 +183,7 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if err := s.definer.trackTypes(ctx, name, r); err != nil {
 		return err
 	}
-	t, err := s.definer.ensureTable(ctx, name, r)
-	if t != nil && !slices.Contains(b.tables, t) {
-		b.tables = append(b.tables, t)
-	}
+	t, err := s.tableFor(ctx, b, name, r)
 	if t != nil && err == nil {
 		b.captured, err = b.captured || r.captured, s.guard.checkEffects(ctx, t, r, b.began)
 	}
@@ -199,6 +197,23 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 		return err
 	}
 	return s.addToTable(ctx, b, t, r, remaining)
+}
+
+// tableFor returns the table of a row, or nil if there is none to delete from, and notes it in the batch. A compacted topic may begin
+// with any number of deletions, which must not each ask the database.
+func (s *sink) tableFor(ctx context.Context, b *batch, name database.Table, r *record) (*dbtable.Table, error) {
+	if r.kind == dbtable.Remove && slices.Contains(b.absent, name) {
+		return nil, nil
+	}
+	t, err := s.definer.ensureTable(ctx, name, r)
+	switch {
+	case t == nil && err == nil && r.kind == dbtable.Remove:
+		b.absent = append(b.absent, name)
+	case t != nil && !slices.Contains(b.tables, t):
+		b.tables = append(b.tables, t)
+		b.absent = slices.DeleteFunc(b.absent, func(a database.Table) bool { return a == name })
+	}
+	return t, err
 }
 
 func (s *sink) addToTable(ctx context.Context, b *batch, t *dbtable.Table, r *record, remaining int) error {

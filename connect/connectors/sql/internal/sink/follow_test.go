@@ -255,3 +255,15 @@ func TestMigrationInTheFirstRecordAfterAnUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// A compacted topic may begin with many deletions. Each query allocates, so the allocations show whether they cost any.
+func TestDeletionsLookForAMissingTableOncePerBatch(t *testing.T) {
+	deletions := slices.Repeat([]string{"d *id=1 v=a", "tombstone *id=1"}, 200)
+	e, records := newEventSink(t).start(), script(deletions...)
+	if n := testing.AllocsPerRun(1, func() { e.mustWrite(records...) }) / float64(len(records)); n > 60 {
+		t.Errorf("a deletion takes %.0f allocations", n)
+	}
+	if e.mustWrite(script("d *id=1 v=a", "c *id=1 v=a", "c *id=2 v=b", "d *id=1 v=a")...); e.dump() != "db_t(id,v): 2 b" {
+		t.Errorf("after the table was created within a batch: %s", e.dump())
+	}
+}

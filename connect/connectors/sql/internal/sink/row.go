@@ -83,7 +83,7 @@ func (s *sink) read(ctx context.Context, b *batch, from *plugin.Record) (t datab
 	if skips, err := s.follower.follow(ctx, b, t, from, &e, r); skips || err != nil {
 		return t, nil, err
 	}
-	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
+	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil && !slices.Contains(b.absent, t) {
 		err = s.evolveForDelete(ctx, t, from, e)
 	} else {
 		err = s.tracker.findLacked(ctx, t, from, e.Row, r)
