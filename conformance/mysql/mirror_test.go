@@ -22,6 +22,7 @@ type mirror struct {
 	d      *database
 	tables map[string]map[string]string // v by table and key
 	exact  bool                         // each record must continue the state of its row
+	ops    []string                     // the table, operation and new v of each record
 	count  int
 	marks  int
 }
@@ -58,6 +59,7 @@ func (m *mirror) apply(r *plugin.Record) {
 	if delete(m.tables[name], key); op != "d" && op != "t" {
 		m.tables[name][key] = cdc.Field(r, "after.v")
 	}
+	m.ops = append(m.ops, name+op+m.tables[name][key])
 }
 
 // until starts the task if it is stopped, and reads until a condition holds.

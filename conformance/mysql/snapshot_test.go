@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,6 +65,36 @@ func TestResumedSnapshotKeepsOutboxEvents(t *testing.T) {
 	if m.wantEqual("a", "outbox"); m.count != 12 {
 		t.Errorf("got %d records, want six rows, each of four events once, and two deletes", m.count)
 	}
+}
+
+func TestResumedSnapshotContinuesTheHistoryOfADeletedRow(t *testing.T) {
+	d := open(t)
+	d.createTens("a", "b")
+	m := d.mirror(nil)
+	m.read(2)
+	m.Stop()
+	d.run("UPDATE b SET v = 11 WHERE id = 10", "DELETE FROM b WHERE id IN (10, 20, 60)", "INSERT INTO b VALUES (10, 12)")
+	m.read(8)
+	m.Stop()
+	d.run("UPDATE b SET v = 13 WHERE id = 10", "UPDATE b SET id = 60 WHERE id = 50", "INSERT INTO b VALUES (20, 21)", "UPDATE b SET id = 25 WHERE id = 20")
+	m.wantEqual("a", "b")
+	got := strings.Join(slices.DeleteFunc(m.ops, func(op string) bool { return op[0] != 'b' }), " ")
+	if want := "br11 bd br20 bd br60 bd bc12 bu13 bc50 bc21 bd br21 br30 br40"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// The snapshot skips a row that the stream has sent, so it must read the table again if such a row changes without an event.
+func TestResumedSnapshotReadsStreamedRowsAfterDDL(t *testing.T) {
+	d := open(t)
+	d.createTens("a", "b")
+	m := d.mirror(nil)
+	m.read(2)
+	m.Stop()
+	d.run("CREATE TABLE _new LIKE b", "INSERT INTO _new SELECT id, -v FROM b", "DELETE FROM b WHERE id = 10", "INSERT INTO b VALUES (10, 12)",
+		"RENAME TABLE b TO _old, _new TO b")
+	m.exact = false
+	m.wantEqual("a", "b")
 }
 
 func TestSnapshotWithWritersAndRestarts(t *testing.T) {

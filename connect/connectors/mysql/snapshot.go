@@ -147,20 +147,19 @@ func (s *source) catchUp(ctx context.Context, e *binlog.Event) error {
 // filterChange removes the rows that the snapshot will read from a change. An update that moves a row across the cursor
 // becomes a delete or an insert. If no row is left, there is nothing to emit.
 //
-// An unread row that is deleted is one that the snapshot will never see. It is returned as owed, to be sent before its delete, so that
-// every row that has existed is sent once. The rows of an outbox are events, which their deletes do not undo.
+// An unread row that is deleted is one that the snapshot will never see. It is returned as owed, to be sent before its delete, since
+// the rows of an outbox are events, which their deletes do not undo. The history of its key has then begun, and the stream continues it.
 func (s *source) filterChange(ctx context.Context, c *rowChange) (owed *rowChange, err error) {
-	appears := byte(debezium.Create)
-	if s.builder.Skips(appears) {
-		appears = debezium.Read
-	}
 	for _, row := range []*table.Row{&c.before, &c.after} {
 		unread, err := s.snapshot.IsUnread(ctx, c.shape.Table, *row)
 		switch {
 		case err != nil:
 			return nil, err
 		case unread && c.op == debezium.Delete:
-			return &rowChange{shape: c.shape, op: appears, after: c.before}, nil
+			if !s.builder.Skips(debezium.Create) && !s.builder.Skips(debezium.Update) { // or else only the snapshot can send its next row
+				s.snapshot.Adopt(c.shape.Table, c.before)
+			}
+			return &rowChange{shape: c.shape, op: debezium.Read, after: c.before}, nil
 		case unread:
 			*row = nil
 		}
@@ -169,9 +168,12 @@ func (s *source) filterChange(ctx context.Context, c *rowChange) (owed *rowChang
 	case c.op != debezium.Update:
 	case c.after == nil:
 		c.op = debezium.Delete
+	case c.before == nil && s.builder.Skips(debezium.Create): // the snapshot owes this row
+		c.op = debezium.Read
 	case c.before == nil:
-		c.op = appears
+		c.op = debezium.Create
 	}
+	s.snapshot.ApplyChange(c.shape.Table, c.before, c.after)
 	return nil, nil
 }
 

@@ -19,6 +19,9 @@ func (n *Snapshot) IsUnread(ctx context.Context, t *table.Table, row table.Row) 
 	if row == nil || p.repeated || p.finished.names[name] || p.unfiltered.names[name] {
 		return false, nil
 	}
+	if adopted, _ := p.adopted.find(name, t, row); adopted {
+		return false, nil
+	}
 	if _, listed := n.tables[name]; !listed {
 		p.unfiltered.set(name, true)
 		return false, nil
@@ -30,6 +33,24 @@ func (n *Snapshot) IsUnread(ctx context.Context, t *table.Table, row table.Row) 
 	p.unfiltered.set(name, true)
 	n.view.Log.Warn("the resumed snapshot cannot tell which changed rows it will read, so some may be emitted twice", slog.String("table", name))
 	return false, nil
+}
+
+// Adopt says that the caller emits an unread row and its delete, and will emit all later changes of its key that it is not told to drop.
+func (n *Snapshot) Adopt(t *table.Table, row table.Row) {
+	if a := &n.progress.adopted; t.Unique != nil && !a.isFull() {
+		a.set(config.Quote(t.Database, t.Name), keyID(t, row), false)
+	}
+}
+
+// ApplyChange accounts for a change that is emitted. Either row may be nil.
+func (n *Snapshot) ApplyChange(t *table.Table, before, after table.Row) {
+	a, name := &n.progress.adopted, config.Quote(t.Database, t.Name)
+	if adopted, _ := a.find(name, t, before); adopted {
+		a.set(name, keyID(t, before), false)
+	}
+	if adopted, _ := a.find(name, t, after); adopted {
+		a.set(name, keyID(t, after), true)
+	}
 }
 
 func (n *Snapshot) isAfterCursor(ctx context.Context, name string, t *table.Table, row table.Row) (bool, error) {

@@ -18,14 +18,15 @@ import (
 // Progress is the state of an unfinished snapshot, which is stored with the position of the stream. The zero value is a
 // snapshot that has emitted nothing. Tables are named as in SQL, with quotes.
 //
-// A row is unread unless its table is finished or its key is at most the cursor. The invariant is that the topics are
-// up to date for all other rows, and have no record of an unread row unless its table is unfiltered. So a table that
+// A row is unread unless its table is finished, or its key is adopted or at most the cursor. The invariant is that the topics are
+// up to date for all other rows, and have no live record of an unread row unless its table is unfiltered. So a table that
 // Progress does not mention is always read in full.
 type Progress struct {
 	finished   tableSet
 	unfiltered tableSet
 	repeated   bool // all tables are unfiltered
 	cursor     cursor
+	adopted    adoptedKeys
 	request    *debezium.Request // the only table to read, or nil
 }
 
@@ -60,15 +61,16 @@ func (p *Progress) IsFinished(t ddl.Name) bool {
 	return p.finished.names[config.Quote(t.Database, t.Table)]
 }
 
-// IsUnstarted reports whether a table has no records yet.
+// IsUnstarted reports whether a table's topic has none of its rows yet.
 func (p *Progress) IsUnstarted(t ddl.Name) bool {
 	name := config.Quote(t.Database, t.Table)
-	return !p.repeated && !p.finished.names[name] && !p.unfiltered.names[name] && p.cursor.table != name
+	return !p.repeated && !p.finished.names[name] && !p.unfiltered.names[name] && p.cursor.table != name && !p.adopted.hasRows(name)
 }
 
 func (p *Progress) finish(table string) {
 	p.finished.set(table, true)
 	p.unfiltered.set(table, false)
+	p.adopted.forget(table)
 	p.cursor = cursor{}
 }
 
@@ -76,16 +78,22 @@ func (p *Progress) finish(table string) {
 func (p *Progress) restart(table string) {
 	p.finished.set(table, false)
 	p.unfiltered.set(table, true)
+	p.adopted.forget(table)
 	if p.cursor.table == table {
 		p.cursor = cursor{}
 	}
 }
 
 // invalidatedBy returns the tables that have to be read again after a statement. Any DDL may reorder the rows around the
-// cursor, while a finished table is affected only if it can gain rows that the binlog does not show.
+// cursor or change those that would be skipped, while a finished table is affected only if it can gain rows that the binlog does not show.
 func (p *Progress) invalidatedBy(s *ddl.Statement) (tables []string) {
 	if Affects(s, p.cursor.table) {
 		tables = append(tables, p.cursor.table)
+	}
+	for table := range p.adopted.tables {
+		if table != p.cursor.table && Affects(s, table) && p.adopted.hasRows(table) {
+			tables = append(tables, table)
+		}
 	}
 	if MovesRows(s) {
 		for table := range p.finished.names {
@@ -118,6 +126,9 @@ func (p *Progress) AddTo(offset map[string]any) {
 	}
 	offset["snapshot"], offset["snapshot_completed"], offset["snapshot_repeated"] = "INITIAL", false, p.repeated
 	offset["snapshot_finished"], offset["snapshot_unfiltered"] = p.finished.encode(), p.unfiltered.encode()
+	if len(p.adopted.tables) > 0 {
+		offset["snapshot_adopted"] = p.adopted.encode()
+	}
 	if c := p.cursor; c.table != "" {
 		offset["snapshot_table"], offset["snapshot_key"], offset["snapshot_key_signature"] = c.table, debezium.EncodeStrings(c.key), c.signature
 	}
@@ -137,6 +148,7 @@ func ParseProgress(offset map[string]any) (*Progress, error) {
 	p := &Progress{repeated: repeated, cursor: cursor{key: debezium.DecodeStrings(offset["snapshot_key"])}}
 	p.cursor.table, _ = offset["snapshot_table"].(string)
 	p.cursor.signature, _ = offset["snapshot_key_signature"].(string)
+	p.adopted.decode(offset["snapshot_adopted"])
 	for field, set := range map[string]*tableSet{"snapshot_finished": &p.finished, "snapshot_unfiltered": &p.unfiltered} {
 		if err := set.decode(offset[field]); err != nil {
 			return nil, fmt.Errorf("%s is not a list of tables: %w", field, err)

@@ -23,7 +23,7 @@ var ErrStale = errors.New("a table was altered, renamed or dropped during the sn
 // Snapshot reads the rows that a [Progress] lists as unread, as they were at one position of the binlog.
 //
 // If the stream is behind that position, the caller first streams up to it, and passes what it finds to
-// [Snapshot.IsUnread] and [Snapshot.ApplyDDL]. It then closes its reader and calls [Snapshot.Next].
+// [Snapshot.IsUnread], [Snapshot.ApplyChange] and [Snapshot.ApplyDDL]. It then closes its reader and calls [Snapshot.Next].
 type Snapshot struct {
 	view     view
 	progress *Progress
@@ -34,6 +34,7 @@ type Snapshot struct {
 	scan      *scan     // of the first table in the queue; nil between tables
 	lookahead table.Row // needed to flag the last row; nil until the scan has started
 	row       Row       // the last one returned
+	skips     bool      // the stream has sent some rows of the scan
 	first     bool      // the next row is the first of the whole snapshot
 }
 
@@ -149,7 +150,7 @@ func (n *Snapshot) Next(ctx context.Context) (*Row, error) {
 			return nil, n.readError(err)
 		}
 	}
-	following, err := n.scan.next()
+	following, err := n.nextUnsent()
 	if err != nil {
 		return nil, n.readError(err)
 	}
@@ -160,6 +161,19 @@ func (n *Snapshot) Next(ctx context.Context) (*Row, error) {
 		err = n.finishTable(ctx)
 	}
 	return &n.row, err
+}
+
+// nextUnsent returns the next row of the scan that the stream has not sent, or nil.
+func (n *Snapshot) nextUnsent() (table.Row, error) {
+	for {
+		row, err := n.scan.next()
+		if err != nil || !n.skips {
+			return row, err
+		}
+		if _, sent := n.progress.adopted.find(n.scan.name, n.scan.table, row); !sent {
+			return row, nil
+		}
+	}
 }
 
 // startTable reads the first row of the next table, or finishes the table if it has none.
@@ -176,10 +190,10 @@ func (n *Snapshot) startTable(ctx context.Context) error {
 			"to prevent that, remove snapshot.locking.mode", slog.String("table", t.String()), slog.String("engine", t.Engine))
 	}
 	n.scan.warnOmitted(n.view.Log)
-	n.row.Number = 0
+	n.row.Number, n.skips = 0, n.progress.adopted.hasRows(n.scan.name)
 	condition, _ := n.selection(n.scan.table.String())
 	if err = n.scan.start(ctx, n.view.conn, n.scan.query(condition)); err == nil {
-		n.lookahead, err = n.scan.next()
+		n.lookahead, err = n.nextUnsent()
 	}
 	switch {
 	case config.Code(err) == mysql.ER_TABLE_DEF_CHANGED: // rebuilt, for example by OPTIMIZE TABLE
