@@ -28,6 +28,7 @@ type plan struct {
 	index     *topicIndex
 	latest    *keyindex.Set // last records whose key has sent no record during the repair; nil if the topic cannot answer
 	doomed    *keyindex.Set // those of them that are to be deleted, unless a chunk has their key
+	owed      *keyindex.Set // those that differ from a row which waits for the second pass
 	sinceGap  *keyindex.Set // last records that are exposed
 	undoesAll bool          // a delete of this repair exposes all records
 	exposure  exposure
@@ -67,11 +68,23 @@ func (p *plan) see(key keyindex.Hash, sent bool) (last keyindex.Entry, err error
 		last = lastOf(entries)
 	}
 	for _, e := range entries {
+		p.owed.Remove(e.Ordinal)
 		if p.doomed.Remove(e.Ordinal); sent {
 			p.latest.Remove(e.Ordinal)
 		}
 	}
 	return last, err
+}
+
+// owe notes that the row of a key is held back.
+func (p *plan) owe(key keyindex.Hash) error {
+	entries, err := p.index.Find(key)
+	for _, e := range entries {
+		if !e.Deleted && p.latest.Has(e.Ordinal) {
+			p.owed.Add(e.Ordinal)
+		}
+	}
+	return err
 }
 
 // makePlan reads the topic. If that cannot answer, it writes an open mark.
@@ -249,7 +262,7 @@ func (r *run) selectKeys() error {
 		return err
 	}
 	p.widened = r.table.Scope != nil && (p.widened || unsure)
-	if p.latest, p.doomed = latest, live; r.table.Scope != nil && !p.widened {
+	if p.latest, p.doomed, p.owed = latest, live, x.NewSet(); r.table.Scope != nil && !p.widened {
 		p.doomed = inScope
 	}
 	return r.findExposed(exposed)

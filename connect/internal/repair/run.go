@@ -228,6 +228,8 @@ func (r *run) readRows() (step, error) {
 		return step{Delay: time.Millisecond}, nil
 	case r.spans.seek():
 		return step{Action: sourcestate.ReadChunk, After: r.spans.cursor, Whole: r.plan.widened, Keys: r.moreKeys}, nil
+	case r.spans.again && r.plan.owed.Len() > 0: // the task may have yet to pass a streamed change of such a key
+		return r.afterCommit(r.finish)
 	case r.spans.again:
 		return r.finish()
 	}
@@ -411,8 +413,11 @@ func (r *run) compare(original *plugin.Record, result *kgo.Record, chunk *role, 
 func (r *run) compareRow(key keyindex.Hash, found row, span int, dropped bool) (bool, error) {
 	known, err := r.compared.has(&r.plan, key, found)
 	held := !known && !dropped && (r.mayDelete() || r.spans.owes()) // one that is sent now might be read again
-	if r.spans.addRow(span, rowID{key[0], found.digest}, held); known || held || err != nil {
+	switch r.spans.addRow(span, rowID{key[0], found.digest}, held); {
+	case known || err != nil:
 		return false, err
+	case held:
+		return false, r.plan.owe(key)
 	}
 	return true, r.compared.noteRow(&r.plan, key)
 }
@@ -442,6 +447,8 @@ func (r *run) distrust(reason string) {
 	}
 }
 
+// finish ends the repair. If the second pass has not met an owed row, the topic keeps a record that is known to be wrong. The cascade that
+// has removed the row is no help, since its scope has the row's last parent, and not that of the record. So the gap stays open.
 func (r *run) finish() (step, error) {
 	left := plugin.TaskCondition{
 		Code: conditions.RowsLeft, Table: r.table.Name,
@@ -455,5 +462,6 @@ func (r *run) finish() (step, error) {
 	r.log.Info("repair finished", slog.Int64("rows_read", r.read), slog.Int64("rows_sent", r.sent), slog.Int64("keys_deleted", r.deleted),
 		slog.Duration("took", time.Since(r.began)))
 	r.Close()
-	return step{Action: sourcestate.Done, Compared: r.compared != nil && r.route.deletes && r.doubt == ""}, nil
+	compared := r.compared != nil && r.route.deletes && r.doubt == ""
+	return step{Action: sourcestate.Done, Compared: compared, Repeat: compared && r.plan.owed.Len() > 0}, nil
 }

@@ -129,4 +129,7 @@ type Step struct {
 	Keys  []plugin.Value
 	// Compared says, for Done, that Delete was called with every key that this run has found gone. Otherwise they are not known.
 	Compared bool
+	// Repeat says, for Done, that the gap is still open, since a row that was owed has gone without a record. A source without scopes may
+	// ignore it: whatever removed the row is a gap of the whole table.
+	Repeat bool
 }

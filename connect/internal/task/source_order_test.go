@@ -183,3 +183,23 @@ func TestARepairReadsAgainOnlyTheChunksThatDiffer(t *testing.T) {
 		}
 	})
 }
+
+// The topic has the row's former parent, so the scope of the cascade does not find it.
+func TestARowThatIsOwedAndThenDeletedByACascadeLeavesTheTopic(t *testing.T) {
+	for reads, ended := 0, false; !ended && !t.Failed(); reads++ {
+		inWorld(t, "", func(t *testing.T, w *world) {
+			w.fill(20)
+			w.db.Gap(func(rows map[int64]tableRow) { rows[3] = tableRow{Parent: 99} })
+			for range reads {
+				if err := w.read(); err != nil {
+					t.Fatal(err)
+				}
+				w.commit()
+			}
+			ended = w.source.Idle()
+			w.db.Cascade(99)
+			w.settle()
+			w.wantCopy()
+		})
+	}
+}

@@ -238,7 +238,11 @@ func (r *Repairer) proceed(now time.Time, want Request) (Step, error) {
 			want.Repair = &Gap{Table: want.Table, Cause: want.Repair.Cause, Kind: want.Repair.Kind}
 		}
 	case sourcestate.Done:
-		r.queue.Finish(r.log, nil)
+		if next.Repeat {
+			r.queue.postpone()
+		} else {
+			r.queue.Finish(r.log, nil)
+		}
 		r.handle, r.examineTime, step.Finished, step.Compared = nil, time.Time{}, true, next.Compared
 	}
 	return step, nil

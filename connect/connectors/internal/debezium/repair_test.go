@@ -243,6 +243,16 @@ func TestRepairRunsUntilTheWorkerIsDone(t *testing.T) {
 	}
 }
 
+func TestRepairIsRepeatedIfTheWorkerAsks(t *testing.T) {
+	b := newBench(t)
+	b.q.AddGap(b.log, Gap{Table: "s.t"})
+	b.schedule()
+	if b.step = (sourcestate.Step{Action: sourcestate.Done, Repeat: true}); !b.next().Finished {
+		t.Error("it has not ended")
+	}
+	b.want(b.schedule(), "read s.t")
+}
+
 func TestFailedRepairIsRetried(t *testing.T) {
 	b := newBench(t)
 	b.q.AddGap(b.log, Gap{Table: "s.t"})

@@ -138,6 +138,7 @@ type Source struct {
 	repairs sourcestate.Repairs
 	repair  sourcestate.Repair
 	parents []int32 // of the repair; nil for all
+	began   int     // next at its beginning
 }
 
 // Open returns a source that continues at an offset, which may be nil.
@@ -181,7 +182,12 @@ func (s *Source) Read(ctx context.Context) (b plugin.Batch, err error) {
 		e := s.db.log[s.next]
 		if !e.gap {
 			b.Records = append(b.Records, s.records(e, false)...)
-		} else if s.repair = nil; s.gapFrom < 0 {
+			continue
+		}
+		if e.parents == nil { // a cascade waits for the running repair
+			s.repair = nil
+		}
+		if s.gapFrom < 0 {
 			s.gapFrom, s.since = s.next, time.Now().UnixMilli()
 		}
 	}
@@ -205,7 +211,7 @@ func (s *Source) begin() {
 	t.Delete = func(k plugin.Value) []*plugin.Record {
 		return s.records(entry{id: ID(k), before: &Row{}, key: key}, false)
 	}
-	s.parents = nil
+	s.parents, s.began = nil, s.next
 	for _, e := range s.db.log[s.gapFrom:s.next] {
 		if s.parents = append(s.parents, e.parents...); e.gap && e.parents == nil {
 			s.parents = nil
@@ -230,12 +236,22 @@ func (s *Source) step(out []*plugin.Record) ([]*plugin.Record, error) {
 	switch step.Action {
 	case sourcestate.Wait:
 	case sourcestate.Done:
-		s.repair, s.gapFrom = nil, -1
-		s.db.repairs++
+		s.end(step.Repeat)
 	case sourcestate.ReadChunk:
 		out = append(out, s.readChunk(step)...)
 	}
 	return out, err
+}
+
+// end closes the gaps from before the repair began, unless it is to be repeated.
+func (s *Source) end(repeat bool) {
+	if s.repair = nil; repeat {
+		return
+	}
+	s.db.repairs++
+	if s.gapFrom = slices.IndexFunc(s.db.log[s.began:], func(e entry) bool { return e.gap }); s.gapFrom >= 0 {
+		s.gapFrom += s.began
+	}
 }
 
 // readChunk reads a chunk. Its cursor is the first id that it has not read.
