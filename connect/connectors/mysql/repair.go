@@ -86,7 +86,9 @@ func (s *source) scheduleRepairs() error {
 	}
 	s.settleCascades()
 	changed, err := s.repairer.Schedule(time.Now())
-	s.unsaved = s.unsaved || changed
+	if s.unsaved = s.unsaved || changed; changed {
+		s.guardScope(s.cascaded) // they are not among the gaps yet
+	}
 	return err
 }
 
