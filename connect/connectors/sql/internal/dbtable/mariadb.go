@@ -27,6 +27,7 @@ const MaxMySQLName = 64
 const (
 	maxInserts = 1024
 	maxDeletes = 64
+	maxBytes   = 1 << 20 // of the texts and bytes of several rows
 )
 
 func (mariadb) describe(ctx context.Context, db *database.DB, t *Table) (err error) {
@@ -101,13 +102,41 @@ func (m mariadb) Run(ctx context.Context, tx *Transaction, changes []*Change) (*
 		case Remove:
 			maxRows = maxDeletes
 		}
-		for row := 0; row < c.Rows; row += maxRows {
-			if err := execRows(ctx, tx, c, row, min(maxRows, c.Rows-row)); err != nil {
+		for row := 0; row < c.Rows; {
+			n := c.rowsThatFit(row, min(maxRows, c.Rows-row))
+			if err := execRows(ctx, tx, c, row, n); err != nil {
 				return c, err
 			}
+			row += n
 		}
 	}
 	return nil, nil
+}
+
+// rowsThatFit returns how many of n rows share a statement: at least one. MariaDB logs a statement with its values, which escapes may
+// double, and cannot search a binlog that has an event above max_allowed_packet.
+func (c *Change) rowsThatFit(from, n int) int {
+	size := 0
+	for i := range n {
+		for _, v := range c.ValuesOf(from+i, 1) {
+			size += SizeOf(v)
+		}
+		if i > 0 && size > maxBytes {
+			return i
+		}
+	}
+	return n
+}
+
+// SizeOf returns the length of a parameter that is text or bytes, or 0.
+func SizeOf(param any) int {
+	switch x := param.(type) {
+	case string:
+		return len(x)
+	case []byte:
+		return len(x)
+	}
+	return 0
 }
 
 // execRows writes n rows of a change in one statement.

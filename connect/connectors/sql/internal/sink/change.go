@@ -39,9 +39,9 @@ func (bd *binder) addRow(ctx context.Context, c *dbtable.Change, r *record) erro
 		if err := bd.checkValue(ctx, c.Table, r, p, v, rounded); err != nil {
 			return err
 		}
-		if limit := c.Table.MaxValue; limit > 0 && sizeOf(v) > limit {
+		if limit := c.Table.MaxValue; limit > 0 && dbtable.SizeOf(v) > limit {
 			return recordError{fmt.Errorf("table %s: the value for column %s has %d bytes; raise max_allowed_packet of the server, "+
-				"which is %d, and restart the task", c.Table.Table, p.Column.Name, sizeOf(v), limit)}
+				"which is %d, and restart the task", c.Table.Table, p.Column.Name, dbtable.SizeOf(v), limit)}
 		}
 		values = append(values, v)
 	}
@@ -81,16 +81,6 @@ func (bd *binder) checkValue(ctx context.Context, t *dbtable.Table, r *record, p
 		return bd.definer.shortenValue(ctx, t, r, p)
 	}
 	return nil
-}
-
-func sizeOf(param any) int {
-	switch x := param.(type) {
-	case string:
-		return len(x)
-	case []byte:
-		return len(x)
-	}
-	return 0
 }
 
 // untypedNull reports whether a field is null and has no schema, so that its type is unknown.
