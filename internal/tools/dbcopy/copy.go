@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
@@ -36,6 +38,8 @@ type Copy struct {
 
 	tracker         *tracker
 	keepsCollations bool // as of the last [Copy.Check]
+	comparer        ddl.Comparer
+	lock            atomic.Pointer[targetLock] // shared with its forks
 }
 
 // Host is where the connectors of a copy run.
@@ -57,11 +61,28 @@ func (c *Copy) Close(ctx context.Context) {
 	}
 }
 
+// fork returns the same copy with connections of its own, for another goroutine. The caller closes it.
+func (c *Copy) fork(ctx context.Context) (_ *Copy, err error) {
+	f := &Copy{Name: c.Name, Selection: c.Selection, TargetURL: c.TargetURL, Host: c.Host, Location: c.Location, Clock: c.Clock, Say: c.Say}
+	f.lock.Store(c.sharedLock())
+	if f.Source, err = c.Source.Clone(ctx); err == nil {
+		f.Target, err = c.Target.Clone(ctx)
+	}
+	if err != nil {
+		f.Close(ctx)
+		return nil, err
+	}
+	return f, nil
+}
+
 // databases reads both catalogs.
 func (c *Copy) databases(ctx context.Context) (d plan.Databases, err error) {
 	d = plan.Databases{Name: c.Name, Selection: c.Selection, Target: &sqldb.Catalog{Kind: sqldb.SQLite, FoldsCase: true, MoneyScale: 2}}
 	if d.Source, err = c.Source.Catalog(ctx); err == nil && c.Target != nil {
 		d.Target, err = c.Target.Catalog(ctx)
+	}
+	if err == nil {
+		err = c.markCreated(ctx, d)
 	}
 	return d, err
 }

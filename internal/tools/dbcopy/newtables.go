@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 )
 
@@ -79,6 +80,9 @@ func (c *Copy) prepareNewTable(ctx context.Context, d plan.Databases, name strin
 	}
 	if err == nil {
 		err = c.prepareTarget(ctx, p) // first, as the tables after it count on the types that it creates
+	}
+	if err == nil {
+		err = c.converge(ctx, ddl.Loaded, table.Name)
 	}
 	if err == nil {
 		err = c.publishTable(ctx, table)

@@ -27,7 +27,7 @@ func (c *Copy) Remove(ctx context.Context, state string) error {
 	if err := c.dropSlot(ctx); err != nil {
 		return err
 	}
-	if err := c.cleanTarget(ctx); err != nil || c.Host == nil {
+	if err := errors.Join(c.cleanTarget(ctx), c.removeLock()); err != nil || c.Host == nil {
 		return err
 	}
 	if err := c.deleteTopics(ctx); err != nil {

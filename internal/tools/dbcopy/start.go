@@ -35,6 +35,7 @@ type Plan struct {
 	plan.Findings
 	Continues  bool            `json:"continues"`        // the copy has been started before
 	Tables     []plan.Table    `json:"tables,omitempty"` // of a new copy
+	Schema     []SchemaChange  `json:"schema,omitempty"` // of a new copy
 	Connectors plan.Connectors `json:"-"`
 
 	stored plan.Connectors
@@ -77,6 +78,9 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 		plan.Connectors{Source: plan.Config{signalBrokersKey: cmp.Or(stored.Source[signalBrokersKey], s.Brokers)}}, s.Overrides)
 	if !p.Continues && len(tables) > 0 {
 		c.examine(ctx, d, s, p)
+	}
+	if err := c.previewSchema(ctx, p); err != nil {
+		return nil, err
 	}
 	return p, c.checkLeftovers(ctx, d, p)
 }
@@ -304,6 +308,9 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 			return err
 		}
 	}
+	if err := c.prepareSchema(ctx, p); err != nil {
+		return err
+	}
 	if err := errors.Join(c.suspendTriggers(ctx, p.triggers), c.CreateTopics(ctx, plan.Tables(p.Connectors.Source))); err != nil {
 		return err
 	}
@@ -322,6 +329,9 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 }
 
 func (c *Copy) prepareTarget(ctx context.Context, t plan.Table) error {
+	if c.hasComparer() {
+		t.Create = nil
+	}
 	if err := c.Target.Exec(ctx, t.Create...); err != nil {
 		return fmt.Errorf("create the copy of %s: %w; or create that table yourself", t.Name, err)
 	}

@@ -30,6 +30,7 @@ type Supervisor struct {
 
 	newTables  newTables
 	newColumns newColumns
+	migrations migrations
 	estimates  map[string]int64 // of the rows of each table
 	snapshots  map[string]int64 // the tables whose rows are being copied, with the end of the topic once all are in it, or else -1
 	earlier    offsets          // for each table, the end of its topic before its snapshot
@@ -64,6 +65,7 @@ func (s *Supervisor) Status() copystate.Status { return *s.status.Load() }
 // Run supervises the copy until ctx is done, or another process has ended the copy. It returns the copy's last state.
 func (s *Supervisor) Run(ctx context.Context) (state string) {
 	c := s.copy
+	defer s.migrations.start(ctx, c)()
 	for ctx.Err() == nil {
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 		state := s.step(stepCtx)
@@ -102,7 +104,7 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 			t, err = c.track(ctx)
 		}
 	}
-	if err == nil {
+	if s.migrations.observe(t); err == nil && !c.hasComparer() {
 		err = c.addNewColumns(ctx, &s.newColumns, t)
 	}
 	if now := c.Clock.Now(); now.After(s.trimAt) && len(t.tables) > 0 {
@@ -154,6 +156,7 @@ func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) co
 	status.Updated, status.Tables, status.Copied = c.Clock.Now(), len(t.tables), max(len(t.tables)-len(s.snapshots), 0)
 	status.LagSeconds, status.LagRecords = status.Updated.Sub(t.lagStart()).Round(100*time.Millisecond).Seconds(), t.lagRecords()
 	status.Problems, status.Warnings = slices.Concat(c.problems(t), s.newTables.problems), warnings(t)
+	s.migrations.describe(&status)
 	if failure != nil {
 		status.Problems = append(status.Problems, copystate.Problem{Text: failure.Error()})
 	}

@@ -46,10 +46,8 @@ func (f *runFlags) printPlan(x *dbcopy.Copy, p *dbcopy.Plan) error {
 		return nil
 	}
 	var lines []string
-	for _, t := range p.Tables {
-		for _, statement := range t.Create {
-			lines = append(lines, strings.Split(statement+";", "\n")...)
-		}
+	for _, statement := range p.Script() {
+		lines = append(lines, strings.Split(statement, "\n")...)
 	}
 	for _, config := range []plan.Config{p.Connectors.Source, p.Connectors.Sink} {
 		lines = append(append(lines, ""), connectorFile(config)...)

@@ -29,6 +29,13 @@ type Object struct {
 	Name string `json:"name"` // qualified, without quotes
 }
 
+// The kinds that this package treats in a way of their own. A [Comparer] may have any others.
+const (
+	Table  = "table"
+	Column = "column"
+	Index  = "index"
+)
+
 func (o Object) String() string { return o.Kind + " " + o.Name }
 
 // Phase is how far a table has come. Each allows what the earlier ones do.
@@ -47,6 +54,9 @@ const (
 	// Cutover allows what acts by itself or on other tables, such as triggers, foreign keys and jobs, and the removal of tables. The
 	// connectors are stopped.
 	Cutover
+
+	// Untouched allows nothing. It is for a table that has not joined the copy.
+	Untouched Phase = -1
 )
 
 // Difference is an object that the target lacks, has in another form, or has alone.
@@ -54,12 +64,13 @@ type Difference struct {
 	Object
 	Table   sqldb.Name `json:"-"` // the source's table that it belongs to, if any
 	Phase   Phase      `json:"-"`
+	Missing bool       `json:"-"` // the target lacks the object
 	Surplus bool       `json:"-"` // it is resolved only if the source once had the object; otherwise it is the user's
 
 	Statements []string `json:"-"` // resolve it, on one connection
 	// Then resolves the rest of it where statements do not suffice, as for large objects.
 	Then func(ctx context.Context) error `json:"-"`
-	// Undo takes back a difference of the cutover, so that the copy can go on.
+	// Undo takes back a difference of the cutover, so that the copy can go on. It may run although the statements have not.
 	Undo []string `json:"-"`
 	// Empties reports that the statements create an existing table again, so that its rows have to be copied again.
 	Empties bool `json:"-"`

@@ -66,7 +66,7 @@ func (d Databases) mark() string { return "created by weir copy " + string(d.Nam
 
 // HasCreated reports whether this copy has created a table of the target.
 func (d Databases) HasCreated(existing *sqldb.Table) bool {
-	return strings.Contains(existing.Comment, d.mark())
+	return existing.Created || strings.Contains(existing.Comment, d.mark())
 }
 
 // HasOutgrown reports whether a table has changed in a way that the sink cannot follow: its key, a column between integer and

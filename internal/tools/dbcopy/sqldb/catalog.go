@@ -53,7 +53,13 @@ const (
 	OffsetsTable   = "weir_offsets"
 	PositionsTable = "weir_positions"
 	TriggersTable  = "weir_triggers"
+	LedgerTable    = "weir_schema"
 )
+
+// IsInternal reports whether a name is that of one of Weir's own tables.
+func IsInternal(table string) bool {
+	return slices.Contains([]string{OffsetsTable, PositionsTable, TriggersTable, LedgerTable}, table)
+}
 
 // Table describes a table.
 type Table struct {
@@ -64,6 +70,7 @@ type Table struct {
 	Partitioned  bool   // in PostgreSQL
 	Comment      string // in SQLite, its whole definition
 	HidesColumns bool   // from this user
+	Created      bool   // by the copy; [DB.Catalog] does not know that
 
 	Owner        string   // in PostgreSQL
 	MissingGrant string   // the statement that would let the user read and write it, or ""
@@ -133,7 +140,7 @@ func (db *DB) Catalog(ctx context.Context) (*Catalog, error) {
 		return nil, fmt.Errorf("read the catalog of %s: %w", db.Endpoint, err)
 	}
 	c.Tables = slices.DeleteFunc(c.Tables, func(t *Table) bool {
-		internal := slices.Contains([]string{OffsetsTable, PositionsTable, TriggersTable}, t.Name.Table)
+		internal := IsInternal(t.Name.Table)
 		if internal && t.Name.Schema == c.Namespace {
 			c.Internal = append(c.Internal, t)
 		}

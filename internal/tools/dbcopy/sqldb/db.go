@@ -16,6 +16,7 @@ const connectTimeout = 15 * time.Second
 // Its session is in UTC and prints values in fixed formats. Each statement is a transaction of its own.
 type DB struct {
 	Endpoint
+	access  Access
 	session session
 }
 
@@ -37,7 +38,7 @@ const (
 
 // Open connects to a database. The endpoint of the result has the user and the password that PostgreSQL's variables and files have supplied.
 func Open(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
-	db := &DB{Endpoint: e}
+	db := &DB{Endpoint: e, access: access}
 	switch e.Kind {
 	case PostgreSQL:
 		db.session, err = newPostgresSession(&db.Endpoint)
@@ -57,6 +58,9 @@ func Open(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
 	}
 	return db, nil
 }
+
+// Clone opens another connection to the same database. It may be called from any goroutine.
+func (db *DB) Clone(ctx context.Context) (*DB, error) { return Open(ctx, db.Endpoint, db.access) }
 
 // Close closes the connection.
 func (db *DB) Close(ctx context.Context) {

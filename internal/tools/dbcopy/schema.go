@@ -1,0 +1,270 @@
+package dbcopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+)
+
+// newComparer returns the comparer for a pair of databases, or nil.
+func newComparer(source, target *sqldb.DB, selection sqldb.Selection) ddl.Comparer {
+	_, _, _ = source, target, selection
+	return nil
+}
+
+func (c *Copy) hasComparer() bool {
+	if c.comparer == nil && c.Target != nil {
+		c.comparer = newComparer(c.Source, c.Target, c.Selection)
+	}
+	return c.comparer != nil
+}
+
+func (c *Copy) ledger() ddl.Ledger { return ddl.Ledger{DB: c.Target, Connector: c.Name.Sink()} }
+
+// markCreated tells the catalog of the target which tables the copy has created.
+func (c *Copy) markCreated(ctx context.Context, d plan.Databases) error {
+	if c.Target == nil {
+		return nil
+	}
+	facts, err := c.ledger().Summary(ctx)
+	for _, t := range d.Source.Tables {
+		if facts.HasCreated(t.Name) {
+			if existing := d.Target.Find(d.TargetName(t)); existing != nil {
+				existing.Created = true
+			}
+		}
+	}
+	return err
+}
+
+// schemaChanges is one comparison of the catalogs, with the ledger of its time.
+type schemaChanges struct {
+	copy        *Copy
+	differences []ddl.Difference
+	byTable     map[sqldb.Name][]ddl.Difference
+	hasTables   bool // the source
+	facts       ddl.Facts
+	resolver    *ddl.Resolver
+}
+
+// compareSchemas compares the catalogs, and notes the source's objects in the ledger.
+func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
+	s := &schemaChanges{copy: c, byTable: map[sqldb.Name][]ddl.Difference{}, resolver: &ddl.Resolver{Ledger: c.ledger(), Recreate: c.recreate}}
+	if !c.hasComparer() {
+		s.hasTables = true
+		return s, nil
+	}
+	unlock, err := c.lockTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if s.facts, err = c.ledger().Read(ctx); err == nil && len(s.facts) == 0 {
+		err = c.adoptTables(ctx, s.facts)
+	}
+	if err != nil {
+		return nil, err
+	}
+	comparison, err := c.comparer.Compare(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("compare the schemas: %w", err)
+	}
+	s.hasTables = slices.ContainsFunc(comparison.Objects, func(o ddl.Object) bool { return o.Kind == ddl.Table })
+	for _, d := range comparison.Differences {
+		if !d.Surplus || d.Table == (sqldb.Name{}) || c.Selection.Includes(d.Table) { // a table that has left the selection stays as it is
+			s.differences, s.byTable[d.Table] = append(s.differences, d), append(s.byTable[d.Table], d)
+		}
+	}
+	return s, c.ledger().Note(ctx, s.facts, comparison.Objects...)
+}
+
+// adoptTables enters the tables that an earlier release has created, and marked with a comment.
+func (c *Copy) adoptTables(ctx context.Context, facts ddl.Facts) error {
+	d, err := c.databases(ctx)
+	if err != nil {
+		return err
+	}
+	var tables []ddl.Object
+	for _, t := range c.Selection.Of(d.Source) {
+		if existing := d.Target.Find(d.TargetName(t)); existing != nil && d.HasCreated(existing) {
+			tables = append(tables, ddl.TableObject(t.Name))
+		}
+	}
+	if err := c.ledger().Note(ctx, facts, tables...); err != nil {
+		return err
+	}
+	for _, o := range tables {
+		facts[o] = ddl.Fact{Created: true}
+	}
+	return c.ledger().SetCreated(ctx, true, tables...)
+}
+
+// reach resolves the differences that a goal allows. A source without any table has been lost rather than migrated.
+func (s *schemaChanges) reach(ctx context.Context, goal ddl.Goal) (ddl.Choice, ddl.Outcome, error) {
+	goal.MayDrop = goal.MayDrop && s.hasTables
+	choice := ddl.Choose(s.differences, s.facts, goal)
+	outcome, err := s.apply(ctx, choice.Due)
+	return choice, outcome, err
+}
+
+// resolve resolves the differences of one table up to a phase, without deleting values. It may be called from any goroutine, once for
+// each table.
+func (s *schemaChanges) resolve(ctx context.Context, phase ddl.Phase, table sqldb.Name) ([]ddl.Failure, error) {
+	outcome, err := s.apply(ctx, ddl.Choose(s.byTable[table], s.facts, ddl.Everything(phase, false)).Due)
+	return outcome.Failures, err
+}
+
+func (s *schemaChanges) apply(ctx context.Context, due []ddl.Difference) (ddl.Outcome, error) {
+	if len(due) == 0 {
+		return ddl.Outcome{}, nil
+	}
+	unlock, err := s.copy.lockTarget(ctx)
+	if err != nil {
+		return ddl.Outcome{}, err
+	}
+	defer unlock()
+	return s.resolver.Resolve(ctx, s.facts, due)
+}
+
+// converge brings tables up to a phase, and the objects without a table up to [ddl.Open]; or everything up to the phase, if no table is
+// named. It deletes no values. It fails only if a table cannot be created, since the supervisor tries the rest again and reports it.
+func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Name) error {
+	if !c.hasComparer() {
+		return nil
+	}
+	unlock, err := c.lockTarget(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	s, err := c.compareSchemas(ctx)
+	if err != nil {
+		return err
+	}
+	choice, outcome, err := s.reach(ctx, goalFor(phase, tables))
+	if err != nil {
+		return err
+	}
+	return missingTables(choice, outcome)
+}
+
+func goalFor(phase ddl.Phase, tables []sqldb.Name) ddl.Goal {
+	if len(tables) == 0 {
+		return ddl.Everything(phase, false)
+	}
+	phases := map[sqldb.Name]ddl.Phase{{}: ddl.Open}
+	for _, table := range tables {
+		phases[table] = phase
+	}
+	return ddl.Goal{Phase: func(table sqldb.Name) ddl.Phase {
+		if phase, ok := phases[table]; ok {
+			return phase
+		}
+		return ddl.Untouched
+	}}
+}
+
+// missingTables returns why tables could not be created, after the failures that may have caused that; or nil.
+func missingTables(choice ddl.Choice, outcome ddl.Outcome) error {
+	var causes, missing []error
+	for _, d := range choice.Blocked {
+		outcome.Failures = append(outcome.Failures, ddl.Failure{Difference: d, Err: errors.New(d.Obstacle)})
+	}
+	for _, f := range outcome.Failures {
+		if f.CreatesTable() {
+			missing = append(missing, fmt.Errorf("create the copy of %s: %w; or create that table yourself", f.Table, f.Err))
+		} else if f.Table == (sqldb.Name{}) && f.Obstacle == "" {
+			causes = append(causes, f)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	const maxShown = 10
+	return errors.Join(slices.Concat(causes[:min(len(causes), maxShown)], missing[:min(len(missing), maxShown)])...)
+}
+
+// prepareSchema makes the target ready for the sink: a new copy gets its tables, and one that continues loses what a cutover has left.
+func (c *Copy) prepareSchema(ctx context.Context, p *Plan) error {
+	if p.Continues {
+		return c.takeBack(ctx)
+	}
+	tables := make([]sqldb.Name, len(p.Tables))
+	for i, t := range p.Tables {
+		tables[i] = t.Source.Name
+	}
+	return c.converge(ctx, ddl.Loaded, tables...)
+}
+
+// takeBack undoes a cutover that has not ended, and resumes the sink. It waits for one that is still going on.
+func (c *Copy) takeBack(ctx context.Context) error {
+	unlock, err := c.lockTarget(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	facts, err := c.ledger().Summary(ctx)
+	if err != nil || !facts.InCutover() {
+		return err
+	}
+	// Without the source connector, the copy is past the point of no return, and the target may be in use.
+	if err := c.call(ctx, http.MethodGet, c.Name.Source(), "/config", nil, nil); err != nil {
+		return err
+	}
+	if c.hasComparer() {
+		if err := (&ddl.Resolver{Ledger: c.ledger()}).TakeBack(ctx, facts, c.comparer); err != nil {
+			return fmt.Errorf("%w; the copy waits until that object is gone from the target", err)
+		}
+	}
+	if err := c.call(ctx, http.MethodPut, c.Name.Sink(), "/resume", nil, nil); err != nil {
+		return err
+	}
+	return c.ledger().EndCutover(ctx)
+}
+
+// sinkTables returns a test for the tables that the sink writes.
+func (c *Copy) sinkTables(sink plan.Config) func(sqldb.Name) bool {
+	topics := map[string]bool{}
+	for topic := range strings.SplitSeq(sink["topics"], ",") {
+		topics[topic] = true
+	}
+	return func(table sqldb.Name) bool { return topics[c.Name.Topic(table.String())] }
+}
+
+// recreate runs statements that empty the copy of a table, and has its rows copied again.
+func (c *Copy) recreate(ctx context.Context, table sqldb.Name, resolve func() error) error {
+	stored, err := c.Stored(ctx)
+	if err != nil {
+		return err
+	}
+	c.Say("%s: creating its copy again, because the table has changed in a way that ALTER TABLE cannot follow", table)
+	if !c.sinkTables(stored.Sink)(table) {
+		return resolve()
+	}
+	// The rows are asked for before the copy is emptied, so that a crash cannot leave it empty for good.
+	topic := c.Name.Topic(table.String())
+	return c.whileStopped(ctx, c.Name.Sink(), func() error {
+		t, err := c.awaitSent(ctx, time.Minute)
+		if err == nil {
+			err = c.resend(ctx, table.String(), "")
+		}
+		if err == nil {
+			err = resolve()
+		}
+		if err == nil {
+			err = c.moveSink(ctx, topic, t.ends[topic])
+		}
+		if err != nil {
+			return err
+		}
+		return c.converge(ctx, ddl.Loaded, table)
+	})
+}
