@@ -152,11 +152,12 @@ func (e *Engine) Begin(t sourcestate.Table) sourcestate.Repair {
 func (e *Engine) Skips(r *plugin.Record, encoded int64) bool {
 	role := e.roles[r]
 	switch {
-	case role == nil, role.kind == asRow:
+	case role == nil:
 		return false
 	case role.kind == asMarker:
 		role.run.reachMarker(encoded)
-	case role.run == e.current && role.run.plan.doomed.Has(role.ordinal):
+	case role.run != e.current: // as after a kill, the next repair decides on the rows and deletes of an abandoned one
+	case role.kind == asRow, role.run.plan.doomed.Has(role.ordinal):
 		return false
 	}
 	delete(e.roles, r)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -105,7 +104,6 @@ func (r *run) Close() {
 	r.cancel()
 	r.jobs.Wait()
 	e.current = nil
-	maps.DeleteFunc(e.roles, func(_ *plugin.Record, role *role) bool { return role.kind == asRow })
 	if r.compared != nil {
 		r.compared.backlog.Close()
 	}

@@ -203,3 +203,16 @@ func TestARowThatIsOwedAndThenDeletedByACascadeLeavesTheTopic(t *testing.T) {
 		})
 	}
 }
+
+func TestTheRowsOfAnAbandonedRepairAreNotSent(t *testing.T) {
+	inWorld(t, "", func(t *testing.T, w *world) {
+		w.db.Write(1, &tableRow{Name: "same"})
+		w.db.Write(2, &tableRow{Name: "old"})
+		w.settle()
+		w.source.Abandons = true
+		w.db.Gap(func(rows map[int64]tableRow) { rows[2] = tableRow{Name: "new"} })
+		if sent := w.settle(); len(sent) != 1 || sent[0].id != 2 {
+			t.Errorf("got %+v, want only the row that differs", sent)
+		}
+	})
+}

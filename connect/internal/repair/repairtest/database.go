@@ -126,7 +126,8 @@ type Source struct {
 	Blocks       bool     // Read waits for a moment if it has nothing
 	Others       []string // topics of other tables
 	MayLeaveRows bool
-	RowsRead     int // in chunks
+	Abandons     bool // the next repair, in the batch of its first chunk
+	RowsRead     int  // in chunks
 
 	db      *Database
 	schemas map[plugin.Kind]*schemas
@@ -238,7 +239,10 @@ func (s *Source) step(out []*plugin.Record) ([]*plugin.Record, error) {
 	case sourcestate.Done:
 		s.end(step.Repeat)
 	case sourcestate.ReadChunk:
-		out = append(out, s.readChunk(step)...)
+		if out = append(out, s.readChunk(step)...); s.Abandons {
+			s.repair.Close()
+			s.repair, s.Abandons = nil, false
+		}
 	}
 	return out, err
 }
