@@ -54,11 +54,12 @@ const (
 	PositionsTable = "weir_positions"
 	TriggersTable  = "weir_triggers"
 	LedgerTable    = "weir_schema"
+	LoadsTable     = "weir_loads"
 )
 
 // IsInternal reports whether a name is that of one of Weir's own tables.
 func IsInternal(table string) bool {
-	return slices.Contains([]string{OffsetsTable, PositionsTable, TriggersTable, LedgerTable}, table)
+	return slices.Contains([]string{OffsetsTable, PositionsTable, TriggersTable, LedgerTable, LoadsTable}, table)
 }
 
 // Table describes a table.
