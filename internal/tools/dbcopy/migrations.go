@@ -138,8 +138,8 @@ func (c *Copy) schemaVersion(ctx context.Context) (version string, stored plan.C
 	if stored, err = c.Stored(ctx); err == nil && (stored.Source == nil || stored.Sink == nil) {
 		err = ErrNotStarted
 	}
-	if err == nil && c.hasComparer() {
-		version, err = c.comparer.Digest(ctx)
+	if err == nil {
+		version, err = c.digest(ctx)
 	}
 	return version + "\n" + stored.Sink["topics"], stored, err
 }
@@ -148,31 +148,27 @@ func (m *migrations) follow(ctx context.Context, c *Copy, wanted stage) error {
 	if stored, err := c.Stored(ctx); err != nil || stored.Source == nil { // the copy may have ended while another process had the lock
 		return err
 	}
-	s, err := c.compareSchemas(ctx)
+	r, err := c.reachFully(ctx, func(s *schemaChanges) (ddl.Goal, error) {
+		version, stored, err := c.schemaVersion(ctx)
+		if version != m.version { // the comparison may have a newer migration
+			wanted = stage{phase: ddl.Open}
+		}
+		return c.followingGoal(stored, s.facts, wanted), err
+	})
 	if err != nil {
 		return err
 	}
-	version, stored, err := c.schemaVersion(ctx)
-	if err != nil {
-		return err
-	} else if version != m.version { // the comparison may have a newer migration
-		wanted = stage{phase: ddl.Open}
-	}
-	choice, outcome, err := s.reach(ctx, c.followingGoal(stored, s.facts, wanted))
-	if err != nil {
-		return err
-	}
-	if m.reached = &wanted; outcome.Emptied {
+	if m.reached = &wanted; r.emptied {
 		m.changedAt, m.reached = c.Clock.Now(), nil
 	}
-	if len(outcome.Failures) == 0 {
+	if len(r.Due) == 0 {
 		m.failures = 0
 	} else { // a unique index may fail at the end of a long build
 		m.failures++
 		m.retryAt = c.Clock.Now().Add(recheckInterval << min(m.failures-1, 7))
 	}
-	m.report.Store(reportOn(s, choice, outcome, wanted.mayDrop || m.progress.Load().sourceHasGap))
-	if outcome.Resolved == 0 {
+	m.report.Store(r.report(wanted.mayDrop || m.progress.Load().sourceHasGap))
+	if r.resolved == 0 {
 		return nil
 	}
 	return c.reviveSink(ctx)
@@ -219,27 +215,31 @@ const heldReason = "the source no longer has it in this form, but is empty or ha
 // maxSchemaProblems keeps the status small.
 const maxSchemaProblems = 20
 
-// reportOn makes a problem of each failure. What has no counterpart matters only to a cutover, so it is a warning. isSettled reports
-// that the differences that are held do not merely wait for the source connector.
-func reportOn(s *schemaChanges, choice ddl.Choice, outcome ddl.Outcome, isSettled bool) *schemaReport {
-	r := &schemaReport{}
-	for _, f := range outcome.Failures {
-		r.problems = append(r.problems, copystate.Problem{Table: f.Table.String(), Text: fmt.Sprintf("%s cannot be brought to the target, and is retried: %v", f.Object, f.Err)})
+// report makes a problem of each difference that is left. What has no counterpart matters only to a cutover, so it is a warning.
+// isSettled reports that the differences that are held do not merely wait for the source connector.
+func (r *schemaResult) report(isSettled bool) *schemaReport {
+	var problems []copystate.Problem
+	for _, d := range r.Due {
+		problems = append(problems, copystate.Problem{Table: d.Table.String(), Text: fmt.Sprintf("%s cannot be brought to the target, and is retried: %s", d.Object, r.whyLeft(d))})
 	}
-	for _, d := range choice.Held {
+	for _, d := range r.Held {
 		if isSettled {
-			r.problems = append(r.problems, copystate.Problem{Table: d.Table.String(), Text: d.Object.String() + ": " + heldReason + ".", Advice: repairAdvice})
+			problems = append(problems, copystate.Problem{Table: d.Table.String(), Text: d.Object.String() + ": " + heldReason + ".", Advice: repairAdvice})
 		}
 	}
-	r.problems = r.problems[:min(len(r.problems), maxSchemaProblems)]
-	var names []string
-	for _, d := range ddl.Choose(s.differences, s.facts, ddl.Everything(ddl.Cutover, true)).Blocked {
-		names = append(names, d.Object.String())
+	report := &schemaReport{problems: problems[:min(len(problems), maxSchemaProblems)]}
+	if blocked := r.choose(ddl.Everything(ddl.Cutover, true)).Blocked; len(blocked) > 0 {
+		report.warnings = []string{"weir copy finish will ask for what cannot be copied: " + abridge(objectNames(blocked))}
 	}
-	if len(names) > 0 {
-		r.warnings = []string{"weir copy finish will ask for what cannot be copied: " + abridge(names)}
+	return report
+}
+
+func objectNames(differences []ddl.Difference) []string {
+	names := make([]string, len(differences))
+	for i, d := range differences {
+		names[i] = d.Object.String()
 	}
-	return r
+	return names
 }
 
 // abridge joins the first few names.

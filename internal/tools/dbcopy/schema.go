@@ -27,6 +27,14 @@ func (c *Copy) hasComparer() bool {
 	return c.comparer != nil
 }
 
+// digest returns a text that changes with the source's catalog.
+func (c *Copy) digest(ctx context.Context) (string, error) {
+	if !c.hasComparer() {
+		return "", nil
+	}
+	return c.comparer.Digest(ctx)
+}
+
 func (c *Copy) ledger() ddl.Ledger { return ddl.Ledger{DB: c.Target, Connector: c.Name.Sink()} }
 
 // markCreated tells the catalog of the target which tables the copy has created.
@@ -83,7 +91,10 @@ func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
 			s.differences, s.byTable[d.Table] = append(s.differences, d), append(s.byTable[d.Table], d)
 		}
 	}
-	return s, c.ledger().Note(ctx, s.facts, comparison.Objects...)
+	if err := c.ledger().Note(ctx, s.facts, comparison.Objects...); err != nil {
+		return nil, err
+	}
+	return s, c.noteSentColumns(ctx, s)
 }
 
 // adoptTables enters the tables that an earlier release has created, and marked with a comment.
@@ -107,12 +118,72 @@ func (c *Copy) adoptTables(ctx context.Context, facts ddl.Facts) error {
 	return c.ledger().SetCreated(ctx, true, tables...)
 }
 
-// reach resolves the differences that a goal allows. A source without any table has been lost rather than migrated.
-func (s *schemaChanges) reach(ctx context.Context, goal ddl.Goal) (ddl.Choice, ddl.Outcome, error) {
+// choose sorts the differences. A source without any table has been lost rather than migrated.
+func (s *schemaChanges) choose(goal ddl.Goal) ddl.Choice {
 	goal.MayDrop = goal.MayDrop && s.hasTables
-	choice := ddl.Choose(s.differences, s.facts, goal)
-	outcome, err := s.apply(ctx, choice.Due)
-	return choice, outcome, err
+	return ddl.Choose(s.differences, s.facts, goal)
+}
+
+// maxSchemaRounds limits the comparisons of [Copy.reachFully].
+const maxSchemaRounds = 6
+
+// schemaResult is what is left when a goal has been reached as far as possible.
+type schemaResult struct {
+	*schemaChanges // the last comparison
+	ddl.Choice     // of that; its Due are those that could not be resolved
+	failures       map[ddl.Object]error
+	resolved       int
+	emptied        bool
+}
+
+// reachFully compares and resolves until that achieves nothing more. A difference may drop what is in its way, such as a view on a column
+// that gets another type, which the next comparison finds missing.
+func (c *Copy) reachFully(ctx context.Context, goal func(*schemaChanges) (ddl.Goal, error)) (*schemaResult, error) {
+	unlock, err := c.lockTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	r := &schemaResult{failures: map[ddl.Object]error{}}
+	isSame := func(a, b ddl.Difference) bool {
+		return a.Object == b.Object && slices.Equal(a.Statements, b.Statements)
+	}
+	for round := 0; ; round++ {
+		if r.schemaChanges, err = c.compareSchemas(ctx); err != nil {
+			return nil, err
+		}
+		g, err := goal(r.schemaChanges)
+		if err != nil {
+			return nil, err
+		}
+		tried := r.Due
+		if r.Choice = r.choose(g); round == maxSchemaRounds || slices.EqualFunc(r.Due, tried, isSame) {
+			return r, nil
+		}
+		outcome, err := r.apply(ctx, r.Due)
+		if err != nil {
+			return nil, err
+		}
+		if r.note(outcome); outcome.Resolved == 0 {
+			return r, nil
+		}
+	}
+}
+
+func (r *schemaResult) note(outcome ddl.Outcome) {
+	clear(r.failures)
+	for _, f := range outcome.Failures {
+		r.failures[f.Object] = f.Err
+	}
+	r.resolved, r.emptied = r.resolved+outcome.Resolved, r.emptied || outcome.Emptied
+}
+
+// whyLeft says why a difference that was due is still there.
+func (r *schemaResult) whyLeft(d ddl.Difference) string {
+	if err := r.failures[d.Object]; err != nil {
+		return err.Error()
+	}
+	return "the target does not have it as the source does"
 }
 
 // resolve resolves the differences of one table up to a phase, without deleting values. It may be called from any goroutine, once for
@@ -149,7 +220,8 @@ func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Na
 	if err != nil {
 		return err
 	}
-	choice, outcome, err := s.reach(ctx, goalFor(phase, tables))
+	choice := s.choose(goalFor(phase, tables))
+	outcome, err := s.apply(ctx, choice.Due)
 	if err != nil {
 		return err
 	}
@@ -219,10 +291,9 @@ func (c *Copy) takeBack(ctx context.Context) error {
 	if err := c.call(ctx, http.MethodGet, c.Name.Source(), "/config", nil, nil); err != nil {
 		return err
 	}
-	if c.hasComparer() {
-		if err := (&ddl.Resolver{Ledger: c.ledger()}).TakeBack(ctx, facts, c.comparer); err != nil {
-			return fmt.Errorf("%w; the copy waits until that object is gone from the target", err)
-		}
+	c.hasComparer()
+	if err := (&ddl.Resolver{Ledger: c.ledger()}).TakeBack(ctx, facts, c.comparer); err != nil {
+		return fmt.Errorf("%w; the copy waits until that object is gone from the target", err)
 	}
 	if err := c.call(ctx, http.MethodPut, c.Name.Sink(), "/resume", nil, nil); err != nil {
 		return err

@@ -32,7 +32,7 @@ func Choose(differences []Difference, facts Facts, goal Goal) (c Choice) {
 			d.Obstacle = "the table would have to be created again, and it is not one that the copy has created; alter it or drop it"
 		}
 		switch {
-		case d.Phase > goal.Phase(d.Table), absent[d.Table]:
+		case d.Phase > goal.Phase(d.Table), absent[d.Table], d.Suspends && goal.Phase(d.Table) == Cutover:
 		case d.Surplus && !facts.HasSeen(d.Object):
 			c.Foreign = append(c.Foreign, d)
 		case d.Obstacle != "":

@@ -17,6 +17,12 @@ type Comparer interface {
 	Compare(ctx context.Context) (*Comparison, error)
 }
 
+// A Finisher is a [Comparer] for databases with contents outside of the copied tables, which cost too much for every comparison.
+type Finisher interface {
+	// Contents is called once in a cutover, when the catalogs are equal. Each of its differences checks its own result.
+	Contents(ctx context.Context) ([]Difference, error)
+}
+
 // Comparison is how the target's catalog differs from the selected part of the source's.
 type Comparison struct {
 	Objects     []Object     // all of the source
@@ -72,6 +78,9 @@ type Difference struct {
 	Then func(ctx context.Context) error `json:"-"`
 	// Undo takes back a difference of the cutover, so that the copy can go on. It may run although the statements have not.
 	Undo []string `json:"-"`
+	// Suspends reports that the statements remove what the source has too, but what would disturb the sink. It is no difference in a
+	// cutover, which finds the object missing. If the copy is removed instead, Undo restores it.
+	Suspends bool `json:"-"`
 	// Empties reports that the statements create an existing table again, so that its rows have to be copied again.
 	Empties bool `json:"-"`
 

@@ -27,12 +27,20 @@ type Facts map[Object]Fact
 // Fact is what a ledger knows about one object.
 type Fact struct {
 	Created bool     // only of tables
-	Step    int      // of the cutover that has resolved it, from 1; or 0
-	Undo    []string // takes that step back
+	Step    int      // the place of its Undo among all, from 1; or 0
+	Undo    []string // takes back a step of the cutover, or a suspension
 }
 
-// cutoverKind is that of the one entry that says that a cutover has begun.
-const cutoverKind = "cutover"
+// The kinds of the entries that are not objects of the source.
+const (
+	cutoverKind   = "cutover"    // a cutover has begun
+	provenKind    = "proven"     // it has passed all checks; the name is the copy's selection
+	suspendedKind = "suspended"  // has the statements that restore an object
+	ownKind       = "own column" // it is known to be the user's
+)
+
+// OwnColumn returns the entry for a column of the target that is known to be the user's.
+func OwnColumn(column Object) Object { return Object{ownKind, column.Name} }
 
 // HasSeen reports whether the source has had an object.
 func (f Facts) HasSeen(o Object) bool {
@@ -46,10 +54,27 @@ func (f Facts) HasCreated(table sqldb.Name) bool { return f[TableObject(table)].
 // InCutover reports whether a cutover has begun, and has not been taken back. The sink must not write then.
 func (f Facts) InCutover() bool { return f.HasSeen(Object{Kind: cutoverKind}) }
 
-// steps returns the objects that the cutover has resolved, the last first.
-func (f Facts) steps() (objects []Object) {
+// Proven returns the selection of a copy whose cutover has passed all checks, or nil.
+func (f Facts) Proven() *sqldb.Selection {
+	for o := range f {
+		if s := new(sqldb.Selection); o.Kind == provenKind && json.Unmarshal([]byte(o.Name), s) == nil {
+			return s
+		}
+	}
+	return nil
+}
+
+func (f Facts) lastStep() (last int) {
+	for _, fact := range f {
+		last = max(last, fact.Step)
+	}
+	return last
+}
+
+// steps returns the entries of the suspended objects, or else the objects that the cutover has resolved. The last is first.
+func (f Facts) steps(suspended bool) (objects []Object) {
 	for o, fact := range f {
-		if fact.Step > 0 {
+		if fact.Step > 0 && (o.Kind == suspendedKind) == suspended {
 			objects = append(objects, o)
 		}
 	}
@@ -62,7 +87,7 @@ func (l Ledger) Read(ctx context.Context) (Facts, error) { return l.read(ctx, "1
 
 // Summary returns only the facts about created tables and the cutover, which are far fewer.
 func (l Ledger) Summary(ctx context.Context) (Facts, error) {
-	return l.read(ctx, "(created = 1 OR step > 0 OR kind = '"+cutoverKind+"')")
+	return l.read(ctx, "(created = 1 OR step > 0 OR kind IN ('"+cutoverKind+"', '"+provenKind+"'))")
 }
 
 func (l Ledger) read(ctx context.Context, condition string) (Facts, error) {
@@ -168,6 +193,20 @@ func (l Ledger) each(ctx context.Context, statement string, objects ...Object) e
 // BeginCutover records that the sink is about to be stopped for a cutover.
 func (l Ledger) BeginCutover(ctx context.Context) error {
 	return l.Note(ctx, Facts{}, Object{Kind: cutoverKind})
+}
+
+// SetProven records that the cutover has passed all checks. The selection may be needed when the copy's directory is gone.
+func (l Ledger) SetProven(ctx context.Context, selection sqldb.Selection) error {
+	text, err := json.Marshal(selection)
+	if err != nil {
+		return err
+	}
+	return l.Note(ctx, Facts{}, Object{provenKind, string(text)})
+}
+
+// unprove precedes the first statement that takes back a cutover.
+func (l Ledger) unprove(ctx context.Context) error {
+	return l.DB.Exec(ctx, "DELETE FROM "+sqldb.LedgerTable+l.where()+" AND kind = '"+provenKind+"'")
 }
 
 // EndCutover records that the cutover has been taken back, and that the sink runs again.

@@ -43,7 +43,7 @@ func (r *Resolver) Resolve(ctx context.Context, facts Facts, due []Difference) (
 	if len(due) == 0 {
 		return out, nil
 	}
-	s := &session{Resolver: r, facts: Facts{}, step: len(facts.steps())}
+	s := &session{Resolver: r, facts: Facts{}, step: facts.lastStep()}
 	defer s.close(ctx)
 	if err := s.noteTables(ctx, due); err != nil {
 		return out, err
@@ -171,8 +171,10 @@ func (s *session) resolve(ctx context.Context, d Difference) error {
 }
 
 func (s *session) noteUndo(ctx context.Context, d Difference) error {
-	if d.Phase < Cutover || len(d.Undo) == 0 {
+	if d.Phase < Cutover && !d.Suspends || len(d.Undo) == 0 {
 		return nil
+	} else if d.Suspends {
+		d.Object = Object{suspendedKind, d.Object.String()}
 	}
 	l, err := s.ledger(ctx)
 	if err != nil {
@@ -204,8 +206,13 @@ func (s *session) conclude(ctx context.Context, d Difference, failure error) err
 func (r *Resolver) TakeBack(ctx context.Context, facts Facts, comparer Comparer) error {
 	s := &session{Resolver: r}
 	defer s.close(ctx)
+	if l, err := s.ledger(ctx); err != nil {
+		return err
+	} else if err := l.unprove(ctx); err != nil {
+		return err
+	}
 	var now *Comparison
-	for _, o := range facts.steps() {
+	for _, o := range facts.steps(false) {
 		if failure := s.exec(ctx, facts[o].Undo); failure != nil {
 			if now == nil {
 				now, _ = comparer.Compare(ctx) // without it, the failure stands
@@ -223,4 +230,16 @@ func (r *Resolver) TakeBack(ctx context.Context, facts Facts, comparer Comparer)
 		}
 	}
 	return nil
+}
+
+// Restore brings back the suspended objects of a copy that ends without a cutover. It returns an error for each that it cannot.
+func (r *Resolver) Restore(ctx context.Context, facts Facts) (failures []error) {
+	s := &session{Resolver: r}
+	defer s.close(ctx)
+	for _, o := range slices.Backward(facts.steps(true)) {
+		if err := s.exec(ctx, facts[o].Undo); err != nil {
+			failures = append(failures, fmt.Errorf("restore %s: %w", o.Name, err))
+		}
+	}
+	return failures
 }
