@@ -191,6 +191,9 @@ func (u *commandUser) finish() {
 	if differences := u.differences(); len(differences) > 0 {
 		u.t.Fatal(differences)
 	}
+	if !u.otherTarget {
+		copycmd.CheckSchemasEqual(u.t, u.command.Source, u.command.Target)
+	}
 }
 
 func (u *commandUser) forTarget(statement string) string {

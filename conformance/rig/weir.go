@@ -156,6 +156,12 @@ func (p *Process) Printed(text string) int {
 // PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
+// HasExited reports whether the process has ended by itself. Until it is waited for, Linux lists it as a zombie.
+func (p *Process) HasExited() bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	return err != nil || bytes.Contains(status, []byte("State:\tZ"))
+}
+
 // Kill sends SIGKILL to the process and waits for it.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Signal(syscall.SIGKILL) // it may have exited already

@@ -90,10 +90,16 @@ func (c *Copy) args(command string, flags []string) []string {
 // Run starts weir copy run, and waits until it reports a status.
 func (c *Copy) Run(flags ...string) *rig.Process {
 	c.t.Helper()
-	return rig.Spawn(c.t, func() bool {
+	return c.Spawn("run", func() bool {
 		state := c.Status().State
 		return state != "" && state != "stopped"
-	}, c.args("run", flags)...)
+	}, flags...)
+}
+
+// Spawn starts a command that the test may kill, and waits until it is up.
+func (c *Copy) Spawn(command string, up func() bool, flags ...string) *rig.Process {
+	c.t.Helper()
+	return rig.Spawn(c.t, up, c.args(command, flags)...)
 }
 
 // Result is the outcome of a command.

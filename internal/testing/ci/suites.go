@@ -85,6 +85,7 @@ func connectSuites() []suite {
 			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
 			{name: "collections", run: "^TestCopyOfMongoDB", components: "mongodb", needs: "mongodb", seeds: 50, perUnit: 50, notNewer: true},
 		}},
+		{dir: "cutover", newer: true, part: part{components: "copy connect sql postgres mysql", needs: "databases", seeds: 4, perUnit: 2}},
 		{dir: "dbcopy", newer: true, smoke: copySmoke, part: part{components: "copy console connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true, notNewer: true},
 			{name: "values", run: "^Test(VerifyFindsEach|VerifyTellsLag|ValueThat|ChangedKey|Speed)", fullOnly: true},
