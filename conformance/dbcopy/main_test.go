@@ -22,7 +22,7 @@ var (
 
 func TestMain(m *testing.M) {
 	cleanUp := copycmd.Isolate()
-	code := rig.Main(m, postgres, mysql, speedServer, releasedSource)
+	code := rig.Main(m, postgres, mysql, speedServer, releasedSource, cutoverServer)
 	cleanUp()
 	os.Exit(code)
 }

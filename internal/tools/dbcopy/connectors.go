@@ -148,17 +148,22 @@ func (c *Copy) IsCopying(ctx context.Context) bool {
 	return true
 }
 
+// stop returns once a connector has no task.
+func (c *Copy) stop(ctx context.Context, connector string) error {
+	if err := c.call(ctx, http.MethodPut, connector, "/stop", nil, nil); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	return c.poll(ctx, func() (bool, error) {
+		s, err := c.status(ctx, connector)
+		return s.Connector.State == "STOPPED" && len(s.Tasks) == 0, err
+	})
+}
+
 // whileStopped runs a function while a connector has no task. If that fails, the connector is resumed all the same.
 func (c *Copy) whileStopped(ctx context.Context, connector string, f func() error) error {
-	err := c.call(ctx, http.MethodPut, connector, "/stop", nil, nil)
-	if err == nil {
-		waiting, cancel := context.WithTimeout(ctx, 2*time.Minute)
-		defer cancel()
-		err = c.poll(waiting, func() (bool, error) {
-			s, err := c.status(waiting, connector)
-			return s.Connector.State == "STOPPED" && len(s.Tasks) == 0, err
-		})
-	}
+	err := c.stop(ctx, connector)
 	if err == nil {
 		err = f()
 	}

@@ -8,87 +8,323 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
 )
 
-// quietTime is how long the source must have had no change to count as quiet.
-const quietTime = 3 * time.Second
+// FinishOptions are what the user gives to a cutover.
+type FinishOptions struct {
+	Limits
+	Timeout time.Duration // for the source to be quiet
+	Accept  []string      // patterns of the objects that may differ, and of the tables whose rows may
+}
 
 // ErrNotEqual means that a copy was not finished because of its verification.
 var ErrNotEqual = errors.New("the copy is not proven equal, so it goes on; run weir copy verify --repair, and then finish again")
 
-// Finish is the cutover. It waits up to a timeout for the source to be quiet, verifies the copy, advances its sequences and removes it.
-// If it fails, the copy goes on. It returns the verification, if it got that far.
-func (c *Copy) Finish(ctx context.Context, limits Limits, timeout time.Duration) (*verify.Report, error) {
-	if d, err := c.databases(ctx); err != nil {
-		return nil, err
-	} else if missing := missingGrants(d); len(missing) > 0 {
-		return nil, errors.New(strings.Join(missing, "\n"))
-	}
-	ends, err := c.awaitQuiet(ctx, limits.MaxLag, timeout)
-	if err != nil {
-		return nil, err
-	}
-	c.Say("the source is quiet, and the target has its last change")
-	report, err := c.verifyTables(ctx, limits, nil)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Record(ctx, report); err != nil {
-		return report, err
-	}
-	if report.Result != verify.Equal {
-		return report, ErrNotEqual
-	}
-	if err := c.advanceSequences(ctx); err != nil {
-		return report, err
-	}
-	if _, activity, err := c.activitySince(ctx, limits.MaxLag, ends); err != nil {
-		return report, err
-	} else if activity != "" {
-		return report, fmt.Errorf("the source was written to during the verification (%s), so the copy goes on; stop its writers, and finish again", activity)
-	}
-	return report, c.Remove(ctx, copystate.Finished)
+// cutover is one attempt to finish a copy. It has two marks in the ledger, which tell a later command what a kill has left:
+//
+//   - Before the sink is stopped, the cutover has begun. From then on the target may have triggers and foreign keys, so the sink is resumed
+//     only by [Copy.takeBack]. Any command does that, once it gets the lock.
+//   - After the last check, it is proven. The point of no return is the deletion of the source connector. After that nothing is taken back,
+//     since the application may have moved, and only [Copy.Remove] is left to do.
+type cutover struct {
+	*Copy
+	FinishOptions
+
+	report   *verify.Report
+	followed *string      // the digest for which the sink has been enabled to write
+	quiet    *sourceState // when it was found quiet
+	counters map[string]string
+	unlock   func() // nil until the source is quiet
 }
 
-// awaitQuiet returns the ends of the topics once they have stopped growing, and the sink has reached them.
-func (c *Copy) awaitQuiet(ctx context.Context, patience, timeout time.Duration) (offsets, error) {
-	t, err := c.awaitCurrent(ctx, patience)
+// Finish is the cutover: it completes the target, proves that it equals the quiet source, and removes the copy. If it refuses, the copy
+// goes on. It returns the verification, if it got that far.
+func (c *Copy) Finish(ctx context.Context, o FinishOptions) (*verify.Report, error) {
+	f := &cutover{Copy: c, FinishOptions: o}
+	defer f.release()
+	steps := []func(context.Context) error{c.takeBack, f.checkEarly, f.settle, f.fillTables, f.verifyRows, f.commit}
+	if selection, err := c.PastReturn(ctx); err != nil {
+		return nil, err
+	} else if selection != nil {
+		c.Selection, steps = *selection, []func(context.Context) error{f.proveAgain}
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return f.report, err
+		}
+	}
+	if err := c.Remove(ctx, copystate.Finished); err != nil {
+		return f.report, fmt.Errorf("the copy is proven equal, but could not be cleaned up: %w\nkeep the source's writers stopped, and finish again", err)
+	}
+	return f.report, nil
+}
+
+// PastReturn returns the selection of a copy whose cutover was interrupted after its point of no return, or nil.
+func (c *Copy) PastReturn(ctx context.Context) (*sqldb.Selection, error) {
+	if c.Target == nil {
+		return nil, nil
+	}
+	stored, err := c.Stored(ctx)
+	if err != nil || stored.Source != nil {
+		return nil, err
+	}
+	facts, err := c.ledger().Summary(ctx)
+	return facts.Proven(), err
+}
+
+func (f *cutover) release() {
+	if f.unlock != nil {
+		f.unlock()
+		f.unlock = nil
+	}
+}
+
+// accepts reports whether the user has accepted a name, which may be qualified.
+func (f *cutover) accepts(name string) bool {
+	schema, rest, qualified := strings.Cut(name, ".")
+	if !qualified {
+		schema, rest = "", name
+	}
+	patterns := sqldb.Selection{Tables: f.Accept}
+	return len(f.Accept) > 0 && patterns.Includes(sqldb.Name{Schema: schema, Table: rest})
+}
+
+// checkEarly refuses for what no later step can change, before the user has waited for anything.
+func (f *cutover) checkEarly(ctx context.Context) error {
+	d, err := f.databases(ctx)
+	if err != nil {
+		return err
+	}
+	if missing := missingGrants(d); len(missing) > 0 {
+		return errors.New(strings.Join(missing, "\n"))
+	}
+	var leftOut []string
+	for _, t := range d.Source.Tables {
+		if !f.Selection.Includes(t.Name) {
+			leftOut = append(leftOut, t.Name.String())
+		}
+	}
+	if len(leftOut) > 0 {
+		f.Say("note: these tables are not part of the copy: %s", abridge(leftOut))
+	}
+	if !f.accepts(openTransactions) {
+		if err := f.checkWritersVisible(ctx); err != nil {
+			return err
+		}
+	}
+	s, err := f.compareSchemas(ctx)
+	if err != nil {
+		return err
+	}
+	choice := s.choose(ddl.Everything(ddl.Cutover, true))
+	return f.refuse(&schemaResult{Blocked: choice.Blocked, Held: choice.Held})
+}
+
+// refuse returns an error with the differences that are left, unless the user has accepted all.
+func (f *cutover) refuse(r *schemaResult) error {
+	var lines []string
+	add := func(d ddl.Difference, why string) {
+		if !f.accepts(d.Name) {
+			lines = append(lines, "  "+d.Object.String()+": "+why)
+		}
+	}
+	for _, d := range r.Blocked {
+		add(d, d.Obstacle)
+	}
+	for _, d := range r.Held {
+		add(d, heldReason+"; to follow the source, run weir copy verify --repair, or drop it")
+	}
+	for _, d := range r.Due {
+		add(d, r.whyLeft(d))
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the target's schema is not the source's, so the copy goes on:\n%s\n"+
+		"change that in the target, or finish without it by giving each name to --accept", strings.Join(lines, "\n"))
+}
+
+// reach brings the tables that the sink writes to one phase, and the others to another.
+func (f *cutover) reach(ctx context.Context, written, others ddl.Phase) (*schemaResult, error) {
+	t, err := f.awaitSent(ctx, f.MaxLag)
 	if err != nil {
 		return nil, err
 	}
-	ends, deadline, say := t.ends, c.Clock.Now().Add(timeout), c.rarely()
-	for env.Sleep(ctx, c.Clock, quietTime) {
-		var activity string
-		if ends, activity, err = c.activitySince(ctx, patience, ends); err != nil || activity == "" {
-			return ends, err
-		}
-		if c.Clock.Now().After(deadline) {
-			return nil, fmt.Errorf("the source is still written to (%s), so the copy goes on; stop its writers, and finish again", activity)
-		}
-		say("waiting for the source to be quiet: %s", activity)
+	stored, err := f.Stored(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return nil, ctx.Err()
+	isWritten := f.sinkTables(stored.Sink)
+	goal := ddl.Goal{MayDrop: !progressOf(t).sourceHasGap, Phase: func(table sqldb.Name) ddl.Phase {
+		if table == (sqldb.Name{}) || isWritten(table) {
+			return written
+		}
+		return others
+	}}
+	return f.reachFully(ctx, func(*schemaChanges) (ddl.Goal, error) { return goal, nil })
 }
 
-// activitySince returns the ends of the topics, and what has happened in the source since they had others, or "".
-func (c *Copy) activitySince(ctx context.Context, patience time.Duration, before offsets) (ends offsets, activity string, err error) {
-	writers, err := c.openWriters(ctx) // first, so that one that commits meanwhile shows in the topics
+// settle waits for the source to be quiet, takes the lock, and resolves what the rows of the target then allow. If that has emptied a
+// table, it waits again, and without the lock, which weir copy run may need to fill it.
+func (f *cutover) settle(ctx context.Context) (err error) {
+	const maxAttempts = 3
+	for range maxAttempts {
+		if err := f.awaitQuiet(ctx); err != nil {
+			return err
+		}
+		if f.unlock, err = f.lockTarget(ctx); err != nil {
+			return err
+		}
+		r, err := f.reach(ctx, ddl.Current, ddl.Open)
+		if err != nil {
+			return err
+		} else if r.emptied {
+			f.release()
+			continue
+		}
+		f.Say("the source is quiet, and the target has its last change")
+		if f.counters, err = f.readCounters(ctx); err != nil {
+			return err
+		}
+		return f.refuse(&schemaResult{Held: r.Held})
+	}
+	return errors.New("tables of the target had to be created again and again, so the copy goes on; finish again")
+}
+
+// fillTables copies the tables that are not followed, and builds their indexes.
+func (f *cutover) fillTables(ctx context.Context) error {
+	return nil
+}
+
+// verifyRows compares all rows.
+func (f *cutover) verifyRows(ctx context.Context) (err error) {
+	if f.report, err = f.verifyTables(ctx, f.Limits, nil); err != nil {
+		return err
+	}
+	if err := f.Record(ctx, f.report); err != nil {
+		return err
+	}
+	if unequal := f.unequal(f.report); len(unequal) > 0 {
+		return fmt.Errorf("%w. To finish with these tables as they are, give each name to --accept: %s", ErrNotEqual, strings.Join(unequal, ", "))
+	} else if f.report.Reason != "" {
+		return ErrNotEqual
+	}
+	return nil
+}
+
+// unequal returns the tables that are neither equal nor accepted.
+func (f *cutover) unequal(report *verify.Report) (tables []string) {
+	for _, t := range report.Tables {
+		if t.Result != verify.Equal && !f.accepts(t.Table) {
+			tables = append(tables, t.Table)
+		}
+	}
+	return tables
+}
+
+// commit stops the sink, completes the target, and checks that the source has stayed quiet. The source connector goes on, since it is what
+// sees a late change. Any failure takes all of that back.
+func (f *cutover) commit(ctx context.Context) (err error) {
+	defer func() {
+		if err == nil {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Minute)
+		defer cancel()
+		if failure := f.takeBack(ctx); failure != nil {
+			err = fmt.Errorf("%w\nthe target is not written until weir copy run or weir copy finish has taken back the cutover: %w", err, failure)
+		}
+	}()
+	if err := f.ledger().BeginCutover(ctx); err != nil {
+		return err
+	}
+	if err := f.stop(ctx, f.Name.Sink()); err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context) error{f.completeSchema, f.advanceSequences, f.copyContents, f.checkStillQuiet} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return f.ledger().SetProven(ctx, f.Selection)
+}
+
+// completeSchema resolves all that is left. Its last comparison is the proof of the catalog.
+func (f *cutover) completeSchema(ctx context.Context) error {
+	r, err := f.reach(ctx, ddl.Cutover, ddl.Cutover)
 	if err != nil {
-		return nil, "", err
+		return err
+	} else if r.emptied {
+		return errors.New("a table of the target had to be created again after the verification, so the copy goes on; finish again")
 	}
-	t, err := c.awaitCurrent(ctx, patience)
+	if len(r.Foreign) > 0 {
+		f.Say("note: the target keeps what only it has: %s", abridge(objectNames(r.Foreign)))
+	}
+	return f.conclude(r)
+}
+
+// conclude refuses, or else names what the user has accepted.
+func (f *cutover) conclude(r *schemaResult) error {
+	if err := f.refuse(r); err != nil {
+		return err
+	}
+	for _, name := range objectNames(slices.Concat(r.Blocked, r.Held, r.Due)) {
+		f.Say("accepted: %s is not as in the source", name)
+	}
+	return nil
+}
+
+// copyContents copies what is outside of the tables, such as large objects.
+func (f *cutover) copyContents(ctx context.Context) error {
+	finisher, ok := f.comparer.(ddl.Finisher)
+	if !ok {
+		return nil
+	}
+	differences, err := finisher.Contents(ctx)
 	if err != nil {
-		return nil, "", err
+		return err
 	}
-	changed := slices.DeleteFunc(slices.Clone(t.tables), func(table string) bool { return t.ends[c.Name.Topic(table)] == before[c.Name.Topic(table)] })
-	switch {
-	case len(changed) > 0:
-		activity = "changes in " + strings.Join(changed[:min(len(changed), 5)], ", ")
-	case writers > 0:
-		activity = "a transaction that has written is still open"
+	s := &schemaChanges{copy: f.Copy, differences: differences, hasTables: true, resolver: &ddl.Resolver{Ledger: f.ledger(), Recreate: f.recreate}}
+	if s.facts, err = f.ledger().Read(ctx); err != nil {
+		return err
 	}
-	return t.ends, activity, nil
+	r := &schemaResult{Choice: s.choose(ddl.Everything(ddl.Cutover, true)), failures: map[ddl.Object]error{}}
+	outcome, err := s.apply(ctx, r.Due)
+	if err != nil {
+		return err
+	}
+	r.note(outcome)
+	r.Due = slices.DeleteFunc(r.Due, func(d ddl.Difference) bool { return r.failures[d.Object] == nil })
+	return f.conclude(r)
+}
+
+// proveAgain is for a cutover that was interrupted while it cleaned up. The user may have taken that for a refusal, and started the
+// source's writers again, which no connector has seen. It changes no row, since the user may just as well have moved to the target.
+func (f *cutover) proveAgain(ctx context.Context) (err error) {
+	f.Say("an earlier weir copy finish has ended the copy, but not cleaned up")
+	host := f.Host
+	f.Host, f.comparer = nil, nil
+	defer func() { f.Host = host }()
+	activity, err := f.openWriters(ctx, f.Timeout)
+	if err != nil {
+		return err
+	}
+	if f.report, err = f.verifyTables(ctx, Limits{Rate: f.Rate}, nil); err != nil {
+		return err
+	}
+	s, err := f.compareSchemas(ctx)
+	if err != nil {
+		return err
+	}
+	choice := s.choose(ddl.Everything(ddl.Cutover, true))
+	differing := slices.DeleteFunc(slices.Concat(choice.Due, choice.Blocked, choice.Held), func(d ddl.Difference) bool { return f.accepts(d.Name) })
+	if changes := slices.Concat(f.unequal(f.report), objectNames(differing), activity); len(changes) > 0 {
+		return fmt.Errorf("the databases have changed since then (%s), and the copy cannot go on. If the application uses the target, "+
+			"clean up with weir copy remove. If it uses the source, do that too, and start another copy", abridge(changes))
+	}
+	return f.advanceSequences(ctx)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // targetLock lets one process at a time alter the target: weir copy run, or the command that ends the copy. The goroutines of a process
@@ -43,18 +45,13 @@ func (c *Copy) tryLockTarget(ctx context.Context) (unlock func(), err error) {
 
 func (c *Copy) lockTarget(ctx context.Context) (unlock func(), err error) {
 	say := c.rarely()
-	err = c.poll(ctx, func() (_ bool, err error) {
-		if unlock, err = c.tryLockTarget(ctx); unlock == nil && err == nil {
-			say("waiting for another weir copy command, which is altering the target")
+	for {
+		if unlock, err = c.tryLockTarget(ctx); unlock != nil || err != nil {
+			return unlock, err
 		}
-		return unlock != nil, err
-	})
-	return unlock, err
-}
-
-func (c *Copy) removeLock() error {
-	if c.Target == nil {
-		return nil
+		say("waiting for another weir copy command, which is altering the target")
+		if !env.Sleep(ctx, c.Clock, 3*pollInterval) { // each attempt is a connection
+			return nil, ctx.Err()
+		}
 	}
-	return c.Target.RemoveLock(c.Name.Prefix())
 }

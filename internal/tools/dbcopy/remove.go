@@ -5,30 +5,73 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-// Remove ends the copy in a state. It deletes what the copy has made for its own use, and keeps the rows of the target. It does as much
-// as it can without a host or a target, and can be repeated.
-func (c *Copy) Remove(ctx context.Context, state string) error {
-	if c.Host != nil {
-		for _, connector := range []string{c.Name.Source(), c.Name.Sink()} {
-			if err := c.call(ctx, http.MethodDelete, connector, "?cleanup=true", nil, nil); err != nil && !errors.Is(err, ErrNotStarted) {
-				// The cleanup needs the connector's database, which may be gone for good.
-				if err := c.call(ctx, http.MethodDelete, connector, "", nil, nil); err != nil && !errors.Is(err, ErrNotStarted) {
-					return err
-				}
+// HasTraces reports whether there is anything that [Copy.Remove] would remove.
+func (c *Copy) HasTraces(ctx context.Context) (bool, error) {
+	stored, err := c.Stored(ctx)
+	if err != nil || stored.Sink != nil || stored.Source != nil {
+		return true, err
+	}
+	if c.Target != nil {
+		catalog, err := c.Target.Catalog(ctx)
+		if err != nil || catalog.FindInternal(sqldb.TriggersTable) != nil {
+			return true, err
+		}
+		for _, t := range catalog.Internal {
+			if found, err := c.Target.HasRows(ctx, t, "connector = '"+c.Name.Sink()+"'"); err != nil || found {
+				return true, err
 			}
 		}
 	}
-	if err := c.dropSlot(ctx); err != nil {
+	if published, err := c.hasPublication(ctx); err != nil || published {
+		return true, err
+	}
+	slot, err := c.Slot(ctx)
+	return slot != nil, err
+}
+
+// Remove ends the copy in a state. It deletes what the copy has made for its own use, and keeps the rows of the target. It does as much
+// as it can if the host, the source or the target is out of reach, and can be repeated.
+//
+// The ledger of a finished copy goes last, and only if all else has, since it lets a second weir copy finish continue.
+func (c *Copy) Remove(ctx context.Context, state string) error {
+	if err := c.deleteConnectors(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(c.cleanTarget(ctx), c.removeLock()); err != nil || c.Host == nil {
-		return err
+	failure := c.dropSlot(ctx)
+	if errors.Is(failure, errElsewhere) && c.Host == nil { // its sink may be writing
+		return failure
+	}
+	if c.Target == nil {
+		return errors.Join(failure, c.cleanHost(ctx, state))
+	}
+	unlock, err := c.lockTarget(ctx)
+	if err != nil {
+		return errors.Join(failure, err)
+	}
+	defer unlock()
+	if failure = errors.Join(failure, c.cleanTarget(ctx)); state != copystate.Finished {
+		return errors.Join(failure, c.restoreSuspended(ctx), c.cleanHost(ctx, state), c.removeLedger(ctx))
+	}
+	if failure == nil {
+		failure = c.cleanHost(ctx, state)
+	}
+	if failure != nil {
+		return failure
+	}
+	return c.removeLedger(ctx)
+}
+
+func (c *Copy) cleanHost(ctx context.Context, state string) error {
+	if c.Host == nil {
+		return nil
 	}
 	if err := c.deleteTopics(ctx); err != nil {
 		return err
@@ -36,15 +79,44 @@ func (c *Copy) Remove(ctx context.Context, state string) error {
 	return c.publish(ctx, copystate.EndPart, state)
 }
 
-// cleanTarget restores the triggers, deletes the sink's state, and drops those of Weir's tables that are then empty.
-func (c *Copy) cleanTarget(ctx context.Context) error {
-	if c.Target == nil {
+func (c *Copy) removeLedger(ctx context.Context) error {
+	return errors.Join(c.ledger().Remove(ctx), c.Target.RemoveLock(c.Name.Prefix()))
+}
+
+func (c *Copy) deleteConnectors(ctx context.Context) error {
+	if c.Host == nil {
 		return nil
 	}
+	for _, connector := range []string{c.Name.Source(), c.Name.Sink()} {
+		if err := c.call(ctx, http.MethodDelete, connector, "?cleanup=true", nil, nil); err != nil && !errors.Is(err, ErrNotStarted) {
+			// The cleanup needs the connector's database, which may be gone for good.
+			if err := c.call(ctx, http.MethodDelete, connector, "", nil, nil); err != nil && !errors.Is(err, ErrNotStarted) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// restoreSuspended gives the target back what the copy has taken from it for the sink's sake. A cutover has done that from the source.
+func (c *Copy) restoreSuspended(ctx context.Context) error {
+	facts, err := c.ledger().Summary(ctx)
+	if err != nil || facts.Proven() != nil {
+		return err
+	}
+	for _, failure := range (&ddl.Resolver{Ledger: c.ledger()}).Restore(ctx, facts) {
+		c.Say("warning: %v", failure)
+	}
+	return nil
+}
+
+// cleanTarget restores the triggers, deletes the sink's state, and drops those of Weir's tables that are then empty.
+func (c *Copy) cleanTarget(ctx context.Context) error {
 	catalog, err := c.Target.Catalog(ctx)
 	if err != nil {
 		return err
 	}
+	catalog.Internal = slices.DeleteFunc(catalog.Internal, func(t *sqldb.Table) bool { return t.Name.Table == sqldb.LedgerTable })
 	restored, err := c.restoreTriggers(ctx, catalog)
 	if len(restored) > 0 {
 		c.Say("restored the triggers %s", strings.Join(restored, ", "))

@@ -101,6 +101,9 @@ func (c *Copy) Slot(ctx context.Context) (*Slot, error) {
 	return nil, err
 }
 
+// errElsewhere means that the copy may be running in another place.
+var errElsewhere = errors.New("cannot be dropped")
+
 // dropSlot drops the copy's slot and publication. A connector that was just deleted may hold the slot for a moment.
 func (c *Copy) dropSlot(ctx context.Context) error {
 	if c.Source.Kind != sqldb.PostgreSQL {
@@ -112,11 +115,11 @@ func (c *Copy) dropSlot(ctx context.Context) error {
 		case slot == nil:
 			return true, err
 		case slot.Database != c.Source.Database:
-			return true, fmt.Errorf("slot %s belongs to a copy of the database %s; give that database as the source", name, slot.Database)
+			return true, fmt.Errorf("slot %s %w: it belongs to a copy of the database %s; give that database as the source", name, errElsewhere, slot.Database)
 		case !slot.Active:
 			return true, c.Source.Exec(ctx, "SELECT pg_drop_replication_slot('"+name+"')")
 		case c.Clock.Now().Sub(start) > 10*time.Second:
-			return true, fmt.Errorf("slot %s is in use, so the copy still runs somewhere; say where with --data or --url, or stop it", name)
+			return true, fmt.Errorf("slot %s %w: it is in use, so the copy still runs somewhere; say where with --data or --url, or stop it", name, errElsewhere)
 		}
 		return false, nil
 	})
@@ -184,23 +187,4 @@ func (c *Copy) unpublish(ctx context.Context, tables []*sqldb.Table) error {
 		}
 	}
 	return nil
-}
-
-// openWriters counts the open transactions that have written to the source. In MySQL, it sees them only with the privilege PROCESS.
-func (c *Copy) openWriters(ctx context.Context) (int, error) {
-	query := `SELECT count(DISTINCT virtualtransaction) FROM pg_locks WHERE mode = 'RowExclusiveLock' AND granted
-		AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND coalesce(pg_partition_root(relation)::oid, relation) IN (
-			SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '` + c.Name.Slot() + `')
-		AND NOT EXISTS (SELECT FROM pg_stat_activity a WHERE a.pid = pg_locks.pid AND backend_type = 'autovacuum worker')`
-	if c.Source.Kind == sqldb.MySQL {
-		query = `SELECT count(*) FROM information_schema.innodb_trx JOIN information_schema.processlist ON id = trx_mysql_thread_id
-			WHERE trx_rows_modified > 0 AND db = database()`
-	}
-	count, err := c.Source.Value(ctx, query)
-	if err != nil && c.Source.Kind == sqldb.MySQL && strings.Contains(err.Error(), "PROCESS") {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(count)
 }

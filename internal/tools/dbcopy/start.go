@@ -76,6 +76,9 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	target.Password = cmp.Or(s.Passwords[1], stored.Sink["connection.password"], s.DefaultPasswords[1])
 	p.Connectors = base.Overlay(plan.Logins(source, target), d.Listing(c.Name, tables),
 		plan.Connectors{Source: plan.Config{signalBrokersKey: cmp.Or(stored.Source[signalBrokersKey], s.Brokers)}}, s.Overrides)
+	if err := c.checkPrivileges(ctx, d, s, p); err != nil {
+		return nil, err
+	}
 	if !p.Continues && len(tables) > 0 {
 		c.examine(ctx, d, s, p)
 	}
@@ -261,22 +264,6 @@ func (c *Copy) checkMove(ctx context.Context, target *sqldb.Catalog, p *Plan) er
 		p.Errors = append(p.Errors, fmt.Sprintf("%s is not the database that copy %s has written; for another target, start a copy with another name", c.TargetURL, c.Name))
 	}
 	return err
-}
-
-// HasTraces reports whether there is anything that [Copy.Remove] would remove.
-func (c *Copy) HasTraces(ctx context.Context) (bool, error) {
-	stored, err := c.Stored(ctx)
-	if err != nil || stored.Sink != nil || stored.Source != nil {
-		return true, err
-	}
-	d, err := c.databases(ctx)
-	if err != nil || d.Target.FindInternal(sqldb.TriggersTable) != nil {
-		return true, err
-	}
-	if published, err := c.hasPublication(ctx); err != nil || published {
-		return true, err
-	}
-	return c.hasPosition(ctx, d.Target)
 }
 
 // Forgotten returns a warning for each slot of another copy that nobody reads.

@@ -93,7 +93,7 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 		if c.Clock.Now().Sub(s.Status().Updated) < copystate.ReportInterval { // weir copy finish is cleaning up
 			return ""
 		}
-		err = fmt.Errorf("%w; end it with weir copy remove", err)
+		err = fmt.Errorf("%w; run weir copy finish again if that was interrupted, or else weir copy remove", err)
 	}
 	if err == nil {
 		var added []string

@@ -140,6 +140,19 @@ func (c *commands) open(ctx context.Context, urls []string, access sqldb.Access)
 }
 
 func (c *commands) openSource(ctx context.Context, urls []string) (*dbcopy.Copy, error) {
+	x, err := c.newCopy(ctx, urls)
+	if err != nil {
+		return nil, err
+	}
+	if err := x.Source.Ping(ctx); err != nil {
+		x.Close(ctx)
+		return nil, err
+	}
+	return x, nil
+}
+
+// newCopy connects to neither database.
+func (c *commands) newCopy(ctx context.Context, urls []string) (*dbcopy.Copy, error) {
 	both, err := c.endpoints(urls)
 	if err != nil {
 		return nil, err
@@ -153,7 +166,7 @@ func (c *commands) openSource(ctx context.Context, urls []string) (*dbcopy.Copy,
 	x := &dbcopy.Copy{
 		Name: cmp.Or(plan.Name(c.name), plan.DefaultName(both[0], both[1])), Selection: c.selection, TargetURL: both[1], Clock: env.RealClock(), Say: c.say,
 	}
-	x.Source, err = sqldb.Open(ctx, both[0], sqldb.Read)
+	x.Source, err = sqldb.New(ctx, both[0], sqldb.Read)
 	return x, err
 }
 

@@ -9,17 +9,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 func finishCommand(c *commands) *cobra.Command {
 	f := &verifyFlags{commands: c}
-	var timeout time.Duration
+	var o dbcopy.FinishOptions
 	cmd := &cobra.Command{
-		Use: "finish SOURCE TARGET", Short: "Cut over: verify the copy, advance its sequences, and end it",
-		Long: "Stop the source's writers first. This waits until the source is quiet and the target has its last change, verifies\n" +
-			"the copy, advances its sequences and auto-increment counters, and then does what weir copy remove does. If the\n" +
-			"copy differs or the source is written to, it exits with 1, and the copy goes on.",
+		Use: "finish SOURCE TARGET", Short: "Cut over: complete the target, verify it, and end the copy",
+		Long: "Stop the source's writers first. This waits until the source is quiet and the target has its last change, copies the\n" +
+			"tables that were set aside, and verifies all rows. It then completes the target's schema, advances its sequences, and\n" +
+			"does what weir copy remove does. If the rows or the schemas differ, or the source is written to, it exits with 1, and\n" +
+			"the copy goes on. If it was interrupted, run it again.",
 		RunE: func(cmd *cobra.Command, urls []string) error {
 			ctx := cmd.Context()
 			x, err := c.open(ctx, urls, sqldb.Write)
@@ -31,8 +33,9 @@ func finishCommand(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.withConnectors(ctx, x, d, func(ctx context.Context) (bool, error) {
-				report, err := x.Finish(ctx, f.limits, timeout)
+			o.Limits = f.limits
+			return c.withConnectors(ctx, x, d, true, func(ctx context.Context) (bool, error) {
+				report, err := x.Finish(ctx, o)
 				ended := err == nil
 				if report != nil {
 					err = errors.Join(err, f.print(report))
@@ -45,7 +48,8 @@ func finishCommand(c *commands) *cobra.Command {
 		},
 	}
 	f.addTo(cmd)
-	cmd.Flags().DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the source to be quiet")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", time.Minute, "how long to wait for the source to be quiet")
+	cmd.Flags().StringArrayVar(&o.Accept, "accept", nil, "name of an object that the target may lack, or of a table whose rows may differ; repeatable, with the patterns of --table")
 	return cmd
 }
 
@@ -53,13 +57,14 @@ func removeCommand(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove SOURCE TARGET", Short: "End a copy, and drop its slot and publication",
 		Long: "Ends a copy without checking it. This deletes its connectors, topics and directory, drops its replication slot and\n" +
-			"publication, and restores suspended triggers. The rows of the target stay. It also works if the directory is lost.",
+			"publication, and restores suspended triggers. The rows of the target stay. It does what it can if the directory\n" +
+			"or one of the databases is lost.",
 		RunE: func(cmd *cobra.Command, urls []string) error { return c.remove(cmd.Context(), urls) },
 	}
 }
 
 func (c *commands) remove(ctx context.Context, urls []string) error {
-	x, err := c.openSource(ctx, urls)
+	x, err := c.newCopy(ctx, urls) // the target is cleaned up even if the source is gone
 	if err != nil {
 		return err
 	}

@@ -152,25 +152,29 @@ func (c *commands) embed(ctx context.Context, x *dbcopy.Copy, d *directory, cons
 	return err
 }
 
-// withConnectors runs a function while the copy's connectors run. If no process has its directory, this one runs them meanwhile.
-func (c *commands) withConnectors(ctx context.Context, x *dbcopy.Copy, d *directory, use func(context.Context) (ended bool, err error)) error {
+// withConnectors runs a function while the copy's connectors run. If no process has its directory, this one runs them meanwhile. A function
+// that finishes the copy also runs if an earlier cutover has deleted them.
+func (c *commands) withConnectors(ctx context.Context, x *dbcopy.Copy, d *directory, finishes bool, use func(context.Context) (ended bool, err error)) error {
 	started := func(ctx context.Context, _ cli.Services) (bool, error) {
-		if stored, err := x.Stored(ctx); err != nil {
+		stored, err := x.Stored(ctx)
+		if err != nil {
 			return false, err
-		} else if stored.Source != nil && x.Target != nil {
+		}
+		if selection, err := x.PastReturn(ctx); err != nil {
+			return false, err
+		} else if stored.Source != nil && x.Target != nil || finishes && selection != nil {
 			return use(ctx)
+		} else if x.Host == nil {
+			return false, c.notWhole(ctx, x)
 		}
 		if state, _ := x.State(ctx); state != nil && state.HasEnded() {
 			return true, fmt.Errorf("copy %s has already been %s", x.Name, state.State)
 		}
 		return false, c.notWhole(ctx, x)
 	}
-	switch {
-	case x.Host != nil:
+	if x.Host != nil || d.file == nil {
 		_, err := started(ctx, cli.Services{})
 		return err
-	case d.file == nil:
-		return c.notWhole(ctx, x)
 	}
 	c.say("the copy is stopped, so this command runs it meanwhile")
 	return c.embed(ctx, x, d, "", started)

@@ -70,7 +70,7 @@ func (f *verifyFlags) run(ctx context.Context, urls []string) error {
 	if f.repair && !f.isWhole(x) { // it may have to skip the changes of any table
 		return cli.Usagef("--repair is for the whole copy; leave out the patterns")
 	} else if f.repair {
-		return f.withConnectors(ctx, x, d, func(ctx context.Context) (bool, error) { return false, f.runRepair(ctx, x) })
+		return f.withConnectors(ctx, x, d, false, func(ctx context.Context) (bool, error) { return false, f.runRepair(ctx, x) })
 	}
 	if stored, err := x.Stored(ctx); err != nil {
 		return err

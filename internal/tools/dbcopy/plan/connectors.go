@@ -78,8 +78,9 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 			// A publication of all tables would make the server refuse updates in any table without a key.
 			"publication.autocreate.mode": "filtered", "publish.via.partition.root": "true",
 			"unavailable.value.read": "true", "interval.handling.mode": "string", "status.update.interval.ms": "1000",
-			"generated.columns.read": "false", // a target that has such a column computes it
-			"topic.naming.strategy":  "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
+			"database.initial.statements": "SET default_transaction_read_only = off", // to create the publication
+			"generated.columns.read":      "false",                                   // a target that has such a column computes it
+			"topic.naming.strategy":       "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
 		}
 	}
 	return c.Overlay(Connectors{common, common}, Connectors{Source: own})
@@ -111,9 +112,13 @@ func Logins(source, target sqldb.Endpoint) Connectors {
 		maps.Copy(c.Source, Config{
 			"database.dbname": source.Database, "database.sslmode": tls.Mode, "database.sslrootcert": tls.RootCert,
 			"database.sslcert": tls.Cert, "database.sslkey": tls.Key,
+			"database.channelBinding": source.ChannelBinding, "database.requireAuth": source.RequireAuth, "database.options": source.Options,
 		})
 	} else {
 		c.Source["database.ssl.mode"], c.Source["database.ssl.truststore"] = mysqlTLS(tls)
+		if source.ConnectTimeout > 0 {
+			c.Source["connect.timeout.ms"] = strconv.FormatInt(source.ConnectTimeout.Milliseconds(), 10)
+		}
 	}
 	return c
 }
@@ -131,7 +136,7 @@ func mysqlTLS(tls sqldb.TLS) (mode, roots string) {
 }
 
 func jdbcURL(e sqldb.Endpoint) string {
-	u := url.URL{Scheme: "postgresql", Host: e.Address(), Path: "/" + e.Database, RawQuery: e.TLS.Values().Encode()}
+	u := url.URL{Scheme: "postgresql", Host: e.Address(), Path: "/" + e.Database, RawQuery: e.Query()}
 	switch e.Kind {
 	case sqldb.SQLite:
 		return "jdbc:sqlite:file:" + (&url.URL{Path: e.Database}).EscapedPath()
@@ -140,6 +145,9 @@ func jdbcURL(e sqldb.Endpoint) string {
 		values := url.Values{"sslMode": {strings.ToUpper(cmp.Or(mode, "preferred"))}}
 		if roots != "" {
 			values.Set("serverSslCert", roots)
+		}
+		if e.ConnectTimeout > 0 {
+			values.Set("connectTimeout", strconv.FormatInt(e.ConnectTimeout.Milliseconds(), 10))
 		}
 		u.Scheme, u.RawQuery = "mysql", values.Encode()
 	default:

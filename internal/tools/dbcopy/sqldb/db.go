@@ -36,8 +36,9 @@ const (
 	Write        // a missing file of SQLite is created
 )
 
-// Open connects to a database. The endpoint of the result has the user and the password that PostgreSQL's variables and files have supplied.
-func Open(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
+// New returns a database that is connected to by its first statement. Its endpoint has the user and the password that PostgreSQL's variables
+// and files have supplied.
+func New(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
 	db := &DB{Endpoint: e, access: access}
 	switch e.Kind {
 	case PostgreSQL:
@@ -50,11 +51,28 @@ func Open(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e, err)
 	}
-	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
+	return db, nil
+}
+
+// Ping returns an error unless the database can be connected to.
+func (db *DB) Ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, db.timeout())
 	defer cancel()
-	if _, err := db.Rows(connecting, "SELECT 1"); err != nil {
+	if _, err := db.Rows(ctx, "SELECT 1"); err != nil {
+		return fmt.Errorf("connect to %s: %w", db.Endpoint, err)
+	}
+	return nil
+}
+
+// Open is [New] and [DB.Ping].
+func Open(ctx context.Context, e Endpoint, access Access) (*DB, error) {
+	db, err := New(ctx, e, access)
+	if err != nil {
+		return nil, err
+	}
+	if err := db.Ping(ctx); err != nil {
 		db.Close(ctx)
-		return nil, fmt.Errorf("connect to %s: %w", e, err)
+		return nil, err
 	}
 	return db, nil
 }
@@ -109,11 +127,11 @@ func (db *DB) Exec(ctx context.Context, statements ...string) error {
 // Delete deletes the rows of a table that meet a condition, without checking foreign keys or running their cascades. PostgreSQL runs
 // no triggers either.
 func (db *DB) Delete(ctx context.Context, t *Table, condition string) error {
-	statement := "DELETE FROM " + db.Kind.From(t) + " WHERE " + condition
-	if db.Kind == PostgreSQL { // the sessions of the others always have that setting
-		statement = "SET LOCAL session_replication_role = replica; " + statement
+	setting, err := db.AsReplica(ctx, t)
+	if err != nil {
+		return err
 	}
-	return db.Exec(ctx, statement)
+	return db.Exec(ctx, setting+"DELETE FROM "+db.Kind.From(t)+" WHERE "+condition)
 }
 
 // HasRows reports whether a table has a row that meets a condition.

@@ -5,12 +5,11 @@ package sqldb
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
 	"path/filepath"
-	"slices"
 	"strings"
+	"time"
 )
 
 // Kind is a family of databases.
@@ -33,6 +32,9 @@ type Endpoint struct {
 	Database       string // for SQLite, the absolute path of the file
 	User, Password string
 	TLS            TLS
+	ConnectTimeout time.Duration // in whole seconds; 0 for the default
+
+	ChannelBinding, RequireAuth, Options string // of libpq
 }
 
 // TLS has libpq's parameters for encryption, which are used for MySQL too. An empty field has its default.
@@ -80,31 +82,6 @@ func parseFile(path string) (Endpoint, error) {
 	return Endpoint{Kind: SQLite, Database: path}, err
 }
 
-func withParameters(e Endpoint, parameters url.Values) (_ Endpoint, err error) {
-	fields := map[string]*string{"user": &e.User, "password": &e.Password, "sslmode": &e.TLS.Mode, "sslrootcert": &e.TLS.RootCert, "sslca": &e.TLS.RootCert}
-	if e.Kind == PostgreSQL {
-		fields["sslcert"], fields["sslkey"] = &e.TLS.Cert, &e.TLS.Key
-	}
-	for name := range parameters {
-		field := fields[strings.ToLower(strings.ReplaceAll(name, "-", ""))]
-		if field == nil {
-			return e, fmt.Errorf("the parameter %.30s is not supported; want sslmode, sslrootcert, or for PostgreSQL sslcert and sslkey", name)
-		}
-		*field = parameters.Get(name)
-	}
-	mysqlNames := strings.NewReplacer("disabled", "disable", "preferred", "prefer", "required", "require", "_identity", "-full", "_", "-")
-	e.TLS.Mode = mysqlNames.Replace(strings.ToLower(e.TLS.Mode))
-	if !slices.Contains([]string{"", "disable", "prefer", "require", "verify-ca", "verify-full"}, e.TLS.Mode) {
-		return e, errors.New("sslmode: want disable, prefer, require, verify-ca or verify-full")
-	}
-	for _, file := range []*string{&e.TLS.RootCert, &e.TLS.Cert, &e.TLS.Key} {
-		if *file != "" && *file != "system" && err == nil {
-			*file, err = filepath.Abs(*file)
-		}
-	}
-	return e, err
-}
-
 // Address returns host:port.
 func (e Endpoint) Address() string { return net.JoinHostPort(e.Host, e.Port) }
 
@@ -122,16 +99,5 @@ func (e Endpoint) URL() string {
 	if e.User != "" {
 		text = strings.Replace(text, "://", "://"+url.User(e.User).String()+"@", 1)
 	}
-	return strings.TrimSuffix(text+"?"+e.TLS.Values().Encode(), "?")
-}
-
-// Values returns the parameters that are set.
-func (t TLS) Values() url.Values {
-	values := url.Values{}
-	for name, value := range map[string]string{"sslmode": t.Mode, "sslrootcert": t.RootCert, "sslcert": t.Cert, "sslkey": t.Key} {
-		if value != "" {
-			values.Set(name, value)
-		}
-	}
-	return values
+	return strings.TrimSuffix(text+"?"+e.Query(), "?")
 }

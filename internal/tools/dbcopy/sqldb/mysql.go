@@ -23,7 +23,7 @@ func newMySQLSession(e Endpoint) (_ session, err error) {
 	}
 	c := mysql.NewConfig()
 	c.Net, c.Addr, c.DBName, c.User, c.Passwd = "tcp", e.Address(), e.Database, e.User, e.Password
-	c.Timeout, c.MaxAllowedPacket, c.Logger = connectTimeout, 0, &mysql.NopLogger{}
+	c.Timeout, c.MaxAllowedPacket, c.Logger = e.timeout(), 0, &mysql.NopLogger{}
 	c.Params = map[string]string{
 		"time_zone": "'+00:00'", "sql_mode": "'STRICT_ALL_TABLES'", "sql_select_limit": "18446744073709551615", "autocommit": "1",
 		"foreign_key_checks": "0", "sql_safe_updates": "0", "net_write_timeout": "3600", "lock_wait_timeout": "60",

@@ -13,10 +13,11 @@ import (
 	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
-// With row_security off, a policy that would hide a row causes an error.
+// With row_security off, a policy that would hide a row causes an error. A source is often made read-only to stop its writers, and
+// the cutover has yet to drop its publication.
 const postgresSettings = `SET client_encoding = UTF8; SET datestyle = 'ISO, YMD'; SET intervalstyle = iso_8601; SET timezone = UTC;
 	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off;
-	SET statement_timeout = 0; SET lock_timeout = '60s'`
+	SET statement_timeout = 0; SET lock_timeout = '60s'; SET default_transaction_read_only = off`
 
 type postgresSession struct {
 	config *pgconn.Config
@@ -24,7 +25,7 @@ type postgresSession struct {
 }
 
 func newPostgresSession(e *Endpoint) (session, error) {
-	u := url.URL{Scheme: "postgres", Host: e.Address(), Path: "/" + e.Database, RawQuery: e.TLS.Values().Encode()}
+	u := url.URL{Scheme: "postgres", Host: e.Address(), Path: "/" + e.Database, RawQuery: e.Query()}
 	if e.User != "" {
 		u.User = url.User(e.User)
 	}
@@ -36,7 +37,7 @@ func newPostgresSession(e *Endpoint) (session, error) {
 		config.Password = e.Password
 	}
 	e.User, e.Password = config.User, config.Password
-	config.ConnectTimeout, config.RuntimeParams["application_name"] = connectTimeout, "weir copy"
+	config.ConnectTimeout, config.RuntimeParams["application_name"] = e.timeout(), "weir copy"
 	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error { return conn.Exec(ctx, postgresSettings).Close() }
 	return &postgresSession{config: config}, nil
 }
