@@ -61,6 +61,9 @@ type Key struct {
 	Former string
 }
 
+// maxTextBytes limits a text or a list. A request to a worker has at most twice as much.
+const maxTextBytes = 4 << 20
+
 // Check validates a value for the key.
 func (k *Key) Check(value string) error {
 	types := map[Type]config.Type{
@@ -68,6 +71,9 @@ func (k *Key) Check(value string) error {
 		Items: config.List, Class: config.Class, Secret: config.Password,
 	}
 	c := config.Key{Name: k.Name, Type: types[k.Type], Min: k.Min, Max: k.Max, OneOf: k.OneOf, Validate: k.Refuse}
+	if k.Type == Items || k.Type == Text { // it may list thousands of topics or tables
+		c.MaxBytes = maxTextBytes
+	}
 	return c.Check(k.asListed(value))
 }
 

@@ -3,6 +3,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -52,6 +53,8 @@ type Key struct {
 	Fallback  string                    // a key whose value, if set, replaces Default; an explicit value of this key overrides it
 	Ignored   string                    // why Kafka's key has no effect here
 
+	MaxBytes int // of a value; 0 for 32 KiB
+
 	PerListener bool   // may also be set as listener.name.LISTENER.NAME or listener.name.LISTENER.MECHANISM.NAME
 	Plain       string // in such a prefixed key, which Set.Key derives, the name without the prefix
 	Unlisted    bool   // accepted, but not described, because Kafka no longer has it
@@ -96,8 +99,8 @@ const maxValue = 32 << 10
 
 // reject returns why value is invalid, or "".
 func (k *Key) reject(value string) string {
-	if len(value) > maxValue || !utf8.ValidString(value) {
-		return fmt.Sprintf("want text of at most %d bytes", maxValue)
+	if limit := cmp.Or(k.MaxBytes, maxValue); len(value) > limit || !utf8.ValidString(value) {
+		return fmt.Sprintf("want text of at most %d bytes", limit)
 	}
 	switch k.Type {
 	case Bool:

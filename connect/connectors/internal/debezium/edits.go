@@ -62,7 +62,7 @@ func (all Edits) ForColumn(names []string, length int) *Edit {
 // Unmatched returns the expressions that match none of the names.
 func (all Edits) Unmatched(names []string) (found []string) {
 	for _, e := range all {
-		found = append(found, unmatched(e.columns, names)...)
+		found = append(found, (&nameList{patterns: e.columns}).unmatched(names)...)
 	}
 	return found
 }

@@ -63,7 +63,7 @@ func ValidateTopic(name string) string {
 
 // ValidateRegexes returns why list is not a list of regular expressions, or "".
 func ValidateRegexes(list string) string {
-	if _, err := expressions(list); err != nil {
+	if _, err := newNameList(list); err != nil {
 		return "want regular expressions without lookaround or backreferences, separated by commas: " + err.Error()
 	}
 	return ""
