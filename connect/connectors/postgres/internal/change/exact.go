@@ -1,6 +1,7 @@
 package change
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -9,9 +10,12 @@ import (
 
 // exact returns a function for the exact form of the values of a type that its field cannot hold. That returns "" for the others.
 // It is nil if there are no such values.
-func (f *Format) exact(t *Type) func(text string) string {
-	switch {
+func (f *Format) exact(t *Type, modifier int32) func(text string) string {
+	switch t, modifier = resolve(t, modifier); {
 	case t.Element != nil:
+		return f.exactArray(t.Element, modifier)
+	case t.Name == "numeric" && modifier < 4 && f.Decimals == "precise":
+		return exactScale
 	case t.Name == "interval" && f.Intervals != "string":
 		return exactInterval
 	case t.Name == "timetz":
@@ -22,6 +26,31 @@ func (f *Format) exact(t *Type) func(text string) string {
 		return exactTimestamp
 	}
 	return nil
+}
+
+// exactArray is [Format.exact] for an array. A list has no first index, and its items may lose what a field would.
+func (f *Format) exactArray(element *Type, modifier int32) func(text string) string {
+	exact := f.exact(element, modifier)
+	return func(text string) string {
+		if strings.HasPrefix(text, "[") {
+			return text
+		}
+		if exact != nil {
+			cells, _ := parseArray(text, ",") // the field reports an error
+			if slices.ContainsFunc(cells, func(c Cell) bool { return c.Kind == Text && exact(c.Text) != "" }) {
+				return text
+			}
+		}
+		return ""
+	}
+}
+
+// exactScale returns a number with zeros at the end of its fraction, which a VariableScaleDecimal lacks.
+func exactScale(text string) string {
+	if !strings.HasSuffix(text, "0") || !strings.Contains(text, ".") {
+		return ""
+	}
+	return text
 }
 
 // exactInterval returns an interval that has months or days. Neither has a fixed number of microseconds.
@@ -60,6 +89,9 @@ func exactTimestamp(text string) string {
 // addExact gives the records of a change the values that their fields lose.
 func (s *Shape) addExact(records []*plugin.Record, old, cells []Cell) {
 	before, after := s.exactValues(old), s.exactValues(cells)
+	if before == nil && after == nil {
+		return
+	}
 	for _, r := range records {
 		row, _ := r.Value.Field("after")
 		previous, _ := r.Value.Field("before")

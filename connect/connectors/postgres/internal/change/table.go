@@ -98,7 +98,7 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 			f.null = x.zero
 		}
 	}
-	if f.exact = m.exact(kind); edit != nil {
+	if f.exact = m.exact(c.Type, c.Modifier); edit != nil {
 		f.edit, f.labels, f.shortcut, f.exact = edit.Apply, nil, nil, nil
 		if edit.Masks() && s.Kind == plugin.String && f.null == nil {
 			f.null = edit.Apply(nil)

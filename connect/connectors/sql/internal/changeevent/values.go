@@ -70,6 +70,9 @@ func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
 // countsTime reports whether a field holds one of Debezium's dates, times or timestamps as a number.
 func countsTime(s *plugin.Schema) bool { return IsTimeAsNumber(s, "") && !isDuration(s) }
 
+// IsVariableScale reports whether a schema, which may be nil, is that of a VariableScaleDecimal.
+func IsVariableScale(s *plugin.Schema) bool { return s != nil && s.Name == decimalName }
+
 // variableScale reads the fields scale and value of a VariableScaleDecimal.
 func variableScale(data any) (plugin.Decimal, bool) {
 	const maxScale = 200_000 // beyond PostgreSQL's range; it keeps a short record from expanding into a huge number

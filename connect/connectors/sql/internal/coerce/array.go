@@ -54,7 +54,7 @@ func (w *arrayWriter) list(s *plugin.Schema, items []any) error {
 	w.out = append(w.out, '{')
 	for i, item := range items {
 		if i > 0 {
-			w.out = append(w.out, ',')
+			w.out = append(w.out, w.delimiter())
 		}
 		var err error
 		if inner, nested := item.([]any); nested && w.elem.rule.class != documents && w.elem.rule.class != vectors {
@@ -71,6 +71,17 @@ func (w *arrayWriter) list(s *plugin.Schema, items []any) error {
 	}
 	w.out = append(w.out, '}')
 	return nil
+}
+
+// delimiter returns the character between items, which PostgreSQL has in pg_type.typdelim.
+func (w *arrayWriter) delimiter() byte {
+	switch w.elem.base {
+	case "box":
+		return ';'
+	case "geometry", "geography":
+		return ':'
+	}
+	return ','
 }
 
 func (w *arrayWriter) item(s *plugin.Schema, data any) error {

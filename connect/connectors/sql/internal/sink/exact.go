@@ -2,18 +2,21 @@ package sink
 
 import (
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // preferExact replaces the fields that have lost a part of their values by what the record's header has.
 func (bd *binder) preferExact(t *dbtable.Table, r *record) {
 	for name := range r.exact {
 		i, c := slices.Index(r.names, name), bd.catalog.Column(t, name)
-		if i < 0 || c == nil || c.Generated {
+		if i < 0 || c == nil || c.Generated || bd.isOnlySpelling(r.schemas[i], c) {
 			continue
 		}
 		if data := bd.exactValue(t, r, i); data != nil {
@@ -24,13 +27,25 @@ func (bd *binder) preferExact(t *dbtable.Table, r *record) {
 	}
 }
 
+// isOnlySpelling reports whether the header says nothing about a field that its column could keep. Only PostgreSQL's own types have the
+// bounds of an array and a scale for each number. In another column, such a value would be another key than in the rows so far.
+func (bd *binder) isOnlySpelling(s *plugin.Schema, c *database.Column) bool {
+	switch {
+	case s != nil && s.Kind == plugin.List:
+		return !strings.HasSuffix(c.Kind, "[]")
+	case changeevent.IsVariableScale(s):
+		return bd.db.Kind != database.PostgreSQL || c.Kind != "numeric"
+	}
+	return false
+}
+
 // exactValue returns what the header has for a field with a column, or nil if the field is to be written.
 //
 // A column for dates and times follows or rejects the value like any other. Other columns get the field if they cannot hold more,
 // since they have the type that the source's settings ask for, such as a double for a decimal.
 func (bd *binder) exactValue(t *dbtable.Table, r *record, i int) any {
 	text, found := r.exact[r.names[i]]
-	if !found {
+	if !found || bd.isOnlySpelling(r.schemas[i], bd.catalog.Column(t, r.names[i])) {
 		return nil
 	}
 	var data any = text
