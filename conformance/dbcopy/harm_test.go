@@ -110,7 +110,7 @@ func TestZeroDatesAreRefused(t *testing.T) {
 	says(t, c.Do("verify"), 0)
 	source.run("UPDATE t SET d = '0000-00-00'")
 	rig.Wait(t, "the problem", func() bool { return run.Printed("Change the value in the source") > 0 })
-	says(t, c.Do("finish"), 1, "a change cannot be copied")
+	says(t, c.Do("finish"), 1, "t is set aside, and cannot be copied")
 }
 
 func TestZeroDatesAreCopiedWhereTheyFit(t *testing.T) {

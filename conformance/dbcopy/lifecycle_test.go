@@ -29,11 +29,12 @@ func TestRunNamesWhatStandsInTheWay(t *testing.T) {
 		"CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)", "CREATE TABLE codes (code int NOT NULL UNIQUE)", "CREATE TABLE items (id int PRIMARY KEY)",
 		"CREATE SCHEMA a", "CREATE TABLE a.b (id int PRIMARY KEY)", "CREATE TABLE a_b (id int PRIMARY KEY)")
 	target.run(orders, "INSERT INTO orders (id) VALUES (7)", "CREATE TABLE items (id int)")
-	says(t, c.Do("run"), 1, "public.log has no key", "public.shapes.area: MySQL has no type for polygon", "--exclude-column public.shapes.grid",
-		"SET LOGGED", "ALTER TABLE codes REPLICA IDENTITY FULL", "orders has rows", "items needs a primary key", "a.b and public.a_b would both be copied")
+	says(t, c.Do("run"), 1, "public.shapes.area: MySQL has no type for polygon", "orders has rows", "items needs a primary key", "a.b and public.a_b would both be copied")
 	says(t, c.Do("run", "-t", "order"), 1, "no table to copy", "the pattern order matches nothing")
 	says(t, c.Do("run", "-t", "orders,shapes", "--exclude-column", "shapes.area,*.grid", "--allow-existing-rows", "--dry-run"), 0,
 		"CREATE TABLE `shapes`", `"write.as.replica": "true"`)
+	says(t, c.Do("run", "-t", "log,cache,codes", "--dry-run"), 0, "public.log (8.0 KiB) is copied during weir copy finish, because it has no key",
+		"SET LOGGED", "ALTER TABLE codes REPLICA IDENTITY FULL")
 	says(t, copyOf(t, source, source).Do("run"), 1, "the same database")
 	says(t, copyOf(t, source, source).Do("verify"), 1, "the same database")
 	for _, command := range []string{"finish", "status", "remove"} {
@@ -61,8 +62,9 @@ func TestSelectionLastsAndNewTablesJoin(t *testing.T) {
 			source.run("CREATE TABLE `订单, new` (id int PRIMARY KEY)", "CREATE TABLE keyless (id int)", "INSERT INTO keyless VALUES (1)",
 				"CREATE TABLE vacant (id int PRIMARY KEY)", "BEGIN", "INSERT INTO `订单, new` VALUES (1)")
 			run = c.Run()
-			rig.Wait(t, "the new tables", func() bool { return run.Printed("vacant: copied") > 0 && run.Printed("keyless has no key") > 0 })
+			rig.Wait(t, "the new tables", func() bool { return run.Printed("vacant: copied") > 0 && run.Printed("because it has no key") > 0 })
 			source.run("COMMIT", "UPDATE keyless SET id = 2", "ALTER TABLE keyless ADD PRIMARY KEY (id)", "UPDATE orders SET item = 'salt'")
+			target.await("SELECT id FROM old_keyless", "2")
 			c.Flags = nil // the two URLs are enough
 			says(t, c.Do("verify"), 0, "3 rows in 4 tables")
 			target.has("SELECT row_to_json(o)::text FROM old_orders o", `{"id":1,"item":"salt"}`)

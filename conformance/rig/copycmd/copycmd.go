@@ -156,7 +156,11 @@ type Status struct {
 	Slot         string
 	LagSeconds   float64 `json:"lag_seconds"`
 	Verification struct{ Result string }
-	Problems     []struct {
+	Aside        []struct {
+		Table, Reason, Remedy string
+		Bytes                 int64
+	} `json:"set_aside"`
+	Problems []struct {
 		Text, Table string
 		NeedsRepair bool `json:"needs_repair"`
 	}

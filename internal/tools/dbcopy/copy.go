@@ -39,6 +39,7 @@ type Copy struct {
 	tracker         *tracker
 	keepsCollations bool // as of the last [Copy.Check]
 	comparer        ddl.Comparer
+	filled          []string                   // the tables that [Copy.fillAside] has copied
 	lock            atomic.Pointer[targetLock] // shared with its forks
 }
 

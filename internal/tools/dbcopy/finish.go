@@ -197,7 +197,11 @@ func (f *cutover) settle(ctx context.Context) (err error) {
 
 // fillTables copies the tables that are not followed, and builds their indexes.
 func (f *cutover) fillTables(ctx context.Context) error {
-	return nil
+	if err := f.fillAside(ctx, f.accepts); err != nil || len(f.filled) == 0 {
+		return err
+	}
+	_, err := f.reach(ctx, ddl.Current, ddl.Current)
+	return err
 }
 
 // verifyRows compares all rows.

@@ -26,6 +26,7 @@ import (
 type migrations struct {
 	progress atomic.Pointer[progress]
 	report   atomic.Pointer[schemaReport]
+	settled  atomic.Pointer[time.Time] // see [migrations.settledAt]
 
 	// These belong to the goroutine.
 	version   string    // the digest, and the sink's tables
@@ -33,6 +34,7 @@ type migrations struct {
 	reached   *stage    // for that version; nil if the next step has to compare again
 	retryAt   time.Time // if something has failed
 	failures  int       // in a row
+	holds     bool      // some differences wait until they may delete values
 }
 
 // progress is what the supervisor knows about the connectors.
@@ -71,6 +73,14 @@ type schemaReport struct {
 }
 
 func (m *migrations) observe(t *tracker) { m.progress.Store(progressOf(t)) }
+
+// settledAt returns the last time at which a failing sink had all of the schema that it can get.
+func (m *migrations) settledAt() time.Time {
+	if at := m.settled.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
 
 func (m *migrations) describe(status *copystate.Status) {
 	if r := m.report.Load(); r != nil {
@@ -119,6 +129,9 @@ func (m *migrations) step(ctx context.Context, c *Copy) (pause time.Duration, er
 	}
 	wanted := p.stageAt(m.changedAt)
 	isDue := m.reached == nil || *m.reached != wanted || m.failures > 0 && now.After(m.retryAt)
+	if !isDue && p.sinkFails && (!m.holds || p.sourceHasGap || !p.sentUntil.Before(m.changedAt)) {
+		m.settled.Store(&start)
+	}
 	if !isDue && !p.sinkIsStopped {
 		return pause, nil
 	}
@@ -158,7 +171,7 @@ func (m *migrations) follow(ctx context.Context, c *Copy, wanted stage) error {
 	if err != nil {
 		return err
 	}
-	if m.reached = &wanted; r.emptied {
+	if m.reached, m.holds = &wanted, len(r.Held) > 0; r.emptied {
 		m.changedAt, m.reached = c.Clock.Now(), nil
 	}
 	if len(r.Due) == 0 {

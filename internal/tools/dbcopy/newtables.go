@@ -44,11 +44,15 @@ func (c *Copy) addNewTables(ctx context.Context, n *newTables, t *tracker) (adde
 	if err != nil {
 		return nil, err
 	}
-	seen, now := map[string]time.Time{}, c.Clock.Now()
+	aside, err := c.readAside(ctx)
+	if err != nil {
+		return nil, err
+	}
+	seen, now, followed := map[string]time.Time{}, c.Clock.Now(), setOf(t.tables)
 	n.problems = nil
 	for _, table := range c.Selection.Of(d.Source) {
 		name := table.Name.String()
-		if slices.Contains(t.tables, name) {
+		if reason, _ := d.Aside(table); followed[name] || reason != "" || aside[name].Table != "" {
 			continue
 		}
 		if seen[name] = n.seen[name]; seen[name].IsZero() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -57,8 +58,10 @@ func (p *Plan) addSchema(choice ddl.Choice) {
 			creates[d.Name] = d.Statements
 		}
 	}
-	for i := range p.Tables {
-		p.Tables[i].Create = creates[p.Tables[i].Name]
+	for _, tables := range [][]plan.Table{p.Tables, p.AsideTables} {
+		for i := range tables {
+			tables[i].Create = creates[tables[i].Name]
+		}
 	}
 	for _, d := range choice.Blocked {
 		if d.CreatesTable() {

@@ -11,7 +11,7 @@ import (
 
 const (
 	repairAdvice  = "Run weir copy verify --repair."
-	blockedAdvice = "Change the value in the source, or alter the target's table. Then run weir copy verify --repair."
+	stoppedAdvice = "Change the value in the source, or alter the target's table. Then run weir copy verify --repair."
 )
 
 // mayDiffer reports whether a condition says that rows differ or may, for a cause that is over. One that an earlier release has stored
@@ -47,7 +47,7 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 	for i, s := range []*connectorStatus{&t.source, &t.sink} {
 		role := [...]string{"reading the source", "writing the target"}[i]
 		if table, cause := c.blockedBy(t, s); table != "" {
-			problems = append(problems, copystate.Problem{Text: "a change cannot be copied: " + cause + ".", Table: table, Advice: blockedAdvice, NeedsRepair: true})
+			problems = append(problems, copystate.Problem{Text: role + " fails for a change, and is retried: " + cause, Table: table})
 		} else if failure := s.failure(); failure != "" {
 			problems = append(problems, copystate.Problem{Text: role + " fails, and is retried: " + failure})
 		}
@@ -70,15 +70,9 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 
 // blockingTable returns the table with a change that a connector cannot get past, or "".
 func (c *Copy) blockingTable(t *tracker) string {
-	table, _ := c.blockage(t)
-	return table
-}
-
-// blockage is [Copy.blockedBy] for both connectors.
-func (c *Copy) blockage(t *tracker) (table, cause string) {
-	unread, why := c.blockedBy(t, &t.source)
-	unwritten, whyNot := c.blockedBy(t, &t.sink)
-	return cmp.Or(unread, unwritten), cmp.Or(why, whyNot)
+	unread, _ := c.blockedBy(t, &t.source)
+	unwritten, _ := c.blockedBy(t, &t.sink)
+	return cmp.Or(unread, unwritten)
 }
 
 // blockedBy returns the table whose record a connector fails on, and why. Both are "" if it does not fail, or for another cause.

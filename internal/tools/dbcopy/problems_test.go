@@ -24,9 +24,9 @@ func TestProblemsFollowRepairsAndNotWords(t *testing.T) {
 		status connectorStatus
 		want   string // the problems, whether one needs a repair, the warnings, and the blocking table
 	}{
-		{failed(condition.Skip, "s.t"), "1 true 0 s.t"},
-		{failed(condition.Rebuild, "s.t"), "1 true 0 s.t"},
-		{connectorStatus{Tasks: []taskStatus{{State: "FAILED", Failure: &condition.Failure{Table: "s.t", Repair: condition.Rebuild}}}}, "1 true 0 s.t"},
+		{failed(condition.Skip, "s.t"), "1 false 0 s.t"},
+		{failed(condition.Rebuild, "s.t"), "1 false 0 s.t"},
+		{connectorStatus{Tasks: []taskStatus{{State: "FAILED", Failure: &condition.Failure{Table: "s.t", Repair: condition.Rebuild}}}}, "1 false 0 s.t"},
 		{failed(condition.Grant, "s.t"), "1 false 0 "},
 		{failed(condition.Skip, "s.other"), "1 false 0 "},
 		{raised(condition.DataDiffers, condition.Resend), "1 true 0 "},

@@ -269,9 +269,9 @@ func (c *Copy) prepareSchema(ctx context.Context, p *Plan) error {
 	if p.Continues {
 		return c.takeBack(ctx)
 	}
-	tables := make([]sqldb.Name, len(p.Tables))
-	for i, t := range p.Tables {
-		tables[i] = t.Source.Name
+	var tables []sqldb.Name
+	for _, t := range slices.Concat(p.Tables, p.AsideTables) {
+		tables = append(tables, t.Source.Name)
 	}
 	return c.converge(ctx, ddl.Loaded, tables...)
 }

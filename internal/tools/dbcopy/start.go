@@ -38,6 +38,10 @@ type Plan struct {
 	Schema     []SchemaChange  `json:"schema,omitempty"` // of a new copy
 	Connectors plan.Connectors `json:"-"`
 
+	// A new copy does not follow these tables, and they are not among Tables.
+	Aside       []copystate.Aside `json:"set_aside,omitempty"`
+	AsideTables []plan.Table      `json:"-"`
+
 	stored plan.Connectors
 	// These are for a copy that continues.
 	left     []*sqldb.Table // of PostgreSQL, which are no longer selected
@@ -63,11 +67,11 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	base := plan.Preset(c.Name, c.Source.Kind)
 	if p.Continues {
 		p.left, p.triggers = c.deselected(d, stored), triggersToSuspend(d, tables, s.Consent)
-		base = d.OwnRows(tables).Overlay(stored, plan.Connectors{Source: plan.Config{toleranceKey: ""}}) // a repair that was killed may have left it
+		base = d.OwnRows(tables).Overlay(stored, plan.Connectors{Source: plan.Config{"errors.tolerance": ""}}) // a repair of an earlier release may have left it
 	} else if tables, err = c.planTables(ctx, d, s.Consent, p); err != nil {
 		return nil, err
 	}
-	if len(tables) == 0 {
+	if len(tables) == 0 && len(c.Selection.Of(d.Source)) == 0 {
 		p.Errors = append(p.Errors, fmt.Sprintf("%s has no table to copy; check the patterns, and the privileges of the user", c.Source.Endpoint))
 	}
 	p.Warnings = append(p.Warnings, c.generalWarnings(d)...)
@@ -79,7 +83,7 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	if err := c.checkPrivileges(ctx, d, s, p); err != nil {
 		return nil, err
 	}
-	if !p.Continues && len(tables) > 0 {
+	if !p.Continues {
 		c.examine(ctx, d, s, p)
 	}
 	if err := c.previewSchema(ctx, p); err != nil {
@@ -91,9 +95,9 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 const signalBrokersKey = "signal.kafka.bootstrap.servers"
 
 func (c *Copy) deselected(d plan.Databases, stored plan.Connectors) (tables []*sqldb.Table) {
-	listed := plan.Tables(stored.Source)
+	listed := setOf(plan.Tables(stored.Source))
 	for _, t := range d.Source.Tables {
-		if d.Source.Kind == sqldb.PostgreSQL && !c.Selection.Includes(t.Name) && slices.Contains(listed, t.Name.String()) {
+		if d.Source.Kind == sqldb.PostgreSQL && !c.Selection.Includes(t.Name) && listed[t.Name.String()] {
 			tables = append(tables, t)
 		}
 	}
@@ -129,6 +133,10 @@ func (c *Copy) planTables(ctx context.Context, d plan.Databases, consent plan.Co
 			return nil, err
 		}
 		p.Add(table.Findings)
+		if a := c.describeAside(ctx, d, t); a.Reason != "" {
+			p.Aside, p.AsideTables = append(p.Aside, a), append(p.AsideTables, table)
+			continue
+		}
 		p.Tables, tables = append(p.Tables, table), append(tables, table.Name)
 	}
 	return tables, nil
@@ -184,11 +192,14 @@ func (c *Copy) examine(ctx context.Context, d plan.Databases, s Settings, p *Pla
 			tables = append(tables, t.Name)
 		}
 	}
-	if len(tables) == 0 {
+	if len(tables)+len(p.Aside) == 0 {
 		return
 	}
 	configs := p.Connectors.Overlay(plan.Logins(c.Source.Endpoint, c.TargetURL), d.Listing(c.Name, tables), s.Overrides)
 	maps.DeleteFunc(configs.Source, func(key, _ string) bool { return strings.HasPrefix(key, "signal.") })
+	if len(tables) == 0 && d.Source.Kind == sqldb.PostgreSQL { // see [Copy.startAside]
+		configs.Source["publication.autocreate.mode"] = "no_tables"
+	}
 	p.Add(c.explainOwnership(s.Examine(ctx, configs.Source), d, tables))
 	for _, grant := range d.Target.MissingGrants {
 		p.Warnings = append(p.Warnings, "the target's user may lack privileges that the copy needs. Run there: "+grant)
@@ -294,6 +305,9 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 		if err := c.prepareTarget(ctx, t); err != nil {
 			return err
 		}
+	}
+	if err := c.startAside(ctx, p); err != nil {
+		return err
 	}
 	if err := c.prepareSchema(ctx, p); err != nil {
 		return err

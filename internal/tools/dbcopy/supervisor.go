@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,8 @@ type Supervisor struct {
 	newTables  newTables
 	newColumns newColumns
 	migrations migrations
+	review     review
+	guard      guard
 	estimates  map[string]int64 // of the rows of each table
 	snapshots  map[string]int64 // the tables whose rows are being copied, with the end of the topic once all are in it, or else -1
 	earlier    offsets          // for each table, the end of its topic before its snapshot
@@ -45,7 +48,8 @@ type Supervisor struct {
 // NewSupervisor returns a supervisor. It calls onChange when more than the lag has changed.
 func NewSupervisor(c *Copy, p *Plan, consent plan.Consent, onChange func(copystate.Status)) *Supervisor {
 	s := &Supervisor{
-		copy: c, onChange: onChange, newTables: newTables{consent: consent}, estimates: map[string]int64{}, snapshots: map[string]int64{},
+		copy: c, onChange: onChange, newTables: newTables{consent: consent}, review: review{consent: consent, aside: p.Aside},
+		estimates: map[string]int64{}, snapshots: map[string]int64{},
 		earlier: offsets{}, say: c.rarely(),
 	}
 	for _, t := range p.Tables {
@@ -66,6 +70,7 @@ func (s *Supervisor) Status() copystate.Status { return *s.status.Load() }
 func (s *Supervisor) Run(ctx context.Context) (state string) {
 	c := s.copy
 	defer s.migrations.start(ctx, c)()
+	defer s.guard.start(ctx, c)()
 	for ctx.Err() == nil {
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 		state := s.step(stepCtx)
@@ -94,6 +99,15 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 			return ""
 		}
 		err = fmt.Errorf("%w; run weir copy finish again if that was interrupted, or else weir copy remove", err)
+	}
+	if err == nil {
+		var reviewed bool
+		if reviewed, err = c.reviewTables(ctx, &s.review, t, &s.migrations); reviewed && err == nil {
+			s.newTables.names = "" // a table may have been released
+			t, err = c.track(ctx)
+			followed := setOf(t.tables)
+			maps.DeleteFunc(s.snapshots, func(table string, _ int64) bool { return !followed[table] })
+		}
 	}
 	if err == nil {
 		var added []string
@@ -157,6 +171,8 @@ func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) co
 	status.LagSeconds, status.LagRecords = status.Updated.Sub(t.lagStart()).Round(100*time.Millisecond).Seconds(), t.lagRecords()
 	status.Problems, status.Warnings = slices.Concat(c.problems(t), s.newTables.problems), warnings(t)
 	s.migrations.describe(&status)
+	s.review.describe(&status, c.Source.Kind == c.TargetURL.Kind)
+	status.Problems = append(status.Problems, s.guard.problems()...)
 	if failure != nil {
 		status.Problems = append(status.Problems, copystate.Problem{Text: failure.Error()})
 	}
@@ -179,7 +195,7 @@ func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) co
 func (s *Supervisor) report(ctx context.Context, status copystate.Status) {
 	old := s.status.Swap(&status)
 	changed := old.State != status.State || old.Tables != status.Tables || old.Copied != status.Copied ||
-		!slices.Equal(old.Problems, status.Problems) || !slices.Equal(old.Warnings, status.Warnings)
+		!slices.Equal(old.Problems, status.Problems) || !slices.Equal(old.Warnings, status.Warnings) || !slices.Equal(old.Aside, status.Aside)
 	if changed {
 		s.onChange(status)
 	}

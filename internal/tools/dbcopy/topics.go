@@ -55,13 +55,32 @@ func (c *Copy) CreateTopics(ctx context.Context, tables []string) error {
 	for key, value := range plan.TopicConfigs() {
 		configs[key] = &value
 	}
-	for _, name := range append(c.topicsOf(tables), c.Name.SignalTopic()) {
-		if _, err := kafka.EnsureTopic(ctx, c.Host.Client, kafka.Topic{Name: name, Partitions: 1, Replicas: replicas, Configs: configs}); err != nil {
-			return err
+	names := append(c.topicsOf(plan.OrNone(tables)), c.Name.SignalTopic())
+	found, err := kafka.DescribeTopics(ctx, c.Host.Client, names)
+	if err != nil {
+		return fmt.Errorf("describe the topics of the copy: %w", err)
+	}
+	exists := map[string]bool{}
+	for i, t := range found {
+		exists[*t.Topic] = kafka.Exists(&found[i])
+	}
+	for part := range slices.Chunk(slices.DeleteFunc(names, func(name string) bool { return exists[name] }), topicsPerRequest) {
+		created, err := c.admin().CreateTopics(ctx, 1, replicas, configs, part...)
+		for i, name := range part {
+			if err == nil && created[name].Err == nil && i < len(part)-1 {
+				continue
+			}
+			// This explains a failure, and waits until the broker knows the last topic.
+			if _, err := kafka.EnsureTopic(ctx, c.Host.Client, kafka.Topic{Name: name, Partitions: 1, Replicas: replicas, Configs: configs}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
+
+// topicsPerRequest keeps a request that creates or deletes topics within its timeout.
+const topicsPerRequest = 250
 
 // ends returns the high watermarks. They include open transactions, whose offsets the source may already show as committed.
 func (c *Copy) ends(ctx context.Context, topics ...string) (ends offsets, err error) {
@@ -124,13 +143,14 @@ func (c *Copy) Trim(ctx context.Context, tables []string) error {
 	if err != nil {
 		return err
 	}
-	cuts := kadm.Offsets{}
+	cuts, marked := kadm.Offsets{}, map[string][]*mark{}
+	for _, m := range marks {
+		marked[m.Topic] = append(marked[m.Topic], m)
+	}
 	for topic, offset := range firstPartitions(recent) {
 		cut := min(offset, written[topic])
-		for _, m := range marks {
-			if m.Topic == topic {
-				cut = m.limit(cut)
-			}
+		for _, m := range marked[topic] {
+			cut = m.limit(cut)
 		}
 		if cut > 0 {
 			cuts.AddOffset(topic, 0, cut, -1)
@@ -138,6 +158,32 @@ func (c *Copy) Trim(ctx context.Context, tables []string) error {
 	}
 	if _, err := kafka.Check(c.admin().DeleteRecords(ctx, cuts)); err != nil {
 		return fmt.Errorf("delete records that the sink has written: %w", err)
+	}
+	return nil
+}
+
+// discardRecords makes the sink skip all that a table has in its topic, and deletes it. The source then no longer takes the topic for
+// what the copy has.
+func (c *Copy) discardRecords(ctx context.Context, table string) error {
+	topic := c.Name.Topic(table)
+	if err := c.CreateTopics(ctx, []string{table}); err != nil {
+		return err
+	}
+	ends, err := c.ends(ctx, topic)
+	if err != nil || ends[topic] == 0 {
+		return err
+	}
+	written, err := c.written(ctx)
+	if err == nil && written[topic] < ends[topic] {
+		err = c.whileStopped(ctx, c.Name.Sink(), func() error { return c.moveSink(ctx, topic, ends[topic]) })
+	}
+	if err == nil {
+		cut := kadm.Offsets{}
+		cut.AddOffset(topic, 0, ends[topic], -1)
+		_, err = kafka.Check(c.admin().DeleteRecords(ctx, cut))
+	}
+	if err != nil {
+		return fmt.Errorf("discard the old records of %s: %w", table, err)
 	}
 	return nil
 }
@@ -151,8 +197,10 @@ func (c *Copy) deleteTopics(ctx context.Context) error {
 			names = append(names, name)
 		}
 	}
-	if err == nil && len(names) > 0 {
-		_, err = kafka.Check(c.admin().DeleteTopics(ctx, names...))
+	for part := range slices.Chunk(names, topicsPerRequest) {
+		if err == nil {
+			_, err = kafka.Check(c.admin().DeleteTopics(ctx, part...))
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("delete the topics of the copy: %w", err)

@@ -3,13 +3,14 @@ package dbcopy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
 )
 
@@ -24,7 +25,9 @@ func (c *Copy) Verify(ctx context.Context, limits Limits) (*verify.Report, error
 	if c.Host != nil {
 		// If the copy does not get that far, the verification says what it lacks.
 		const smallLag = 10_000
-		_, _ = c.await(ctx, limits.MaxLag, func(t *tracker) bool { return !t.until.IsZero() || !t.inSnapshot() && t.lagRecords() < smallLag })
+		_, _ = c.await(ctx, limits.MaxLag, func(t *tracker) (bool, error) {
+			return !t.until.IsZero() || !t.inSnapshot() && t.lagRecords() < smallLag || c.blockingTable(t) != "", nil
+		})
 	}
 	return c.verifyTables(ctx, limits, nil)
 }
@@ -32,13 +35,33 @@ func (c *Copy) Verify(ctx context.Context, limits Limits) (*verify.Report, error
 // verifyTables verifies some tables, or all if only is nil.
 func (c *Copy) verifyTables(ctx context.Context, limits Limits, only []string) (*verify.Report, error) {
 	o := verify.Options{Selection: c.Selection, Only: only, Rate: limits.Rate, MaxLag: limits.MaxLag, Clock: c.Clock, Say: c.Say}
+	var err error
+	if o.Pending, err = c.pendingTables(ctx); err != nil {
+		return nil, err
+	}
 	if c.Host != nil {
 		o.Progress = func(ctx context.Context) verify.Progress {
 			t, _ := c.track(ctx) // after an error, what it knew before still holds
-			return verify.Progress{Tables: t.tables, Until: t.until, Moved: t.moved, Blocked: c.blockingTable(t) != ""}
+			return verify.Progress{Tables: slices.Concat(t.tables, c.filled), Until: t.until, Moved: t.moved, Blocked: c.blockingTable(t) != ""}
 		}
 	}
 	return verify.Run(ctx, c.Source, c.Target, o)
+}
+
+// pendingTables returns the tables that are set aside and have not been filled, with the reasons.
+func (c *Copy) pendingTables(ctx context.Context) (map[string]string, error) {
+	records, err := c.readAside(ctx)
+	pending := map[string]string{}
+	for table, a := range records {
+		pending[table] = "it is still to be copied by weir copy finish, because " + a.Reason
+		if a.Stopped {
+			pending[table] = "it is still to be copied by weir copy finish, because a change cannot be copied: " + a.Reason
+		}
+	}
+	for _, table := range c.filled {
+		delete(pending, table)
+	}
+	return pending, err
 }
 
 // Record publishes the result of a verification.
@@ -54,20 +77,20 @@ func (c *Copy) Record(ctx context.Context, r *verify.Report) error {
 	return c.publish(ctx, copystate.VerificationPart, v)
 }
 
-// errBlocked means that a connector cannot go on without a repair.
-var errBlocked = errors.New("a change cannot be copied; weir copy status has the details")
-
 // await tracks the copy until a condition holds. It gives up if a connector has failed or is paused, and nothing has moved for a time.
-func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tracker) bool) (t *tracker, err error) {
+func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tracker) (bool, error)) (t *tracker, err error) {
 	say, start := c.rarely(), c.Clock.Now()
 	err = c.poll(ctx, func() (_ bool, err error) {
-		if t, err = c.track(ctx); err != nil || done(t) {
+		if t, err = c.track(ctx); err != nil {
 			return true, err
 		}
-		if table := c.blockingTable(t); table != "" {
-			return true, fmt.Errorf("%s: %w", table, errBlocked)
+		if ok, err := done(t); ok || err != nil {
+			return true, err
 		}
 		trouble, now := cmp.Or(t.source.trouble(), t.sink.trouble()), c.Clock.Now()
+		if c.blockingTable(t) != "" { // its table is about to be set aside
+			start = now
+		}
 		if trouble != "" && now.Sub(t.moved) > patience && now.Sub(start) > patience {
 			return true, fmt.Errorf("the copy is behind, and makes no progress: %s", trouble)
 		}
@@ -77,10 +100,34 @@ func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tra
 	return t, err
 }
 
-// awaitCurrent waits until the target has all changes that were committed before the call.
+// awaitCurrent waits until the target has all changes that were committed before the call. It sets aside the tables that are in the way.
 func (c *Copy) awaitCurrent(ctx context.Context, patience time.Duration) (*tracker, error) {
-	start := c.Clock.Now()
-	return c.await(ctx, patience, func(t *tracker) bool { return !t.until.Before(start) })
+	return c.awaitTending(ctx, patience, false)
+}
+
+// awaitSchema is [Copy.awaitCurrent], and also follows the migrations up to then.
+func (c *Copy) awaitSchema(ctx context.Context, patience time.Duration) (*tracker, error) {
+	return c.awaitTending(ctx, patience, true)
+}
+
+// awaitTending does what a supervisor would do about a connector that fails, since there may be none.
+func (c *Copy) awaitTending(ctx context.Context, patience time.Duration, migrates bool) (*tracker, error) {
+	start, m, r := c.Clock.Now(), &migrations{}, &review{}
+	var stepAt time.Time
+	return c.await(ctx, patience, func(t *tracker) (bool, error) {
+		fails := t.source.failure() != "" || t.sink.failure() != ""
+		if m.observe(t); (fails || migrates) && !c.Clock.Now().Before(stepAt) {
+			pause, err := m.step(ctx, c)
+			if stepAt = c.Clock.Now().Add(pause / 4); err != nil {
+				return false, err
+			}
+		}
+		if fails {
+			_, err := c.reviewTables(ctx, r, t, m)
+			return false, err
+		}
+		return !t.until.Before(start) && (!migrates || m.reached != nil && m.reached.phase == ddl.Current), nil
+	})
 }
 
 // awaitSent waits until the topics have all changes that were committed before the call.

@@ -75,6 +75,9 @@ func (c *commands) printState(s *copystate.Copy) error {
 	if v := s.Verification; v != nil {
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("last verification: %s, %s %s", humanize.Time(v.Time), v.Result, strings.Join(v.Unequal, ", "))))
 	}
+	for _, a := range s.Aside {
+		lines = append(lines, asideText(a))
+	}
 	for _, text := range s.Warnings {
 		lines = append(lines, "warning: "+text)
 	}

@@ -115,6 +115,8 @@ func (f *verifyFlags) conclude(ctx context.Context, x *dbcopy.Copy, r *verify.Re
 		}
 	}
 	switch {
+	case r.Result == verify.Undecided && r.IsEqualButPending():
+		return errors.New("the tables that are followed are equal; the others are copied and verified by weir copy finish")
 	case r.Result == verify.Undecided:
 		return errors.New("nothing is known to differ, but not everything could be compared")
 	case r.Result == verify.Equal:

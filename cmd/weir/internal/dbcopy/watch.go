@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
@@ -42,8 +43,11 @@ func (f *runFlags) printPlan(x *dbcopy.Copy, p *dbcopy.Plan) error {
 	} else {
 		f.sayNewCopy(x, p)
 	}
-	if !f.dryRun {
+	if !f.dryRun { // the first status has the tables that are set aside
 		return nil
+	}
+	for _, a := range p.Aside {
+		f.say("%s", asideText(a))
 	}
 	var lines []string
 	for _, statement := range p.Script() {
@@ -63,7 +67,7 @@ func connectorFile(config plan.Config) []string {
 
 func (f *runFlags) sayNewCopy(x *dbcopy.Copy, p *dbcopy.Plan) {
 	f.say("copy %s of %s to %s", x.Name, x.Source.Endpoint, x.TargetURL)
-	for _, t := range p.Tables {
+	for _, t := range slices.Concat(p.Tables, p.AsideTables) {
 		action := "use"
 		if t.Create != nil {
 			action = "create"
@@ -86,6 +90,7 @@ type watcher struct {
 	copy *dbcopy.Copy
 	last copystate.Status
 
+	said        map[string]string // the reasons of the tables that are set aside
 	hasFollowed bool
 }
 
@@ -93,6 +98,13 @@ func (w *watcher) show(s copystate.Status) {
 	if w.JSON() {
 		_ = w.Print(copystate.Copy{Name: string(w.copy.Name), Status: s}, nil, nil) // the copy goes on without a reader
 	}
+	said := map[string]string{}
+	for _, a := range s.Aside {
+		if said[a.Table] = a.Reason; w.said[a.Table] != a.Reason {
+			w.say("%s", asideText(a))
+		}
+	}
+	w.said = said
 	for _, p := range s.Problems {
 		if !slices.Contains(w.last.Problems, p) {
 			w.say("%s", problemText(p))
@@ -113,6 +125,18 @@ func (w *watcher) show(s copystate.Status) {
 		w.say("a connector is paused")
 	}
 	w.last = s
+}
+
+// asideText leaves the reason of a table that has stopped to its problem.
+func asideText(a copystate.Aside) string {
+	text := fmt.Sprintf("set aside: %s (%s) is copied during weir copy finish", a.Table, humanize.IBytes(uint64(a.Bytes)))
+	switch {
+	case a.Stopped:
+		return text
+	case a.Remedy == "":
+		return text + ", because " + a.Reason
+	}
+	return text + ", because " + a.Reason + ". To have it followed, run in the source: " + a.Remedy
 }
 
 func problemText(p copystate.Problem) string {

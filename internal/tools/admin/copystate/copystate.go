@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/internal/tools/admin/statustopic"
 )
 
-// Topic has up to three records for each copy, because different processes write them. Their keys are NAME/status, NAME/verification
-// and NAME/end.
+// Topic has several records for each copy, because different processes write them. Their keys are NAME/status, NAME/verification,
+// NAME/end and NAME/aside/TABLE.
 const Topic = "__copy.status"
 
 // The states of a copy.
@@ -47,6 +47,7 @@ type Status struct {
 
 	Slot          string    `json:"slot,omitempty"`
 	RetainedBytes int64     `json:"retained_bytes,omitempty"` // of WAL, for the slot
+	Aside         []Aside   `json:"set_aside,omitempty"`      // they are published one by one
 	Problems      []Problem `json:"problems,omitempty"`
 	Warnings      []string  `json:"warnings,omitempty"` // limits of the source that have no remedy
 }
@@ -101,6 +102,10 @@ const (
 
 // Publish writes a part of a copy, or deletes it if the value is nil. cl must not be idempotent.
 func Publish(ctx context.Context, cl *kgo.Client, name, part string, value any) error {
+	if s, isStatus := value.(Status); isStatus {
+		s.Aside = nil
+		value = s
+	}
 	return statustopic.Publish(ctx, cl, Topic, name+"/"+part, value)
 }
 
@@ -114,15 +119,15 @@ func Read(ctx context.Context, c kafka.Cluster, cl *kgo.Client, now time.Time) (
 	for _, key := range slices.Sorted(maps.Keys(parts)) {
 		name, isStatus := strings.CutSuffix(key, "/"+StatusPart)
 		x := Copy{Name: name}
-		if !isStatus || json.Unmarshal(parts[key], &x.Status) != nil {
+		if !isStatus || strings.Contains(name, "/") || json.Unmarshal(parts[key], &x.Status) != nil {
 			continue
 		}
 		_ = json.Unmarshal(parts[name+"/"+VerificationPart], &x.Verification) // there may be none
-		if now.Sub(x.Updated) > 3*ReportInterval {
+		if x.Aside = asideOf(parts, name); now.Sub(x.Updated) > 3*ReportInterval {
 			x.State = Stopped
 		}
 		if json.Unmarshal(parts[name+"/"+EndPart], &x.State) == nil {
-			x.Slot, x.RetainedBytes, x.Problems, x.Warnings = "", 0, nil, nil
+			x.Slot, x.RetainedBytes, x.Aside, x.Problems, x.Warnings = "", 0, nil, nil, nil
 		}
 		copies = append(copies, x)
 	}

@@ -2,6 +2,8 @@ package plan
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"net/url"
 	"regexp"
@@ -51,6 +53,9 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 		// A change of a key has the other key in a header, and without its schema, bytes would become text.
 		"header.converter": converter, "header.converter.schemas.enable": "true",
 	}
+	// It stands for a long value that has not changed. The default is a text that a table can have.
+	const placeholderKey = "unavailable.value.placeholder"
+	placeholder := fmt.Sprintf("__weir_unchanged_%x", sha256.Sum256([]byte(name)))[:40]
 	c := Connectors{Source: Config{
 		"name": name.Source(), "topic.prefix": name.Prefix(), "skipped.operations": "none",
 		// After a lost position, all rows are sent again. The source may be an older one then, so deletes wait for verify --repair.
@@ -63,7 +68,8 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 	}, Sink: Config{
 		"name": name.Sink(), "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "insert.mode": "upsert", "pk.mode": "record_key",
 		"delete.enabled": "true", "truncate.enabled": "true", "write.as.replica": "true", "schema.evolution": "basic", "quote.sql.identifiers": "true",
-		staleRowsKey: "delete", // a table starts empty, or with the user's consent
+		placeholderKey: placeholder,
+		staleRowsKey:   "delete", // a table starts empty, or with the user's consent
 	}}
 	for key, value := range TopicConfigs() {
 		c.Source["topic.creation.default."+key] = value
@@ -77,7 +83,7 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "slot.name": name.Slot(), "publication.name": name.Slot(),
 			// A publication of all tables would make the server refuse updates in any table without a key.
 			"publication.autocreate.mode": "filtered", "publish.via.partition.root": "true",
-			"unavailable.value.read": "true", "interval.handling.mode": "string", "status.update.interval.ms": "1000",
+			"unavailable.value.read": "true", placeholderKey: placeholder, "interval.handling.mode": "string", "status.update.interval.ms": "1000",
 			"database.initial.statements": "SET default_transaction_read_only = off", // to create the publication
 			"generated.columns.read":      "false",                                   // a target that has such a column computes it
 			"topic.naming.strategy":       "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
@@ -166,9 +172,9 @@ func (d Databases) isMapped(n sqldb.Name) bool {
 // and one without a key cannot stop the others.
 func (d Databases) Listing(name Name, tables []string) Connectors {
 	var captured, topics, mapping, columns []string
-	for _, table := range slices.Sorted(slices.Values(tables)) {
+	for _, table := range slices.Sorted(slices.Values(OrNone(tables))) {
 		captured, topics = append(captured, Expression(table)), append(topics, name.Topic(table))
-		if n := d.NameOf(table); d.isMapped(n) {
+		if n := d.NameOf(table); table != noTable && d.isMapped(n) {
 			mapping = append(mapping, name.Topic(table)+":"+sqldb.PostgreSQL.Quote(d.Selection.Target(d.Source.Kind, d.Target, n).Table))
 		}
 	}
@@ -188,9 +194,12 @@ func (d Databases) Listing(name Name, tables []string) Connectors {
 
 // NameOf returns the parts of a qualified table, which may have been dropped.
 func (d Databases) NameOf(table string) sqldb.Name {
-	for _, t := range d.Source.Tables {
-		if len(table) > len(t.Name.Table) && strings.HasSuffix(table, t.Name.Table) && t.Name.String() == table {
-			return t.Name
+	for at, c := range table { // either part may have dots
+		if c != '.' {
+			continue
+		}
+		if name := (sqldb.Name{Schema: table[:at], Table: table[at+1:]}); slices.ContainsFunc(d.Source.Named(name.Table), func(t *sqldb.Table) bool { return t.Name == name }) {
+			return name
 		}
 	}
 	schema, rest, _ := strings.Cut(table, ".")

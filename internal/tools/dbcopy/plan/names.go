@@ -87,11 +87,15 @@ func Expression(table string) string { return caseSensitive + listed(regexp.Quot
 
 // Tables returns the qualified tables that a source connector captures.
 func Tables(source Config) (tables []string) {
-	escape := regexp.MustCompile(`(?s)\\(x2c|x20|.)`)
+	pairs := []string{`\x2c`, ",", `\x20`, " "}
+	for _, c := range `\.+*?()|[]{}^$` { // see [regexp.QuoteMeta]
+		pairs = append(pairs, `\`+string(c), string(c))
+	}
+	unescape := strings.NewReplacer(pairs...)
 	for item := range strings.FieldsFuncSeq(source["table.include.list"], func(c rune) bool { return c == ',' }) {
-		tables = append(tables, escape.ReplaceAllStringFunc(strings.TrimPrefix(item, caseSensitive), func(escaped string) string {
-			return cmp.Or(map[string]string{`\x2c`: ",", `\x20`: " "}[escaped], escaped[1:])
-		}))
+		if table := unescape.Replace(strings.TrimPrefix(item, caseSensitive)); table != noTable {
+			tables = append(tables, table)
+		}
 	}
 	return tables
 }

@@ -102,19 +102,14 @@ func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
 // Check returns what keeps a table from being copied to any table of the target.
 func (d Databases) Check(t *sqldb.Table) (found Findings) {
 	orExclude := "; or leave it out with --exclude-table " + t.Name.String()
-	switch {
-	case t.HidesColumns:
+	if t.HidesColumns {
 		found.fail("the source's user may not read all columns of %s; grant it SELECT on the table%s", t.Name, orExclude)
-	case t.Key() == nil:
-		found.fail("%s has no key, so its changes cannot be applied; add a primary key%s", t.Name, orExclude)
-	case t.Uncapturable != "":
-		found.fail("%s cannot be followed: %s%s", t.Name, t.Uncapturable, orExclude)
 	}
 	for _, c := range t.Columns {
 		isKey, excluded := slices.Contains(t.Key(), c.Name), d.Selection.Excludes(t, c.Name)
 		switch typ := d.typeFor(c); {
-		case isKey && (excluded || d.isNotSent(c)):
-			found.fail("%s.%s is part of the key, but is excluded or generated%s", t.Name, c.Name, orExclude)
+		case isKey && excluded:
+			found.fail("%s.%s is part of the key, but is excluded; copy it%s", t.Name, c.Name, orExclude)
 		case excluded, d.isNotSent(c):
 		case typ.declared == "":
 			found.fail("%s.%s: %s; change its type, or leave it out with --exclude-column %[1]s.%[2]s", t.Name, c.Name, typ.limit)
@@ -146,12 +141,19 @@ func (d Databases) fitsName(name string) bool {
 // rival returns another selected table whose copy has the same name, or nil.
 func (d Databases) rival(t *sqldb.Table) *sqldb.Table {
 	name := d.TargetName(t)
-	for _, other := range d.Source.Tables {
-		if other == t || !strings.Contains(strings.ToLower(name.Table), strings.ToLower(other.Name.Table)) {
-			continue
+	isRival := func(other *sqldb.Table) bool {
+		if other == t {
+			return false
 		}
-		if theirs := d.TargetName(other); (theirs == name || d.Target.FoldsCase && strings.EqualFold(theirs.Table, name.Table)) && d.Selection.Includes(other.Name) {
-			return other
+		theirs := d.TargetName(other)
+		return (theirs == name || d.Target.FoldsCase && strings.EqualFold(theirs.Table, name.Table)) && d.Selection.Includes(other.Name)
+	}
+	for start := range name.Table { // the name of a copy contains that of its table
+		for end := start + 1; end <= len(name.Table); end++ {
+			others := d.Source.Named(name.Table[start:end])
+			if i := slices.IndexFunc(others, isRival); i >= 0 {
+				return others[i]
+			}
 		}
 	}
 	return nil
@@ -162,7 +164,7 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 	if existing.MissingGrant != "" {
 		found.fail("the target's user may not write its tables. Run there: %s", existing.MissingGrant)
 	}
-	if existing.KeyOn(t.Key()) == nil {
+	if reason, _ := d.Aside(t); reason == "" && existing.KeyOn(t.Key()) == nil {
 		found.fail("the target's table %s needs a primary key or a unique index of NOT NULL columns on (%s), as the source has",
 			existing.Name, strings.Join(t.Key(), ", "))
 	}

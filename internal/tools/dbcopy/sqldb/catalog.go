@@ -35,6 +35,8 @@ type Catalog struct {
 	Schemas    map[string]bool
 	Types      map[string]bool // of PostgreSQL, by their quoted and qualified names
 	Collations map[string]bool // of MySQL
+
+	byName map[string][]*Table // by the lower case of their unqualified names; nil in a catalog that was not read
 }
 
 // Name is the name of a table. Schema is the database in MySQL, and empty in SQLite.
@@ -75,7 +77,8 @@ type Table struct {
 
 	Owner        string   // in PostgreSQL
 	MissingGrant string   // the statement that would let the user read and write it, or ""
-	Uncapturable string   // why its changes are not in the server's log, and what to do; or ""
+	Uncapturable string   // why its changes are not in the server's log, or ""
+	Remedy       string   // the statement that changes that, or ""
 	Triggers     []string // those that run even when a replica writes
 }
 
@@ -148,6 +151,11 @@ func (db *DB) Catalog(ctx context.Context) (*Catalog, error) {
 		return internal
 	})
 	slices.SortFunc(c.Tables, func(a, b *Table) int { return strings.Compare(a.Name.String(), b.Name.String()) })
+	c.byName = make(map[string][]*Table, len(c.Tables))
+	for _, t := range c.Tables {
+		name := strings.ToLower(t.Name.Table)
+		c.byName[name] = append(c.byName[name], t)
+	}
 	return c, nil
 }
 
@@ -163,12 +171,20 @@ func (db *DB) TableNames(ctx context.Context) (string, error) {
 
 // Find returns the table that a statement with a quoted name would use, or nil.
 func (c *Catalog) Find(name Name) *Table {
-	for _, t := range c.Tables {
+	for _, t := range c.Named(name.Table) {
 		if t.Name == name || c.FoldsCase && strings.EqualFold(t.Name.Table, name.Table) {
 			return t
 		}
 	}
 	return nil
+}
+
+// Named returns the tables of all schemas that have a name, whatever its case. The caller must not change the result.
+func (c *Catalog) Named(table string) []*Table {
+	if c.byName != nil {
+		return c.byName[strings.ToLower(table)]
+	}
+	return slices.DeleteFunc(slices.Clone(c.Tables), func(t *Table) bool { return !strings.EqualFold(t.Name.Table, table) })
 }
 
 // FindInternal returns one of Weir's own tables, or nil.

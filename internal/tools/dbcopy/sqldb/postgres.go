@@ -82,14 +82,14 @@ func (s *postgresSession) close(ctx context.Context) error {
 	return s.conn.Close(ctx)
 }
 
-// The last value is a table or partition in which the server would refuse updates if it were published.
+// The eighth value has a statement for each table or partition in which the server would refuse updates if it were published.
 const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.relpersistence = 'u', obj_description(c.oid, 'pg_class'), part.*,
 	pg_get_userbyid(c.relowner), NOT has_schema_privilege(n.oid, 'USAGE') OR EXISTS (
 		SELECT FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) p WHERE NOT has_table_privilege(c.oid, p))
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 		WITH RECURSIVE tree(id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
-		SELECT sum(greatest(p.reltuples, 0))::bigint, min(p.oid::regclass::text) FILTER (WHERE p.relreplident <> 'f' AND NOT EXISTS (
-			SELECT FROM pg_index WHERE indrelid = p.oid AND indimmediate AND (indisreplident OR indisprimary AND p.relreplident = 'd')))
+		SELECT sum(greatest(p.reltuples, 0))::bigint, string_agg('ALTER TABLE ' || p.oid::regclass || ' REPLICA IDENTITY FULL', '; ' ORDER BY p.oid)
+			FILTER (WHERE ` + lacksIdentity + `)
 		FROM tree JOIN pg_class p ON p.oid = id WHERE p.relkind <> 'p') part
 	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
@@ -124,9 +124,9 @@ func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 				PostgreSQL.Quote(t.Name.Schema), PostgreSQL.Quote(db.User))
 		}
 		if row[4] == "t" {
-			t.Uncapturable = "it is unlogged; run: ALTER TABLE " + PostgreSQL.Qualified(t.Name) + " SET LOGGED"
+			t.Uncapturable, t.Remedy = "it is unlogged", "ALTER TABLE "+PostgreSQL.Qualified(t.Name)+" SET LOGGED"
 		} else if row[7] != "" {
-			t.Uncapturable = "it has no replica identity; run: ALTER TABLE " + row[7] + " REPLICA IDENTITY FULL"
+			t.Uncapturable, t.Remedy = "it has no replica identity", row[7]
 		}
 		tables[row[0]], c.Tables = t, append(c.Tables, t)
 	}

@@ -23,9 +23,28 @@ func Pattern(pattern string) string {
 
 func matches(patterns []string, schema, rest string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		r := regexp.MustCompile("^(?s:" + Pattern(strings.ToValidUTF8(pattern, "?")) + ")$")
-		return r.MatchString(rest) || r.MatchString(schema+"."+rest)
+		p := []rune(strings.ToValidUTF8(pattern, "?"))
+		return glob(p, []rune(rest)) || glob(p, []rune(schema+"."+rest))
 	})
+}
+
+// glob reports whether a pattern matches a name. It runs for each column of each table, for which compiling an expression is too slow.
+func glob(pattern, name []rune) bool {
+	p, n, star, resume := 0, 0, -1, 0 // after a mismatch, the last * takes one more character
+	for n < len(name) {
+		switch {
+		case p < len(pattern) && pattern[p] == '*':
+			star, resume, p = p, n, p+1
+		case p < len(pattern) && (pattern[p] == '?' || pattern[p] == name[n]):
+			p, n = p+1, n+1
+		case star >= 0:
+			resume++
+			p, n = star+1, resume
+		default:
+			return false
+		}
+	}
+	return strings.Trim(string(pattern[p:]), "*") == ""
 }
 
 // Includes reports whether a table is selected.

@@ -29,16 +29,27 @@ func asIs(out, text []byte) []byte { return append(out, text...) }
 // formOf returns the form for one of two columns that are compared. The source's type says what the values mean, and the column's own
 // type how they are written.
 func formOf(own, source, target typed) form {
-	spelledOnce := slices.Contains([]sqldb.Class{sqldb.Text, sqldb.Bool, sqldb.Bits, sqldb.Bytes, sqldb.Date, sqldb.Timestamp, sqldb.Geometry}, own.Class)
 	switch {
-	case spelledOnce && source.kind == target.kind && source.Declared == target.Declared && source.Dimensions == target.Dimensions:
-		return asIs
+	case haveOneType(source, target) && (own.kind != sqldb.MySQL || own.Class != sqldb.Float32 && own.Class != sqldb.Float64):
+		return asIs // but MySQL and MariaDB print a double differently
 	case source.Dimensions > 0:
 		return arrayForm(own, source)
+	case holdUUIDs(source, target):
+		return then(bytesForm(own), uuidForm)
 	case source.Class == sqldb.Text && target.Class == sqldb.JSON: // MariaDB's JSON is text
 		return jsonForm
 	}
 	return scalarForm(own, source)
+}
+
+// haveOneType reports whether a copy can keep the text of each value. An application can tell 19.90 from 19.9 then, and 09:00+02 from 07:00+00.
+func haveOneType(source, target typed) bool {
+	return source.kind == target.kind && source.Declared == target.Declared && (source.Dimensions > 0) == (target.Dimensions > 0)
+}
+
+// holdUUIDs reports whether the values of two columns are UUIDs. A database without that type has them as text or as bytes.
+func holdUUIDs(source, target typed) bool {
+	return source.Dimensions == 0 && (source.Class == sqldb.UUID || target.Class == sqldb.UUID && (source.Class == sqldb.Text || source.Class == sqldb.Bytes))
 }
 
 func scalarForm(own, source typed) form {
@@ -91,20 +102,26 @@ func bytesForm(own typed) form {
 	}
 }
 
+// uuidForm reads 16 bytes, or 32 digits of either case with any hyphens.
 func uuidForm(out, text []byte) []byte {
-	if len(text) == 16 {
-		for i, part := range [][]byte{text[:4], text[4:6], text[6:8], text[8:10], text[10:]} {
-			out = hex.AppendEncode(append(out, "-"[:min(i, 1)]...), part)
-		}
-		return out
+	const size = 16
+	raw, err := text, error(nil)
+	if len(text) != size {
+		raw, err = hex.AppendDecode(make([]byte, 0, size), bytes.ReplaceAll(text, []byte("-"), nil))
 	}
-	for _, c := range text {
-		if c >= 'A' && c <= 'F' {
-			c += 'a' - 'A'
-		}
-		out = append(out, c)
+	if err != nil || len(raw) != size {
+		return append(out, text...)
+	}
+	for i, part := range [][]byte{raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]} {
+		out = hex.AppendEncode(append(out, "-"[:min(i, 1)]...), part)
 	}
 	return out
+}
+
+// uuidSpellings returns the usual texts of a UUID in its canonical form.
+func uuidSpellings(canonical []byte) [][]byte {
+	compact := bytes.ReplaceAll(canonical, []byte("-"), nil)
+	return [][]byte{canonical, compact, bytes.ToUpper(canonical), bytes.ToUpper(compact)}
 }
 
 // numberForm also reads booleans as 0 and 1, and bit strings as unsigned integers.

@@ -30,12 +30,15 @@ func (v *verifier) findTarget(name sqldb.Name) *sqldb.Table {
 	if t := v.catalogs[target].Find(wanted); t != nil {
 		return t
 	}
-	alike := func(a, b sqldb.Name) bool { return strings.EqualFold(a.String(), b.String()) }
-	if slices.ContainsFunc(v.catalogs[source].Tables, func(t *sqldb.Table) bool { return t.Name != name && alike(t.Name, name) }) {
+	alike := func(a, b sqldb.Name) bool {
+		return strings.EqualFold(a.Table, b.Table) && strings.EqualFold(a.Schema, b.Schema)
+	}
+	if slices.ContainsFunc(v.catalogs[source].Named(name.Table), func(t *sqldb.Table) bool { return t.Name != name && alike(t.Name, name) }) {
 		return nil
 	}
-	if i := slices.IndexFunc(v.catalogs[target].Tables, func(t *sqldb.Table) bool { return alike(t.Name, wanted) }); i >= 0 {
-		return v.catalogs[target].Tables[i]
+	named := v.catalogs[target].Named(wanted.Table)
+	if i := slices.IndexFunc(named, func(t *sqldb.Table) bool { return alike(t.Name, wanted) }); i >= 0 {
+		return named[i]
 	}
 	return nil
 }
@@ -73,6 +76,9 @@ func (v *verifier) pair(from *sqldb.Table) TableReport {
 
 // obstacle returns why a table cannot be compared, or "".
 func (v *verifier) obstacle(from *sqldb.Table) string {
+	if reason, pending := v.Pending[from.Name.String()]; pending {
+		return reason
+	}
 	if from.HidesColumns {
 		return "the source's user may not read all of its columns; grant it SELECT on the table"
 	}
@@ -102,16 +108,24 @@ func (v *verifier) newSides(tables [2]*sqldb.Table, common []*sqldb.Column) (sid
 	for i := range sides {
 		key := tables[i].KeyOn(names(columns[:keyed]))
 		s := &side{db: v.databases[i], table: tables[i], keyed: keyed, indexed: hasKey && key != nil && key.Sorted}
-		for _, c := range columns {
+		for at, c := range columns {
 			both := [2]typed{{c, v.databases[source].Kind}, {tables[target].Column(c.Name), v.databases[target].Kind}}
-			s.columns, s.forms = append(s.columns, both[i].Column), append(s.forms, formOf(both[i], both[source], both[target]))
-		}
-		for at, c := range columns[:keyed] {
-			if s.columns[at].Class == sqldb.Text && c.Class != sqldb.Text {
-				s.respells = append(s.respells, at)
-			}
+			s.add(both[i], both[source], both[target], hasKey && at < keyed)
 		}
 		sides[i] = s
 	}
 	return sides
+}
+
+// add adds a column, which is one of the two that are compared.
+func (s *side) add(own, from, to typed, inKey bool) {
+	at, isUUID := len(s.columns), holdUUIDs(from, to)
+	s.columns, s.forms = append(s.columns, own.Column), append(s.forms, formOf(own, from, to))
+	s.exact = append(s.exact, haveOneType(from, to) && from.Collation == to.Collation && !from.Unique && !to.Unique)
+	if inKey && isUUID {
+		s.uuids = append(s.uuids, at)
+	}
+	if inKey && own.Class == sqldb.Text && (from.Class != sqldb.Text || isUUID) {
+		s.respells = append(s.respells, at)
+	}
 }

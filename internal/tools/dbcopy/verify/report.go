@@ -40,6 +40,7 @@ type TableReport struct {
 	Result string `json:"result"`
 	Rows   int64  `json:"rows"` // of the source
 
+	Pending        bool     `json:"pending,omitempty"` // it is still to be copied, and was not compared
 	MissingTable   bool     `json:"missing_table,omitempty"`
 	MissingColumns []string `json:"missing_columns,omitempty"`
 	Different      []Row    `json:"different,omitempty"`
@@ -86,6 +87,11 @@ func (r *Report) Conclude() {
 			r.Result = t.Result
 		}
 	}
+}
+
+// IsEqualButPending reports whether all tables are equal, except for those that are still to be copied.
+func (r *Report) IsEqualButPending() bool {
+	return r.Reason == "" && !slices.ContainsFunc(r.Tables, func(t *TableReport) bool { return t.Result != Equal && !t.Pending })
 }
 
 // describe reads the rows of suspects for the report, sorted by key. It leaves out those that have become equal.

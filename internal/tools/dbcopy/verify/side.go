@@ -28,11 +28,13 @@ type side struct {
 	table   *sqldb.Table
 	columns []*sqldb.Column
 	forms   []form
-	keyed   int  // how many columns are the key; all of them if the source has none
-	indexed bool // rows can be looked up by that key
+	exact   []bool // by column: both sides have one type, and no lookup needs its text
+	keyed   int    // how many columns are the key; all of them if the source has none
+	indexed bool   // rows can be looked up by that key
 	// respells has the columns of the key that hold values of another type as text, which can have several spellings.
 	respells []int
-	oddKeys  bool // the scan has met a key that a lookup could miss
+	uuids    []int // the columns of the key that hold UUIDs
+	oddKeys  bool  // the scan has met a key that a lookup could miss
 	buffer   []byte
 }
 
@@ -49,7 +51,9 @@ func (s *side) isOddKey(row [][]byte) bool {
 		}
 	}
 	return slices.ContainsFunc(s.respells, func(i int) bool {
-		s.buffer = s.forms[i](s.buffer[:0], row[i])
+		if s.buffer = s.forms[i](s.buffer[:0], row[i]); slices.Contains(s.uuids, i) {
+			return !slices.ContainsFunc(uuidSpellings(s.buffer), func(text []byte) bool { return bytes.Equal(text, row[i]) })
+		}
 		return !bytes.Equal(s.buffer, row[i])
 	})
 }
@@ -91,9 +95,23 @@ func decodeKey(encoded []byte) (key [][]byte) {
 func (s *side) selectFrom(columns []*sqldb.Column) string {
 	list := make([]string, len(columns))
 	for i, c := range columns {
-		list[i] = s.db.Kind.Selected(c)
+		if list[i] = s.db.Kind.Selected(c); i < len(s.exact) && s.exact[i] && s.db.Kind == sqldb.MySQL {
+			list[i] = storedInMySQL(c, list[i])
+		}
 	}
 	return "SELECT " + strings.Join(list, ", ") + " FROM " + s.db.Kind.From(s.table)
+}
+
+// storedInMySQL returns an expression that also differs for the values that MySQL prints alike.
+func storedInMySQL(c *sqldb.Column, name string) string {
+	charset, _, _ := strings.Cut(c.Collation, "_")
+	switch {
+	case c.Type == "json": // a date or a blob in a document is printed as a string
+		return fmt.Sprintf("concat(%s, if(%[1]s = CAST(CAST(%[1]s AS CHAR) AS JSON), '', ' /* not only JSON */'))", name)
+	case c.Class == sqldb.Text && !slices.Contains([]string{"", "latin1", "ucs2"}, charset) && !strings.HasPrefix(charset, "utf"):
+		return "CAST(" + name + " AS BINARY)" // in cp932, for one, two codes can have one character of Unicode
+	}
+	return name
 }
 
 // scan visits all rows, in short queries that each continue after the last one's key. A table that cannot be read in the order of a key
@@ -188,6 +206,11 @@ func (s *side) spellings(column int, other *side, text []byte) [][]byte {
 		return [][]byte{text}
 	}
 	canonical := other.forms[column]([]byte{}, text)
+	if slices.Contains(s.uuids, column) && own.Class == sqldb.Text {
+		return append(uuidSpellings(canonical), text)
+	} else if raw, err := hex.DecodeString(strings.ReplaceAll(string(canonical), "-", "")); err == nil && slices.Contains(s.uuids, column) && own.Class == sqldb.Bytes {
+		canonical = raw
+	}
 	switch {
 	case own.Class == sqldb.Bytes && s.db.Kind == sqldb.PostgreSQL:
 		return [][]byte{hex.AppendEncode([]byte(`\x`), canonical)}

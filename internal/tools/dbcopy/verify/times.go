@@ -114,15 +114,13 @@ func parseTimestamp(text []byte) (time.Time, bool) {
 	return date.Add(clock), r.ok && len(r.rest) == 0 && date.Day() == day && int(date.Month()) == month
 }
 
-// timeForm writes a time of day in UTC. MySQL's may be negative, or beyond a day.
+// timeForm writes a time of day, and its offset unless that is 0. Without a date, another offset makes another value. MySQL's time may be
+// negative, or beyond a day.
 func timeForm(out, text []byte) []byte {
-	const day = 24 * time.Hour
 	r := timeReader{text, true}
 	negative := r.skip("-")
 	d := r.clock()
-	if offset := r.zone(); offset != 0 {
-		d = (d - offset + day) % day
-	}
+	offset := r.zone()
 	if !r.ok || len(r.rest) > 0 {
 		return append(out, text...)
 	}
@@ -130,7 +128,11 @@ func timeForm(out, text []byte) []byte {
 		out = append(out, '-')
 	}
 	out = strconv.AppendInt(append(out, "0"[:1-min(d/(10*time.Hour), 1)]...), int64(d/time.Hour), 10)
-	return time.Unix(0, int64(d%time.Hour)).UTC().AppendFormat(out, ":04:05.999999999")
+	out = time.Unix(0, int64(d%time.Hour)).UTC().AppendFormat(out, ":04:05.999999999")
+	if offset == 0 {
+		return out
+	}
+	return time.Time{}.In(time.FixedZone("", int(offset/time.Second))).AppendFormat(out, "-07:00:00")
 }
 
 // intervalForm reads ISO 8601. Months, days and seconds stay apart, since they do not have the same length at every date.

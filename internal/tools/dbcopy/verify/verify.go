@@ -25,6 +25,8 @@ type Options struct {
 	Selection sqldb.Selection
 	Only      []string // if not nil, the qualified names of the only tables
 	Rate      int      // rows per second from each side; 0 for no limit
+	// Pending has the tables that are still to be copied, each with the reason. They are undecided.
+	Pending map[string]string
 
 	// MaxLag is how long a copy may go without a sign of catching up. Then its differences are real, or undecided if Progress says that
 	// it is behind.
@@ -78,8 +80,9 @@ func Run(ctx context.Context, from, to *sqldb.DB, o Options) (*Report, error) {
 	if v.catalogs[source].Identity == v.catalogs[target].Identity {
 		return nil, ErrSameDatabase
 	}
+	only := slices.Sorted(slices.Values(o.Only))
 	for _, t := range v.Selection.Of(v.catalogs[source]) {
-		if o.Only == nil || slices.Contains(o.Only, t.Name.String()) {
+		if _, listed := slices.BinarySearch(only, t.Name.String()); listed || o.Only == nil {
 			v.tables = append(v.tables, &table{name: t.Name})
 		}
 	}
@@ -148,6 +151,7 @@ func (v *verifier) compare(ctx context.Context, t *table) error {
 	}
 	if t.TableReport = v.pair(from); v.obstacle(from) != "" {
 		t.giveUp(v.obstacle(from))
+		_, t.Pending = v.Pending[t.Table]
 		return nil
 	} else if t.sides[source] != nil {
 		if err := v.findSuspects(ctx, t); err != nil {
@@ -211,6 +215,8 @@ func (v *verifier) settle(ctx context.Context) error {
 		began, progress, rows := v.Clock.Now(), Progress{}, 0
 		if v.Progress != nil {
 			progress = v.Progress(ctx)
+			progress.Tables = slices.Clone(progress.Tables)
+			slices.Sort(progress.Tables)
 		}
 		if slices.ContainsFunc(open, (*table).lacksStructure) {
 			if err := v.readCatalogs(ctx); err != nil {
@@ -281,8 +287,9 @@ func (v *verifier) structureChanged(t *table) bool {
 func (v *verifier) copiedUntil(t *table, progress Progress, now time.Time) (until time.Time, stalled bool) {
 	quiet := now.Sub(v.lastArrival) >= v.MaxLag
 	stalled = progress.Blocked || progress.Tables != nil && quiet && now.Sub(progress.Moved) >= v.MaxLag
+	_, followed := slices.BinarySearch(progress.Tables, t.Table)
 	switch until = now.Add(-v.MaxLag); {
-	case slices.Contains(progress.Tables, t.Table):
+	case followed:
 		return progress.Until, stalled
 	case !quiet:
 		return time.Time{}, stalled

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -159,6 +160,29 @@ func TestRowsWithoutAUsableKey(t *testing.T) {
 		f.exec(f.to, "INSERT INTO a VALUES (1, '')")
 		f.expect("different; repeated k='1', n=''")
 	}, "CREATE TABLE a (k, n); INSERT INTO a VALUES (1, ''), (1, NULL)")
+}
+
+// The rows are in opposite orders. At full size, they are too many for the memory of the matcher.
+func TestTableWithoutAKeyIsAMultiset(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(f *fixture) {
+		rows := fmt.Sprintf(`WITH RECURSIVE s(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 79)
+			INSERT INTO a SELECT n / 2, hex(zeroblob(%d)) FROM s ORDER BY n `, testkit.Size(1, 1<<19))
+		f.exec(f.from, rows+"ASC", "INSERT INTO a VALUES (-1, ''), (-1, ''), (-2, '')")
+		f.exec(f.to, rows+"DESC", "INSERT INTO a VALUES (-1, ''), (-1, ''), (-2, '')")
+		f.expect("equal")
+		f.exec(f.from, "DELETE FROM a WHERE n >= 0")
+		f.exec(f.to, "DELETE FROM a", "INSERT INTO a VALUES (-1, ''), (-2, ''), (-2, '')")
+		f.expect("different; repeated n=-1, s=''; repeated n=-2, s=''")
+	}, "CREATE TABLE a (n INT, s TEXT)")
+}
+
+func TestPendingTableIsUndecided(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(f *fixture) {
+		f.Pending = map[string]string{"stock": "it is copied later"}
+		f.expect("undecided; it is copied later")
+	}, stock)
 }
 
 func TestChunksAndRate(t *testing.T) {
