@@ -19,6 +19,8 @@ type FinishOptions struct {
 	Limits
 	Timeout time.Duration // for the source to be quiet
 	Accept  []string      // patterns of the objects that may differ, and of the tables whose rows may
+	// Succeeded tells the user that the target can take over. Until it has returned, an interrupted cutover can be repeated.
+	Succeeded func(*verify.Report)
 }
 
 // ErrNotEqual means that a copy was not finished because of its verification.
@@ -29,7 +31,7 @@ var ErrNotEqual = errors.New("the copy is not proven equal, so it goes on; run w
 //   - Before the sink is stopped, the cutover has begun. From then on the target may have triggers and foreign keys, so the sink is resumed
 //     only by [Copy.takeBack]. Any command does that, once it gets the lock.
 //   - After the last check, it is proven. The point of no return is the deletion of the source connector. After that nothing is taken back,
-//     since the application may have moved, and only [Copy.Remove] is left to do.
+//     since the application may have moved, and only the cleanup is left to do.
 type cutover struct {
 	*Copy
 	FinishOptions
@@ -42,7 +44,7 @@ type cutover struct {
 }
 
 // Finish is the cutover: it completes the target, proves that it equals the quiet source, and removes the copy. If it refuses, the copy
-// goes on. It returns the verification, if it got that far.
+// goes on. With an error it returns the verification, if it got that far.
 func (c *Copy) Finish(ctx context.Context, o FinishOptions) (*verify.Report, error) {
 	f := &cutover{Copy: c, FinishOptions: o}
 	defer f.release()
@@ -57,10 +59,14 @@ func (c *Copy) Finish(ctx context.Context, o FinishOptions) (*verify.Report, err
 			return f.report, err
 		}
 	}
-	if err := c.Remove(ctx, copystate.Finished); err != nil {
+	if err := c.cleanUp(ctx); err != nil {
 		return f.report, fmt.Errorf("the copy is proven equal, but could not be cleaned up: %w\nkeep the source's writers stopped, and finish again", err)
 	}
-	return f.report, nil
+	o.Succeeded(f.report)
+	if err := c.forget(ctx, copystate.Finished); err != nil {
+		c.Say("warning: traces of the copy stay until weir copy remove is run: %v", err)
+	}
+	return nil, nil
 }
 
 // PastReturn returns the selection of a copy whose cutover was interrupted after its point of no return, or nil.
@@ -310,8 +316,11 @@ func (f *cutover) copyContents(ctx context.Context) error {
 // source's writers again, which no connector has seen. It changes no row, since the user may just as well have moved to the target.
 func (f *cutover) proveAgain(ctx context.Context) (err error) {
 	f.Say("an earlier weir copy finish has ended the copy, but not cleaned up")
+	if f.unlock, err = f.lockTarget(ctx); err != nil {
+		return err
+	}
 	host := f.Host
-	f.Host, f.comparer = nil, nil
+	f.Host = nil
 	defer func() { f.Host = host }()
 	activity, err := f.openWriters(ctx, f.Timeout)
 	if err != nil {

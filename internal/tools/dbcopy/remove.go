@@ -37,11 +37,9 @@ func (c *Copy) HasTraces(ctx context.Context) (bool, error) {
 	return slot != nil, err
 }
 
-// Remove ends the copy in a state. It deletes what the copy has made for its own use, and keeps the rows of the target. It does as much
-// as it can if the host, the source or the target is out of reach, and can be repeated.
-//
-// The ledger of a finished copy goes last, and only if all else has, since it lets a second weir copy finish continue.
-func (c *Copy) Remove(ctx context.Context, state string) error {
+// Remove ends the copy without a cutover. It deletes what the copy has made for its own use, and keeps the rows of the target. It does
+// as much as it can if the host, the source or the target is out of reach, and can be repeated.
+func (c *Copy) Remove(ctx context.Context) error {
 	if err := c.deleteConnectors(ctx); err != nil {
 		return err
 	}
@@ -49,37 +47,42 @@ func (c *Copy) Remove(ctx context.Context, state string) error {
 	if errors.Is(failure, errElsewhere) && c.Host == nil { // its sink may be writing
 		return failure
 	}
-	if c.Target == nil {
-		return errors.Join(failure, c.cleanHost(ctx, state))
+	if c.Target != nil {
+		unlock, err := c.lockTarget(ctx)
+		if err != nil {
+			return errors.Join(failure, err)
+		}
+		defer unlock()
+		failure = errors.Join(failure, c.cleanTarget(ctx), c.restoreSuspended(ctx))
 	}
-	unlock, err := c.lockTarget(ctx)
-	if err != nil {
-		return errors.Join(failure, err)
-	}
-	defer unlock()
-	if failure = errors.Join(failure, c.cleanTarget(ctx)); state != copystate.Finished {
-		return errors.Join(failure, c.restoreSuspended(ctx), c.cleanHost(ctx, state), c.removeLedger(ctx))
-	}
-	if failure == nil {
-		failure = c.cleanHost(ctx, state)
-	}
-	if failure != nil {
-		return failure
-	}
-	return c.removeLedger(ctx)
+	return errors.Join(failure, c.cleanHost(ctx), c.forget(ctx, copystate.Removed))
 }
 
-func (c *Copy) cleanHost(ctx context.Context, state string) error {
+// cleanUp follows a proven cutover. It leaves what a second weir copy finish needs: the ledger, and the process of weir copy run.
+func (c *Copy) cleanUp(ctx context.Context) error {
+	if err := c.deleteConnectors(ctx); err != nil {
+		return err
+	}
+	return errors.Join(c.cleanTarget(ctx), c.dropSlot(ctx), c.cleanHost(ctx))
+}
+
+func (c *Copy) cleanHost(ctx context.Context) error {
 	if c.Host == nil {
 		return nil
 	}
-	if err := c.deleteTopics(ctx); err != nil {
-		return err
-	}
-	return c.publish(ctx, copystate.EndPart, state)
+	return c.deleteTopics(ctx)
 }
 
-func (c *Copy) removeLedger(ctx context.Context) error {
+// forget is the last step of a copy. It makes weir copy run exit, and deletes the ledger.
+func (c *Copy) forget(ctx context.Context, state string) error {
+	if c.Host != nil {
+		if err := c.publish(ctx, copystate.EndPart, state); err != nil {
+			return err
+		}
+	}
+	if c.Target == nil {
+		return nil
+	}
 	return errors.Join(c.ledger().Remove(ctx), c.Target.RemoveLock(c.Name.Prefix()))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
 	"github.com/weirstream/weir/internal/tools/dbcopy"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
 )
 
 func finishCommand(c *commands) *cobra.Command {
@@ -33,17 +34,17 @@ func finishCommand(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			o.Limits = f.limits
-			return c.withConnectors(ctx, x, d, true, func(ctx context.Context) (bool, error) {
+			var unprinted error
+			o.Limits, o.Succeeded = f.limits, func(report *verify.Report) {
+				unprinted = f.print(report)
+				c.say("the copy is finished, and %s can take over", x.TargetURL)
+			}
+			return c.withConnectors(ctx, x, d, true, func(ctx context.Context) (ended bool, _ error) {
 				report, err := x.Finish(ctx, o)
-				ended := err == nil
 				if report != nil {
-					err = errors.Join(err, f.print(report))
+					unprinted = f.print(report)
 				}
-				if ended {
-					c.say("the copy is finished, and %s can take over", x.TargetURL)
-				}
-				return ended, err
+				return err == nil, errors.Join(err, unprinted)
 			})
 		},
 	}
@@ -88,7 +89,7 @@ func (c *commands) remove(ctx context.Context, urls []string) error {
 	if c.warnOfSlots(ctx, x); !found && (d == nil || d.file == nil) {
 		return errors.Join(unreachable, c.notStarted(x))
 	}
-	if err := x.Remove(ctx, copystate.Removed); err != nil {
+	if err := x.Remove(ctx); err != nil {
 		return err
 	}
 	if d != nil && x.Host == nil { // otherwise the process that runs it does that
