@@ -65,6 +65,7 @@ type Sweep struct {
 	Provenance
 
 	Topic string // as it is read
+	Table string // as the source names it, such as public.orders; "" if no mark does
 	// Deletions are what the transforms make of a delete event of the table and of its tombstone. They have no key. There is at least one.
 	Deletions []*plugin.Record
 	// Records has at least one record of each row, after the transforms. It can be read several times. A record is valid until the next.

@@ -296,7 +296,7 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 		return nil
 	}
 	defer stall.Watch(ctx, "the deletion of the rows that the source no longer has")()
-	sweep := &sinkstate.Sweep{Topic: m.Topic, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete"}
+	sweep := &sinkstate.Sweep{Topic: m.Topic, Table: m.Table, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete"}
 	err := s.describeSweep(ctx, sweep, m, partitions)
 	var deleted int64
 	if err == nil {

@@ -208,6 +208,10 @@ func UsualFor(topic string) *Event {
 	if len(parts) < 3 {
 		return &Event{}
 	}
-	schema, table := parts[len(parts)-2], parts[len(parts)-1]
+	return Of(parts[len(parts)-2], parts[len(parts)-1])
+}
+
+// Of returns an event that only names its source table. schema is the database in MySQL.
+func Of(schema, table string) *Event {
 	return &Event{Source: plugin.Value{Data: map[string]any{"db": schema, "schema": schema, "table": table}}}
 }

@@ -105,7 +105,7 @@ func (le *ledger) loadSources(ctx context.Context, o *tableOrder, from *plugin.R
 	if err := le.loadState(ctx, sourcesKey+database.QuotedName(o.name), &stored); err != nil {
 		return err
 	}
-	o.Mixed = stored.Mixed || hasRows && len(stored.Partitions) == 0
+	o.Mixed = stored.Mixed || hasRows && len(stored.Partitions) == 0 && !le.ownsRows
 	for topic, n := range stored.Partitions {
 		if o.known = append(o.known, topic); le.namer.claims.Subscribed == nil || le.namer.claims.Subscribed.MatchString(topic) {
 			o.addTopic(topic, n)
@@ -222,7 +222,7 @@ func (le *ledger) sourceOf(ctx context.Context, o *tableOrder, topic string, e *
 		}
 	}
 	if len(o.Tables) == 0 {
-		o.Mixed = !le.catalog.LacksRows(ctx, o.name)
+		o.Mixed = !le.ownsRows && !le.catalog.LacksRows(ctx, o.name)
 	}
 	o.Tables, o.unsaved = append(o.Tables, string(le.route)), true
 	return string(le.route)

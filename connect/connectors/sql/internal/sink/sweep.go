@@ -125,11 +125,30 @@ func (s *sink) sweptTable(ctx context.Context, sweep *sinkstate.Sweep) (*dbtable
 		return t, columns, err
 	}
 	name, err := s.tableOfEmpty(ctx, sweep)
-	if err != nil || name.Name == "" {
+	if err != nil {
 		return nil, nil, err
+	} else if name.Name == "" {
+		t, err := s.tableOfMark(ctx, sweep)
+		return t, nil, err
 	}
 	t, err := s.catalog.Describe(ctx, name)
 	return t, nil, err
+}
+
+// tableOfMark returns the table that a record of a sweep's source table would name, or nil. The sink has never written it, so its rows are
+// the source's only if the user says so, as when another program has copied them.
+func (s *sink) tableOfMark(ctx context.Context, sweep *sinkstate.Sweep) (*dbtable.Table, error) {
+	for at, c := range sweep.Table { // either part may have dots
+		if c != '.' || !sweep.Forced {
+			continue
+		}
+		if name, err := s.names.Table(sweep.Deletions[0].Topic, changeevent.Of(sweep.Table[:at], sweep.Table[at+1:])); err == nil {
+			if t, err := s.catalog.Describe(ctx, name); t != nil || err != nil {
+				return t, err
+			}
+		}
+	}
+	return nil, nil
 }
 
 func (s *sink) sweptColumns(sweep *sinkstate.Sweep, t *dbtable.Table, r *record) ([]string, error) {
