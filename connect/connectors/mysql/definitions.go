@@ -46,7 +46,7 @@ func (s *source) loadHistory(ctx context.Context) error {
 		if t.KeyKnown {
 			s.history.SetKey(name, t.Key)
 		}
-		if used := s.history.Reclaim(name); !first && s.wantsRows(name.String()) && (used || s.mayHaveRows(ctx, name)) {
+		if used := s.history.Reclaim(name); !first && s.wantsRows(name.String()) && (used || !s.ExternalRows && s.mayHaveRows(ctx, name)) {
 			s.addGap(gapOf(history.Effect{Table: name.String(), Cause: "it came into the table filters", Unread: !used}))
 		}
 	}

@@ -183,7 +183,7 @@ func (s *source) start(ctx context.Context, offset map[string]any) (err error) {
 	switch {
 	case offset != nil:
 		return s.resume(ctx, offset)
-	case s.takesSnapshots():
+	case s.takesSnapshots() && !s.ExternalRows:
 		env.Sleep(ctx, env.RealClock(), s.Duration("snapshot.delay.ms"))
 		return s.startSnapshot(ctx, &snapshot.Progress{})
 	case s.SnapshotMode == config.Recovery:

@@ -28,7 +28,7 @@ func gapf(format string, args ...any) error { return &gapError{cause: fmt.Errorf
 // resnapshots reports whether the configuration allows a new snapshot after a gap.
 func (s *settings) resnapshots() bool {
 	mode := s.String("snapshot.mode")
-	return mode == config.WhenNeeded || mode == config.Always
+	return mode == config.WhenNeeded || mode == config.External || mode == config.Always
 }
 
 // resetSteps lists the commands that restart a connector without an offset, with extra steps before it resumes.

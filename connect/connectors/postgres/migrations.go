@@ -45,7 +45,7 @@ func (s *source) checkLayouts(ctx context.Context) error {
 		}
 	}
 	check := continuity.Check{
-		Old: &s.layouts, Now: now, Position: s.at.commit, Resumed: s.resumed, Truncates: truncates,
+		Old: &s.layouts, Now: now, Position: s.at.commit, Resumed: s.resumed, Truncates: truncates, External: s.external,
 		Rows: func(leaf uint32, before continuity.XID) continuity.Rows {
 			rows, err := s.catalog.SampleRows(ctx, leaf, before)
 			failed(err)

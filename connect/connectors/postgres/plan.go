@@ -40,7 +40,7 @@ func (s *settings) takesSnapshots() bool {
 // never skipped silently.
 func (s *settings) decide(known bool, at position, state slot) (plan, error) {
 	mode := s.String("snapshot.mode")
-	reads := s.takesSnapshots()
+	reads := s.takesSnapshots() && mode != config.External
 	switch {
 	case known:
 		return s.resumePlan(mode, at, state)

@@ -45,6 +45,22 @@ func (s *source) completeRow(ctx context.Context, table *relation, old, cells []
 		"values, and omits generated columns", table.Table, s.Explain(err), config.LongKey, config.GeneratedKey)
 }
 
+// isSuperseded reports whether an update is left out because its long values could not be read: its row is gone, or its table has a gap.
+//
+// That is safe, since a later record replaces the row in both cases. It is necessary if another program has copied the rows: it may have
+// come after the delete, and a sink cannot create a row from a part.
+func (s *source) isSuperseded(table *relation, old, cells []change.Cell) bool {
+	return s.external && s.reselects && cells != nil && len(table.Table.Unique) > 0 && table.Lacks(old, cells) != nil
+}
+
+// emitRemoval emits what no later record does of a superseded update: the delete of its former key.
+func (s *source) emitRemoval(ctx context.Context, table *relation, old, cells []change.Cell) error {
+	if old == nil || !table.changesKey(old, cells) {
+		return nil
+	}
+	return s.emitChange(ctx, table, change.Delete, old, nil)
+}
+
 // findOmitted extends the rows of a change to all columns, and returns those that are to be read from the table.
 func (s *source) findOmitted(table *relation, old, cells []change.Cell) (_, _ []change.Cell, missing []int) {
 	old, cells = pad(old, len(table.Table.Columns), change.Null), pad(cells, len(table.Table.Columns), change.Same)

@@ -78,6 +78,7 @@ type source struct {
 	nextHeartbeat time.Time // when the next heartbeat is due
 	lastCheck     time.Time // when the slot was last checked
 	reselects     bool      // unavailable.value.read
+	external      bool      // snapshot.mode is external
 	started       bool
 	unconfirmed   int   // positions that were read, but not committed
 	uncovered     bool  // records were read after the last position
@@ -116,7 +117,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.status = debezium.NewStatus(&s.Task, s.naming)
 	s.repairer = debezium.NewRepairer(&s.Task, &s.at.queue, s.findCaptured)
 	s.layoutsField.Name = layoutsField
-	s.reselects = s.Flag(config.LongKey)
+	s.reselects, s.external = s.Flag(config.LongKey), s.String("snapshot.mode") == config.External
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {
 		return nil, errors.Join(err, s.Close())

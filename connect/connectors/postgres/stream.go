@@ -354,6 +354,9 @@ func (s *source) handleRow(ctx context.Context, m walMessage) error {
 	case 'D':
 		op = change.Delete
 	}
+	if s.isSuperseded(table, old, cells) {
+		return s.emitRemoval(ctx, table, old, cells)
+	}
 	return s.emitChange(ctx, table, op, old, cells)
 }
 

@@ -81,6 +81,13 @@ const (
 // SnapshotListKey names the tables that a snapshot reads.
 const SnapshotListKey = "snapshot.include.collection.list"
 
+// ExternalRows is a snapshot.mode of Weir's own, and ExternalRowsDoc describes it.
+const (
+	ExternalRows    = "external"
+	ExternalRowsDoc = "external is like when_needed, but leaves the first rows of each table to another program, such as weir copy, which reads them " +
+		"once the connector has an offset."
+)
+
 // AddGap records a gap. If the table is being repaired, another repair follows.
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change

@@ -48,7 +48,7 @@ type Repairer struct {
 // NewRepairer returns the repairer of a task. find describes a table, unless it is no longer captured.
 func NewRepairer(t *plugin.Task, q *Queue, find func(table string) (Captured, bool)) *Repairer {
 	r := &Repairer{config: t.Config, log: t.Log, queue: q, find: find, outboxes: sourcestate.NewOutboxes(t.Config)}
-	if r.mode = t.Config.String(sourcestate.ModeKey); r.mode == "" && t.Config.String("snapshot.mode") == "when_needed" {
+	if r.mode = t.Config.String(sourcestate.ModeKey); r.mode == "" && slices.Contains([]string{"when_needed", ExternalRows}, t.Config.String("snapshot.mode")) {
 		r.mode = sourcestate.WhenNeeded
 	}
 	r.snapshots, _ = NewIncludeFilter(t.Config.String(SnapshotListKey)) // the task has accepted both

@@ -149,10 +149,10 @@ func snapshotKeys() []plugin.Key {
 	return debezium.InGroup(debezium.GroupSnapshot, []plugin.Key{
 		{
 			Name: "snapshot.mode", Default: Initial, Importance: plugin.High,
-			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded, Recovery, "schema_only", "schema_only_recovery"},
+			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded, debezium.ExternalRows, Recovery, "schema_only", "schema_only_recovery"},
 			Doc: "When existing rows are snapshotted: once (initial), on every start (always), also after changes were lost " +
 				"(when_needed), once without streaming (initial_only), or not at all, starting at the end of the binlog (no_data) " +
-				"or at its beginning (never).",
+				"or at its beginning (never). " + debezium.ExternalRowsDoc,
 		},
 		{
 			Name: "snapshot.locking.mode", Default: LockMinimal, Former: LockMinimal,

@@ -27,6 +27,7 @@ type Settings struct {
 	ServerID         uint32           // the connector's ID as a replica
 	SnapshotMode     string           // one of the constants, never an older name
 	LockingMode      string           // likewise
+	ExternalRows     bool             // another program copies the first rows of each table; SnapshotMode is WhenNeeded then
 	Warnings         []plugin.Problem // about driver parameters
 	Log              *slog.Logger
 
@@ -38,7 +39,7 @@ func New(c plugin.Config) (s *Settings, err error) {
 	s = &Settings{
 		Config: c, Signals: strings.TrimSpace(c.String("signal.data.collection")), MaxBatchSize: int(c.Int("max.batch.size")),
 		ServerID: serverID(c), SnapshotMode: mode(c, "snapshot.mode"), LockingMode: mode(c, "snapshot.locking.mode"),
-		Log: slog.New(slog.DiscardHandler),
+		ExternalRows: strings.TrimSpace(c.String("snapshot.mode")) == debezium.ExternalRows, Log: slog.New(slog.DiscardHandler),
 	}
 	if s.Overrides, err = debezium.NewOverrides(c); err != nil {
 		return nil, err
@@ -70,6 +71,7 @@ func mode(c plugin.Config, key string) string {
 	value := strings.TrimSpace(c.String(key))
 	return cmp.Or(map[string]string{
 		"schema_only": NoData, "schema_only_recovery": Recovery, "minimal_percona": LockNone, "minimal_percona_no_table_locks": LockNone,
+		debezium.ExternalRows: WhenNeeded,
 	}[value], value)
 }
 

@@ -17,6 +17,7 @@ const (
 	NoData      = "no_data"
 	Never       = "never" // an old name of NoData
 	WhenNeeded  = "when_needed"
+	External    = debezium.ExternalRows
 )
 
 // The keys that several packages read.
@@ -159,9 +160,9 @@ func snapshotKeys() []plugin.Key {
 	return debezium.InGroup(debezium.GroupSnapshot, []plugin.Key{
 		{
 			Name: "snapshot.mode", Default: Initial, Importance: plugin.High,
-			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded},
+			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded, External},
 			Doc: "When existing rows are snapshotted: once (initial), on every start (always), " +
-				"once, with a repair after changes were lost (when_needed), once without streaming (initial_only), or never (no_data).",
+				"once, with a repair after changes were lost (when_needed), once without streaming (initial_only), or never (no_data). " + debezium.ExternalRowsDoc,
 		},
 	}...)
 }

@@ -49,6 +49,7 @@ type Check struct {
 	Position  uint64 // the LSN that the stream has reached
 	Resumed   bool   // the connector has emitted records before
 	Truncates bool   // the publication sends them
+	External  bool   // another program copies the rows of a table that comes into the filters
 }
 
 // Run adds to Now what is known of the past, and the causes of gaps. It reports whether Now differs from Old.
@@ -126,6 +127,8 @@ func (c *Check) first(t *Layout, nameWasUsed bool) {
 	case nameWasUsed:
 		t.Copied = len(t.Columns)
 		t.Suspect(Replaced)
+	case c.External && c.Old.Filters != c.Now.Filters:
+		t.Copied = len(t.Columns)
 	default:
 		isNew := t.Created == c.Old.Oldest || c.Now.after(t.Created, c.Old.Oldest)
 		late := !isNew || c.Old.Filters != c.Now.Filters || c.publicationAltered() || c.Now.after(t.Joined, t.Created)

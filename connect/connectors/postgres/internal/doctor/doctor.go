@@ -162,7 +162,7 @@ func (d *Doctor) checkAlter() error {
 // resnapshots reports whether the connector takes a new snapshot when changes are missing.
 func (d *Doctor) resnapshots() bool {
 	mode := d.String("snapshot.mode")
-	return mode == config.WhenNeeded || mode == config.Always
+	return mode == config.WhenNeeded || mode == config.External || mode == config.Always
 }
 
 // checkCreate checks that the user may create the publication.
