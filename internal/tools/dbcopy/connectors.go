@@ -61,6 +61,10 @@ func (c *Copy) Stored(ctx context.Context) (stored plan.Connectors, err error) {
 // configure stores the configurations that differ. The source is last, so its existence says that the copy has started, and its list
 // of tables that they have been added.
 func (c *Copy) configure(ctx context.Context, stored, wanted plan.Connectors) error {
+	wanted, err := c.withoutLoading(ctx, wanted)
+	if err != nil {
+		return err
+	}
 	for _, x := range [][2]plan.Config{{stored.Sink, wanted.Sink}, {stored.Source, wanted.Source}} {
 		if maps.Equal(x[0], x[1]) {
 			continue
@@ -195,9 +199,15 @@ func (c *Copy) signal(ctx context.Context, kind string, data map[string]any) err
 
 // moveSink makes the stopped sink continue a topic at an offset.
 func (c *Copy) moveSink(ctx context.Context, topic string, offset int64) error {
-	return c.call(ctx, http.MethodPatch, c.Name.Sink(), "/offsets", map[string]any{"offsets": []any{map[string]any{
-		"partition": map[string]any{"kafka_topic": topic, "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": offset},
-	}}}, nil)
+	return c.moveSinkTo(ctx, offsets{topic: offset})
+}
+
+func (c *Copy) moveSinkTo(ctx context.Context, to offsets) error {
+	var all []any
+	for topic, offset := range to {
+		all = append(all, map[string]any{"partition": map[string]any{"kafka_topic": topic, "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": offset}})
+	}
+	return c.call(ctx, http.MethodPatch, c.Name.Sink(), "/offsets", map[string]any{"offsets": all}, nil)
 }
 
 // sourceOffset has the fields of a source connector's offset that say how far it has come.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +49,8 @@ type Host struct {
 	Worker  rest.Client
 	Cluster kafka.Cluster
 	Client  *kgo.Client // not idempotent
+
+	handover sync.Mutex // for moving tables between the load and the sink
 }
 
 // ErrNotStarted means that the host does not have the copy's connectors.

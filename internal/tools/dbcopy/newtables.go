@@ -1,7 +1,9 @@
 package dbcopy
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
-	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 // recheckInterval is how often a table that could not be added is tried again.
@@ -49,7 +51,7 @@ func (c *Copy) addNewTables(ctx context.Context, n *newTables, t *tracker) (adde
 		return nil, err
 	}
 	seen, now, followed := map[string]time.Time{}, c.Clock.Now(), setOf(t.tables)
-	n.problems = nil
+	var due []*sqldb.Table
 	for _, table := range c.Selection.Of(d.Source) {
 		name := table.Name.String()
 		if reason, _ := d.Aside(table); followed[name] || reason != "" || aside[name].Table != "" {
@@ -58,68 +60,114 @@ func (c *Copy) addNewTables(ctx context.Context, n *newTables, t *tracker) (adde
 		if seen[name] = n.seen[name]; seen[name].IsZero() {
 			seen[name] = now
 		}
-		if !isDue(seen[name]) {
-			continue
+		if isDue(seen[name]) {
+			due = append(due, table)
 		}
-		if why := c.prepareNewTable(ctx, d, name, n.consent); why != "" {
-			n.problems, n.recheckAt = append(n.problems, copystate.Problem{Table: name, Text: "a new table is not copied yet: " + why}), now.Add(recheckInterval)
-			continue
+	}
+	if n.problems = nil; len(due) > 0 {
+		if added, err = c.join(ctx, d, n, due); err != nil {
+			return nil, err
 		}
-		added = append(added, name)
+	}
+	for _, name := range added {
 		delete(seen, name)
 	}
-	if err := c.capture(ctx, d, added); err != nil {
-		return nil, err
+	if n.names, n.seen = names, seen; len(n.problems) > 0 {
+		n.recheckAt = now.Add(recheckInterval)
 	}
-	n.names, n.seen = names, seen
 	return added, nil
 }
 
-// prepareNewTable publishes a table and creates its copy. It returns why it could not, or "".
-func (c *Copy) prepareNewTable(ctx context.Context, d plan.Databases, name string, consent plan.Consent) (problem string) {
-	table := d.Source.Find(d.NameOf(name))
-	p, err := c.planTable(ctx, d, table, consent)
-	if len(p.Errors) > 0 {
-		return strings.Join(p.Errors, "; ")
-	}
-	if err == nil {
-		err = c.prepareTarget(ctx, p) // first, as the tables after it count on the types that it creates
-	}
-	if err == nil {
-		err = c.converge(ctx, ddl.Loaded, table.Name)
-	}
-	if err == nil {
-		err = c.publishTable(ctx, table)
-	}
-	if err != nil {
-		return err.Error()
-	}
-	for _, warning := range p.Warnings {
-		c.Say("warning: %s", warning)
-	}
-	return ""
+func (n *newTables) refuse(table, why string) {
+	n.problems = append(n.problems, copystate.Problem{Table: table, Text: "a new table is not copied yet: " + why})
 }
 
-// capture adds tables to the connectors, and the source then sends their rows by itself. A signal without effect keeps the [tracker] waiting
+// join creates the copies of tables, publishes them, and adds them to the connectors. Those that fail become problems.
+func (c *Copy) join(ctx context.Context, d plan.Databases, n *newTables, due []*sqldb.Table) (added []string, _ error) {
+	stored, err := c.Stored(ctx)
+	if err != nil || stored.Source == nil || stored.Sink == nil {
+		return nil, cmp.Or(err, ErrNotStarted)
+	}
+	var tables []plan.Table
+	for _, table := range due {
+		p, err := c.planTable(ctx, d, table, n.consent)
+		if len(p.Errors) > 0 {
+			err = errors.New(strings.Join(p.Errors, "; "))
+		} else if err == nil {
+			err = c.prepareTarget(ctx, p)
+		}
+		if p.Loads = plan.Loads(stored.Source) && mayLoad(d, p); err != nil {
+			n.refuse(p.Name, err.Error())
+		} else {
+			tables = append(tables, p)
+		}
+	}
+	if tables, err = c.createCopies(ctx, n, tables); err != nil {
+		return nil, err
+	}
+	var loaded []string
+	for _, p := range tables {
+		if err := c.publishTable(ctx, p.Source); err != nil {
+			n.refuse(p.Name, err.Error())
+			continue
+		}
+		for _, warning := range p.Warnings {
+			c.Say("warning: %s", warning)
+		}
+		if added = append(added, p.Name); p.Loads {
+			loaded = append(loaded, p.Name)
+		}
+	}
+	return added, c.capture(ctx, d, added, loaded...)
+}
+
+// createCopies returns the tables that have a copy. One comparison of the catalogs serves all.
+func (c *Copy) createCopies(ctx context.Context, n *newTables, tables []plan.Table) ([]plan.Table, error) {
+	if len(tables) == 0 {
+		return nil, nil
+	}
+	failure := c.convergeTo(ctx, firstGoal(tables))
+	if failure == nil {
+		return tables, nil
+	}
+	d, err := c.databases(ctx)
+	if err != nil {
+		return nil, err
+	}
+	created := slices.DeleteFunc(slices.Clone(tables), func(p plan.Table) bool {
+		lacks := d.Target.Find(d.TargetName(p.Source)) == nil
+		if lacks {
+			n.refuse(p.Name, failure.Error())
+		}
+		return lacks
+	})
+	if len(created) == len(tables) { // the failure was about no table
+		return nil, failure
+	}
+	return created, nil
+}
+
+// capture adds tables to the connectors, and has their rows sent unless they are to be loaded. A signal without effect keeps the [tracker] and the load waiting
 // until the task that knows the tables has committed. So the source is stopped meanwhile, and the signal is sent first.
-func (c *Copy) capture(ctx context.Context, d plan.Databases, added []string) error {
+func (c *Copy) capture(ctx context.Context, d plan.Databases, added []string, loaded ...string) error {
 	if len(added) == 0 {
 		return nil
-	}
-	stored, err := c.Stored(ctx)
-	if err != nil {
-		return err
-	} else if stored.Source == nil || stored.Sink == nil {
-		return ErrNotStarted
 	}
 	if err := c.CreateTopics(ctx, added); err != nil {
 		return err
 	}
 	return c.whileStopped(ctx, c.Name.Source(), func() error {
+		stored, err := c.Stored(ctx)
+		if err != nil || stored.Source == nil || stored.Sink == nil {
+			return cmp.Or(err, ErrNotStarted)
+		}
 		for _, table := range added {
 			c.Say("%s: new table", table)
 		}
-		if err := c.signal(ctx, "log", map[string]any{"message": "weir copy has added " + strings.Join(added, ", ")}); err != nil {
+		if err := c.arrangeRows(ctx, stored.Source, without(added, loaded), loaded); err != nil {
+			return err
+		}
+		if err := c.signal(ctx, "log", map[string]any{"message": "weir copy has added " + abridge(added)}); err != nil {
 			return fmt.Errorf("tell the source of new tables: %w", err)
 		}
 		tables := slices.Concat(plan.Tables(stored.Source), added)

@@ -208,6 +208,10 @@ func (s *schemaChanges) apply(ctx context.Context, due []ddl.Difference) (ddl.Ou
 // converge brings tables up to a phase, and the objects without a table up to [ddl.Open]; or everything up to the phase, if no table is
 // named. It deletes no values. It fails only if a table cannot be created, since the supervisor tries the rest again and reports it.
 func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Name) error {
+	return c.convergeTo(ctx, goalFor(phase, tables))
+}
+
+func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	if !c.hasComparer() {
 		return nil
 	}
@@ -220,7 +224,7 @@ func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Na
 	if err != nil {
 		return err
 	}
-	choice := s.choose(goalFor(phase, tables))
+	choice := s.choose(goal)
 	outcome, err := s.apply(ctx, choice.Due)
 	if err != nil {
 		return err
@@ -232,10 +236,16 @@ func goalFor(phase ddl.Phase, tables []sqldb.Name) ddl.Goal {
 	if len(tables) == 0 {
 		return ddl.Everything(phase, false)
 	}
-	phases := map[sqldb.Name]ddl.Phase{{}: ddl.Open}
+	phases := map[sqldb.Name]ddl.Phase{}
 	for _, table := range tables {
 		phases[table] = phase
 	}
+	return goalOf(phases)
+}
+
+// goalOf returns the goal with a phase for each of some tables.
+func goalOf(phases map[sqldb.Name]ddl.Phase) ddl.Goal {
+	phases[sqldb.Name{}] = ddl.Open
 	return ddl.Goal{Phase: func(table sqldb.Name) ddl.Phase {
 		if phase, ok := phases[table]; ok {
 			return phase
@@ -269,11 +279,7 @@ func (c *Copy) prepareSchema(ctx context.Context, p *Plan) error {
 	if p.Continues {
 		return c.takeBack(ctx)
 	}
-	var tables []sqldb.Name
-	for _, t := range slices.Concat(p.Tables, p.AsideTables) {
-		tables = append(tables, t.Source.Name)
-	}
-	return c.converge(ctx, ddl.Loaded, tables...)
+	return c.convergeTo(ctx, firstGoal(slices.Concat(p.Tables, p.AsideTables)))
 }
 
 // takeBack undoes a cutover that has not ended, and resumes the sink. It waits for one that is still going on.
@@ -317,6 +323,9 @@ func (c *Copy) recreate(ctx context.Context, table sqldb.Name, resolve func() er
 		return err
 	}
 	c.Say("%s: creating its copy again, because the table has changed in a way that ALTER TABLE cannot follow", table)
+	if reloads, err := c.reload(ctx, table.String(), resolve); reloads || err != nil {
+		return err
+	}
 	if !c.sinkTables(stored.Sink)(table) {
 		return resolve()
 	}

@@ -80,6 +80,7 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	target.Password = cmp.Or(s.Passwords[1], stored.Sink["connection.password"], s.DefaultPasswords[1])
 	p.Connectors = base.Overlay(plan.Logins(source, target), d.Listing(c.Name, tables),
 		plan.Connectors{Source: plan.Config{signalBrokersKey: cmp.Or(stored.Source[signalBrokersKey], s.Brokers)}}, s.Overrides)
+	planLoads(d, s, p)
 	if err := c.checkPrivileges(ctx, d, s, p); err != nil {
 		return nil, err
 	}
@@ -257,6 +258,11 @@ func (c *Copy) hasPosition(ctx context.Context, target *sqldb.Catalog) (bool, er
 }
 
 func (c *Copy) hasOffsets(ctx context.Context, target *sqldb.Catalog) (bool, error) {
+	if target.FindInternal(sqldb.LoadsTable) != nil { // the sink may have had no record yet
+		if found, err := c.loadProgress().HasWritten(ctx); found || err != nil {
+			return found, err
+		}
+	}
 	t := target.FindInternal(sqldb.OffsetsTable)
 	if t == nil {
 		return false, nil
@@ -313,6 +319,9 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 		return err
 	}
 	if err := errors.Join(c.suspendTriggers(ctx, p.triggers), c.CreateTopics(ctx, plan.Tables(p.Connectors.Source))); err != nil {
+		return err
+	}
+	if err := c.arrangeFirstRows(ctx, p); err != nil {
 		return err
 	}
 	if len(p.left) == 0 {

@@ -32,6 +32,7 @@ type Supervisor struct {
 	newTables  newTables
 	newColumns newColumns
 	migrations migrations
+	loads      loads
 	review     review
 	guard      guard
 	estimates  map[string]int64 // of the rows of each table
@@ -52,6 +53,7 @@ func NewSupervisor(c *Copy, p *Plan, consent plan.Consent, onChange func(copysta
 		estimates: map[string]int64{}, snapshots: map[string]int64{},
 		earlier: offsets{}, say: c.rarely(),
 	}
+	s.loads.isFirst = !p.Continues
 	for _, t := range p.Tables {
 		s.estimates[t.Name], s.snapshots[t.Name] = t.Rows, -1
 	}
@@ -70,6 +72,7 @@ func (s *Supervisor) Status() copystate.Status { return *s.status.Load() }
 func (s *Supervisor) Run(ctx context.Context) (state string) {
 	c := s.copy
 	defer s.migrations.start(ctx, c)()
+	defer s.loads.start(ctx, c)()
 	defer s.guard.start(ctx, c)()
 	for ctx.Err() == nil {
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -153,16 +156,20 @@ func (s *Supervisor) followSnapshots(t *tracker) {
 func (s *Supervisor) sayProgress(table string, written, end int64) {
 	done := end >= 0 && written >= end
 	written -= s.earlier[table]
-	switch estimate := s.estimates[table]; {
-	case done:
+	if done {
 		s.copy.Say("%s: copied", table)
 		delete(s.snapshots, table)
 		delete(s.estimates, table)
-	case written > 0 && estimate > written:
-		s.say("%s: %s of about %s rows, %d %%", table, humanize.Comma(written), humanize.Comma(estimate), 100*written/estimate)
-	case written > 0:
-		s.say("%s: about %s rows", table, humanize.Comma(written))
+	} else if written > 0 && !s.copy.tracker.loading[table] {
+		s.say("%s", rowProgress(table, written, s.estimates[table]))
 	}
+}
+
+func rowProgress(table string, written, estimate int64) string {
+	if estimate > written {
+		return fmt.Sprintf("%s: %s of about %s rows, %d %%", table, humanize.Comma(written), humanize.Comma(estimate), 100*written/estimate)
+	}
+	return fmt.Sprintf("%s: about %s rows", table, humanize.Comma(written))
 }
 
 func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) copystate.Status {
@@ -171,6 +178,7 @@ func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) co
 	status.LagSeconds, status.LagRecords = status.Updated.Sub(t.lagStart()).Round(100*time.Millisecond).Seconds(), t.lagRecords()
 	status.Problems, status.Warnings = slices.Concat(c.problems(t), s.newTables.problems), warnings(t)
 	s.migrations.describe(&status)
+	s.loads.describe(&status)
 	s.review.describe(&status, c.Source.Kind == c.TargetURL.Kind)
 	status.Problems = append(status.Problems, s.guard.problems()...)
 	if failure != nil {
@@ -184,7 +192,7 @@ func (s *Supervisor) describe(ctx context.Context, t *tracker, failure error) co
 		status.State = copystate.Failing
 	case t.source.isPaused() || t.sink.isPaused():
 		status.State = copystate.Paused
-	case len(s.snapshots) > 0 || t.inSnapshot():
+	case len(s.snapshots)+len(t.loading) > 0 || t.inSnapshot():
 		status.State = copystate.Copying
 	default:
 		status.State = copystate.Following

@@ -14,16 +14,17 @@ import (
 //
 // A probe notes a time, and then the end of the source's log and of the signal topic. Once the source connector has passed both and
 // runs no snapshot, the topics have everything from before that time, and the probe notes their ends. Once the sink has passed those,
-// and has swept by the marks of the source's repairs, so has the target.
+// and has swept by the marks of the source's repairs, so has the target, unless a table is still loading.
 type tracker struct {
 	started time.Time
 	probes  []probe   // the oldest first
 	probed  time.Time // of the latest
 
 	tables    []string
-	sentUntil time.Time // the topics have all changes from before this time
-	until     time.Time // the target has
-	moved     time.Time // when the sink last wrote something, or until advanced
+	loading   map[string]bool // the tables whose topics the sink does not read yet
+	sentUntil time.Time       // the topics have all changes from before this time
+	until     time.Time       // the target has
+	moved     time.Time       // when the sink last wrote something, or until advanced
 
 	// The latest observations.
 	offset        *sourceOffset
@@ -56,6 +57,13 @@ func (c *Copy) track(ctx context.Context) (*tracker, error) {
 	}
 	if tables := plan.Tables(config); !slices.Equal(tables, t.tables) { // the probes say nothing about a new table
 		t.tables, t.probes, t.sentUntil, t.until, t.started = tables, nil, time.Time{}, time.Time{}, t.lagStart()
+	}
+	if t.loading = nil; c.isOfOneKind() {
+		var sink plan.Config
+		if err := c.call(ctx, http.MethodGet, c.Name.Sink(), "/config", nil, &sink); err != nil {
+			return t, err
+		}
+		t.loading = setOf(c.Name.Unread(sink, t.tables))
 	}
 	signals, err := c.ends(ctx, c.Name.SignalTopic())
 	if err != nil {
@@ -127,7 +135,7 @@ func (t *tracker) advance(kind sqldb.Kind, offset *sourceOffset, ends, written o
 		}
 	}
 	for i, p := range slices.Backward(t.probes) {
-		if p.ends != nil && written.reaches(p.ends) && t.sink.hasSwept(p.marks) {
+		if p.ends != nil && len(t.loading) == 0 && written.reaches(p.ends) && t.sink.hasSwept(p.marks) {
 			t.probes, t.until, t.moved = t.probes[i+1:], p.time, now
 			break
 		}
@@ -155,7 +163,7 @@ func (t *tracker) pending() (tables []string) {
 // isSending reports whether the source has yet to send existing rows of a table. Its first snapshot goes by their names.
 func (t *tracker) isSending(table string) bool {
 	o := t.offset
-	return o == nil || o.Signals < t.signals || o.SnapshotCompleted != nil && table >= o.SnapshotTable || slices.Contains(t.pending(), table)
+	return o == nil || t.loading[table] || o.Signals < t.signals || o.SnapshotCompleted != nil && table >= o.SnapshotTable || slices.Contains(t.pending(), table)
 }
 
 // lagStart returns the time of the oldest change that the target may lack.

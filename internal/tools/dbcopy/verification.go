@@ -22,6 +22,9 @@ type Limits struct {
 
 // Verify compares the copy with its source. With a host, it first lets a snapshot or a backlog end, and knows the lag.
 func (c *Copy) Verify(ctx context.Context, limits Limits) (*verify.Report, error) {
+	if err := c.awaitLoads(ctx, limits.MaxLag); err != nil {
+		return nil, err
+	}
 	if c.Host != nil {
 		// If the copy does not get that far, the verification says what it lacks.
 		const smallLag = 10_000
@@ -94,7 +97,7 @@ func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tra
 		if trouble != "" && now.Sub(t.moved) > patience && now.Sub(start) > patience {
 			return true, fmt.Errorf("the copy is behind, and makes no progress: %s", trouble)
 		}
-		say("waiting for the copy to catch up: %s", cmp.Or(trouble, t.source.stall(), t.sink.stall(), humanize.Comma(t.lagRecords())+" records are in its topics"))
+		say("waiting for the copy to catch up: %s", cmp.Or(trouble, t.source.stall(), t.sink.stall(), t.loadingText(), humanize.Comma(t.lagRecords())+" records are in its topics"))
 		return false, nil
 	})
 	return t, err
@@ -115,6 +118,11 @@ func (c *Copy) awaitTending(ctx context.Context, patience time.Duration, migrate
 	start, m, r := c.Clock.Now(), &migrations{}, &review{}
 	var stepAt time.Time
 	return c.await(ctx, patience, func(t *tracker) (bool, error) {
+		if len(t.loading) > 0 { // this does nothing while another process is at it
+			if err := c.load(ctx, &loads{}); err != nil {
+				return false, err
+			}
+		}
 		fails := t.source.failure() != "" || t.sink.failure() != ""
 		if m.observe(t); (fails || migrates) && !c.Clock.Now().Before(stepAt) {
 			pause, err := m.step(ctx, c)

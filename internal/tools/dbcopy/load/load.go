@@ -92,7 +92,7 @@ func Whole(ctx context.Context, source, target *sqldb.DB, t Table, where string)
 		err = p.exec(ctx, "DELETE FROM "+target.Kind.From(t.To)+" WHERE "+where)
 	}
 	if err == nil {
-		rows, err = p.copy(ctx, t, where)
+		rows, err = p.copy(ctx, t, where, func() {})
 	}
 	if err == nil {
 		err = p.exec(ctx, "COMMIT")
@@ -103,6 +103,8 @@ func Whole(ctx context.Context, source, target *sqldb.DB, t Table, where string)
 	return rows, nil
 }
 
+const rowsPerReport = 10_000
+
 // A pipe is a connection to the source and one to the target. After an error, it can only be closed.
 type pipe interface {
 	open(ctx context.Context) error
@@ -110,10 +112,8 @@ type pipe interface {
 	begin(ctx context.Context, t Table) error
 	// exec runs statements in the target.
 	exec(ctx context.Context, statements ...string) error
-	// hasRows reports whether a table of the target, as a FROM item, has a row.
-	hasRows(ctx context.Context, from string) (bool, error)
-	// copy adds the rows that meet a condition to the copy.
-	copy(ctx context.Context, t Table, where string) (rows int64, err error)
+	// copy adds the rows that meet a condition to the copy. It calls passed for every rowsPerReport of them.
+	copy(ctx context.Context, t Table, where string, passed func()) (rows int64, err error)
 	// split returns ascending keys that cut a table into ranges of about some bytes.
 	split(ctx context.Context, t Table, key []*sqldb.Column, bytes int64) ([]bound, error)
 	close(ctx context.Context)

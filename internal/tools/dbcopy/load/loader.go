@@ -29,8 +29,8 @@ type Loader struct {
 	Source     *sqldb.DB
 	Progress   Progress
 	RangeBytes int64
-	// OnRange is called after each range, by one goroutine at a time.
-	OnRange func(*Job)
+	// OnProgress is called after each range and during a long one, by one goroutine at a time.
+	OnProgress func(*Job)
 
 	mu sync.Mutex // for the jobs
 }
@@ -45,7 +45,8 @@ type Job struct {
 
 	// Refusal is why a server has refused rows, or nil. The other tables are loaded all the same.
 	Refusal  error
-	rejected bool // so the other ranges are not tried
+	rejected bool  // so the other ranges are not tried
+	passing  int64 // the rows of the ranges that are being copied
 }
 
 // Fits reports whether a table still has the key and the columns with which its load began. It returns the table with only those: to the
@@ -58,9 +59,9 @@ func (p *Plan) Fits(t Table) (Table, bool) {
 
 func describe(c *sqldb.Column) string { return typeOf(c) + " " + c.Collation }
 
-// Rows returns how many rows have been copied.
+// Rows returns how many rows have been copied, or are on their way.
 func (j *Job) Rows() (n int64) {
-	if j.Plan != nil {
+	if n = j.passing; j.Plan != nil {
 		for _, rows := range j.Plan.copied {
 			n += rows
 		}
@@ -71,10 +72,10 @@ func (j *Job) Rows() (n int64) {
 // IsDone reports whether all ranges have been copied.
 func (j *Job) IsDone() bool { return j.Plan != nil && len(j.Plan.copied) > len(j.Plan.Bounds) }
 
-// Lacking returns conditions for the rows that have not been copied. "" stands for all.
+// Lacking returns conditions for the rows that have not been copied, or nil for all.
 func (j *Job) Lacking(kind sqldb.Kind) (conditions []string) {
 	if j.Plan == nil || j.rejected || len(j.Plan.copied) == 0 {
-		return []string{""}
+		return nil
 	}
 	for _, i := range j.pending() {
 		conditions = append(conditions, j.condition(kind, i))
@@ -100,8 +101,14 @@ func (j *Job) key() (columns []*sqldb.Column) {
 
 // condition selects a range. The first and the last are open.
 func (j *Job) condition(kind sqldb.Kind, i int) string {
-	bounds := slices.Concat([]bound{nil}, j.Plan.Bounds, []bound{nil})
-	return between(kind, j.key(), bounds[i], bounds[i+1])
+	var from, before bound
+	if i > 0 {
+		from = j.Plan.Bounds[i-1]
+	}
+	if i < len(j.Plan.Bounds) {
+		before = j.Plan.Bounds[i]
+	}
+	return between(kind, j.key(), from, before)
 }
 
 // task is a step of a job.
@@ -111,9 +118,23 @@ type task struct {
 	run func(context.Context, pipe) error
 }
 
+// LargestFirst returns the jobs in an order in which no large one is left to run alone.
+func LargestFirst(jobs []*Job) []*Job {
+	size := func(j *Job) int64 {
+		if j.From == nil {
+			return 0
+		}
+		return max(j.From.Rows, j.Rows())
+	}
+	return slices.SortedStableFunc(slices.Values(jobs), func(a, b *Job) int { return cmp.Compare(size(b), size(a)) })
+}
+
 // Run copies the ranges that the jobs lack. After an error, it can be called again with the stored plans.
 func (l *Loader) Run(ctx context.Context, jobs []*Job) error {
-	jobs = slices.SortedStableFunc(slices.Values(jobs), func(a, b *Job) int { return cmp.Compare(b.From.Rows, a.From.Rows) }) // so that none ends alone
+	jobs = LargestFirst(jobs)
+	if err := l.Empty(ctx, slices.DeleteFunc(slices.Clone(jobs), func(j *Job) bool { return j.Plan != nil })); err != nil {
+		return err
+	}
 	var tasks []task
 	for _, j := range jobs {
 		if j.Plan == nil {
@@ -180,11 +201,8 @@ func (l *Loader) work(ctx context.Context, p pipe, queue <-chan task) error {
 	return nil
 }
 
-// begin empties a copy, and stores its plan.
+// begin stores the plan of a job whose copy is empty.
 func (l *Loader) begin(ctx context.Context, p pipe, j *Job) (err error) {
-	if err := l.empty(ctx, p, j); err != nil {
-		return err
-	}
 	plan := &Plan{Start: j.Start, Columns: map[string]string{}, Key: j.From.Key(), copied: map[int]int64{}}
 	for _, c := range j.Columns {
 		plan.Columns[c.Name] = describe(c)
@@ -205,19 +223,22 @@ func (l *Loader) begin(ctx context.Context, p pipe, j *Job) (err error) {
 	return nil
 }
 
-// empty deletes the rows of an earlier attempt. A copy without rows needs no privilege for that, and no new file.
-func (l *Loader) empty(ctx context.Context, p pipe, j *Job) error {
-	from := l.Source.Kind.From(j.To)
-	if hasRows, err := p.hasRows(ctx, from); !hasRows {
-		return err
+// Empty deletes the rows that an earlier attempt has left in the copies. One without rows needs no privilege for that, and no new file.
+func (l *Loader) Empty(ctx context.Context, jobs []*Job) error {
+	db := l.Progress.Target
+	for _, j := range jobs {
+		if j.To == nil {
+			continue
+		}
+		hasRows, err := db.HasRows(ctx, j.To, "1 = 1")
+		if hasRows && db.Exec(ctx, "TRUNCATE "+db.Kind.From(j.To)) != nil { // a foreign key refers to it, or the user may only delete
+			err = db.Delete(ctx, j.To, "1 = 1")
+		}
+		if err != nil {
+			return fmt.Errorf("empty the copy of %s: %w", j.Name, err)
+		}
 	}
-	if err := p.exec(ctx, "TRUNCATE "+from); err == nil || classify(err) == transient {
-		return err
-	}
-	if err := p.begin(ctx, j.Table); err != nil { // a foreign key refers to it, or the user may only delete
-		return err
-	}
-	return p.exec(ctx, "DELETE FROM "+from, "COMMIT")
+	return nil
 }
 
 // commit returns the end of a transaction that PostgreSQL need not flush: a crash loses its progress too, and the end of the load flushes all.
@@ -233,16 +254,21 @@ func (l *Loader) copyRange(ctx context.Context, p pipe, j *Job, i int) error {
 	if err := p.begin(ctx, j.Table); err != nil {
 		return err
 	}
-	rows, err := p.copy(ctx, j.Table, j.condition(l.Source.Kind, i))
-	if err != nil {
-		return err
-	}
-	if err := p.exec(ctx, l.Progress.insertion(i+1, strconv.FormatInt(rows, 10), j.Name), l.commit()); err != nil {
-		return err
+	var reported int64
+	rows, err := p.copy(ctx, j.Table, j.condition(l.Source.Kind, i), func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		reported, j.passing = reported+rowsPerReport, j.passing+rowsPerReport
+		l.OnProgress(j)
+	})
+	if err == nil {
+		err = p.exec(ctx, l.Progress.insertion(i+1, strconv.FormatInt(rows, 10), j.Name), l.commit())
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	j.Plan.copied[i] = rows
-	l.OnRange(j)
-	return nil
+	if j.passing -= reported; err == nil {
+		j.Plan.copied[i] = rows
+		l.OnProgress(j)
+	}
+	return err
 }

@@ -68,11 +68,6 @@ func (p *mysqlPipe) exec(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-func (p *mysqlPipe) hasRows(ctx context.Context, from string) (found bool, _ error) {
-	err := p.to.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+from+")").Scan(&found)
-	return found, err
-}
-
 // each calls visit for the rows of a query, whose texts are in a character set. The values are valid only during the call.
 func (p *mysqlPipe) each(ctx context.Context, charset, query string, visit func([]driver.Value) error) error {
 	if _, err := p.from.ExecContext(ctx, "SET character_set_results = "+charset); err != nil {
@@ -96,7 +91,7 @@ func (p *mysqlPipe) each(ctx context.Context, charset, query string, visit func(
 	})
 }
 
-func (p *mysqlPipe) copy(ctx context.Context, t Table, where string) (rows int64, _ error) {
+func (p *mysqlPipe) copy(ctx context.Context, t Table, where string, passed func()) (rows int64, _ error) {
 	columns := t.written()
 	selected, formats := make([]string, len(columns)), make([]format, len(columns))
 	for i, c := range columns {
@@ -118,7 +113,12 @@ func (p *mysqlPipe) copy(ctx context.Context, t Table, where string) (rows int64
 	group.Go(func() error {
 		defer close(statements)
 		b := batcher{text: []byte(insert), head: len(insert), formats: formats, out: statements}
-		err := p.each(running, "binary", query, func(row []driver.Value) error { rows++; return b.add(running, row) })
+		err := p.each(running, "binary", query, func(row []driver.Value) error {
+			if rows++; rows%rowsPerReport == 0 {
+				passed()
+			}
+			return b.add(running, row)
+		})
 		if err != nil {
 			return fmt.Errorf("read the source: %w", err)
 		}

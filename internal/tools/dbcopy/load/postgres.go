@@ -65,17 +65,12 @@ func (p *postgresPipe) begin(ctx context.Context, t Table) error {
 	return err
 }
 
-func (p *postgresPipe) hasRows(ctx context.Context, from string) (bool, error) {
-	result := p.to.ExecParams(ctx, "SELECT 1 FROM "+from+" LIMIT 1", nil, nil, nil, nil).Read()
-	return len(result.Rows) > 0, result.Err
-}
-
 // withPartitions returns a subquery for the OIDs of a table and its partitions.
 func withPartitions(t *sqldb.Table) string {
 	return fmt.Sprintf("(SELECT %s::regclass UNION SELECT relid FROM pg_partition_tree(%[1]s))", sqldb.PostgreSQL.Text(sqldb.PostgreSQL.Qualified(t.Name)))
 }
 
-func (p *postgresPipe) copy(ctx context.Context, t Table, where string) (int64, error) {
+func (p *postgresPipe) copy(ctx context.Context, t Table, where string, passed func()) (int64, error) {
 	const kind = sqldb.PostgreSQL
 	var names []string
 	for _, c := range t.written() {
@@ -96,7 +91,7 @@ func (p *postgresPipe) copy(ctx context.Context, t Table, where string) (int64, 
 	go func() {
 		defer close(done)
 		p.buffer.Reset(in)
-		_, err := p.from.CopyTo(ctx, p.buffer, read)
+		_, err := p.from.CopyTo(ctx, &rowCounter{Writer: p.buffer, passed: passed}, read)
 		if err == nil {
 			err = p.buffer.Flush()
 		}
@@ -112,6 +107,21 @@ func (p *postgresPipe) copy(ctx context.Context, t Table, where string) (int64, 
 	}
 	<-done
 	return tag.RowsAffected(), context.Cause(ctx) // the first failure; the other side's follows from it
+}
+
+// rowCounter counts the messages of COPY, which has one for each row.
+type rowCounter struct {
+	io.Writer
+
+	rows   int64
+	passed func()
+}
+
+func (c *rowCounter) Write(row []byte) (int, error) {
+	if c.rows++; c.rows%rowsPerReport == 0 {
+		c.passed()
+	}
+	return c.Writer.Write(row)
 }
 
 // format returns the options of COPY. Text stays in the source's encoding, in which it may not be valid UTF-8.

@@ -66,6 +66,9 @@ type Table struct {
 	Rows    int64    `json:"estimated_rows"`
 	Create  []string `json:"create,omitempty"` // nil if the target has the table
 	Suspend []string `json:"suspend_triggers,omitempty"`
+
+	HasRows bool `json:"-"`                        // its copy
+	Loads   bool `json:"loads_directly,omitempty"` // its first rows bypass the connectors
 }
 
 // TargetName returns the name of a table's copy.
@@ -75,7 +78,7 @@ func (d Databases) TargetName(t *sqldb.Table) sqldb.Name {
 
 // Add plans to add a table. hasRows reports whether its copy exists and has rows.
 func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
-	p := Table{Source: t, Name: t.Name.String(), Target: d.TargetName(t).String(), Rows: t.Rows, Findings: d.Check(t)}
+	p := Table{Source: t, Name: t.Name.String(), Target: d.TargetName(t).String(), Rows: t.Rows, HasRows: hasRows, Findings: d.Check(t)}
 	if len(p.Errors) > 0 {
 		return p
 	}

@@ -1,0 +1,56 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+const (
+	snapshotKey = "snapshot.mode"
+	// externalRows makes the source connector leave the first rows of every table to the copy, which loads them or asks for them.
+	externalRows = "external"
+)
+
+// Loads reports whether a source connector leaves the first rows of its tables to the copy.
+func Loads(source Config) bool { return source[snapshotKey] == externalRows }
+
+// WithLoads returns the configurations with a source connector that leaves the first rows to the copy, or else sends them by itself.
+func (c Connectors) WithLoads(loads bool) Connectors {
+	switch {
+	case loads:
+		return c.Overlay(Connectors{Source: Config{snapshotKey: externalRows}})
+	case Loads(c.Source):
+		return c.Overlay(Connectors{Source: Config{snapshotKey: "when_needed"}})
+	}
+	return c
+}
+
+// KeepsRows reports whether a user's overrides are known to leave the rows as they are, so that these may bypass the connectors. Any other
+// key may mask, transform, filter or redirect them.
+func (c Connectors) KeepsRows() bool {
+	harmless := strings.Fields(`producer. consumer. admin. signal. topic.creation. heartbeat. slot. status.update. errors. repair. tasks.max
+		max.batch. max.queue. max.retries retry. poll.interval. batch.size incremental.snapshot. snapshot.fetch. snapshot.lock database.server.id
+		database.ssl connect. connection.attempts connection.backoff. exactly.once`)
+	return !slices.ContainsFunc(slices.AppendSeq(slices.Collect(maps.Keys(c.Source)), maps.Keys(c.Sink)), func(key string) bool {
+		return !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	})
+}
+
+// Unread returns those of some tables whose topics a sink does not read.
+func (n Name) Unread(sink Config, tables []string) []string {
+	topics := map[string]bool{}
+	for topic := range strings.SplitSeq(sink["topics"], ",") {
+		topics[topic] = true
+	}
+	return slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return topics[n.Topic(table)] })
+}
+
+// Reading returns the configurations with a sink that reads the topics of some tables.
+func (c Connectors) Reading(name Name, tables []string) Connectors {
+	var topics []string
+	for _, table := range OrNone(tables) {
+		topics = append(topics, name.Topic(table))
+	}
+	return c.Overlay(Connectors{Sink: Config{"topics": strings.Join(topics, ",")}})
+}
