@@ -80,8 +80,12 @@ func PostgresBin() string { return cmp.Or(os.Getenv("PGBIN"), debianPostgres+"/b
 const debianPostgres = "/usr/lib/postgresql/15"
 
 // PostgreSQL returns a server from [PostgresBin], with more settings such as "wal_level=logical".
-func PostgreSQL(settings ...string) *Server {
-	postgresBin := PostgresBin()
+func PostgreSQL(settings ...string) *Server { return postgresFrom(PostgresBin(), settings) }
+
+// OldPostgreSQL is [PostgreSQL] for Debian's version, whatever $PGBIN says.
+func OldPostgreSQL(settings ...string) *Server { return postgresFrom(debianPostgres+"/bin/", settings) }
+
+func postgresFrom(postgresBin string, settings []string) *Server {
 	return &Server{
 		packages: []string{"postgresql-15"}, files: []string{debianPostgres + "/bin/postgres"}, account: "postgres",
 		Scheme: "postgresql", Driver: "pgx", Admin: "postgres", Settings: settings, stopSignal: syscall.SIGQUIT,

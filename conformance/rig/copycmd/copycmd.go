@@ -74,10 +74,11 @@ func New(t *testing.T, source, target string) *Copy {
 	return &Copy{t: t, Source: source, Target: target, Dir: dir, Flags: []string{"--data", dir}}
 }
 
-// Isolate keeps the commands from writing to the user's data directory. Call it in TestMain, and call the result at its end.
+// Isolate keeps the commands from writing to the user's data directory, and lets them find the server's pg_dump.
+// Call it in TestMain, and call the result at its end.
 func Isolate() (cleanUp func()) {
 	dir, err := os.MkdirTemp("", "weir-user")
-	if err = errors.Join(err, os.Setenv("XDG_DATA_HOME", dir)); err != nil {
+	if err = errors.Join(err, os.Setenv("XDG_DATA_HOME", dir), os.Setenv("PATH", os.Getenv("PATH")+":"+rig.PostgresBin())); err != nil {
 		panic(err)
 	}
 	return func() { _ = os.RemoveAll(dir) }

@@ -1,0 +1,100 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+)
+
+// Contents implements [ddl.Finisher]. The materialized views may read all that precedes them.
+func (c *Comparer) Contents(ctx context.Context) (differences []ddl.Difference, err error) {
+	err = c.compare(ctx, func(x *comparison) error {
+		for _, list := range []func(context.Context) ([]ddl.Difference, error){x.largeObjects, x.extensionRows, x.sequenceValues, x.refreshes} {
+			some, err := list(ctx)
+			if err != nil {
+				return err
+			}
+			differences = append(differences, some...)
+		}
+		differences = append(differences, x.last...)
+		return nil
+	})
+	return differences, err
+}
+
+// sequenceState is where a sequence is.
+type sequenceState struct {
+	last               *big.Int
+	isCalled, descends bool
+}
+
+// sequenceValues makes each sequence give the source's next value. One that the target has used beyond that is not moved back.
+func (x *comparison) sequenceValues(ctx context.Context) (differences []ddl.Difference, err error) {
+	all := slices.DeleteFunc(slices.Clone(x.want.objects), func(o *object) bool {
+		return o.Kind != sequenceKind && o.Kind != identityKind || o.leftOut || o.twin == nil || o.twin.Relation != o.Relation
+	})
+	const perQuery = 200 // each takes a lock
+	for some := range slices.Chunk(all, perQuery) {
+		names := make([]string, len(some))
+		for i, o := range some {
+			names[i] = o.Relation
+		}
+		ours, sourceErr := readSequences(ctx, x.from, names)
+		theirs, targetErr := readSequences(ctx, x.to, names)
+		if err := errors.Join(sourceErr, targetErr); err != nil {
+			return nil, err
+		}
+		for i, o := range some {
+			order := theirs[i].last.Cmp(ours[i].last)
+			isAhead := theirs[i].isCalled && order != 0 && (order < 0) == ours[i].descends
+			if !isAhead && (order != 0 || theirs[i].isCalled != ours[i].isCalled) {
+				d := difference(o, ddl.Cutover, setSequence(o.Relation, ours[i]))
+				d.Kind = "sequence value"
+				differences = append(differences, d)
+			}
+		}
+	}
+	return differences, nil
+}
+
+func setSequence(name string, s sequenceState) string {
+	return fmt.Sprintf("SELECT setval(%s, '%d', %t)", literal(name), s.last, s.isCalled)
+}
+
+func readSequences(ctx context.Context, db *sqldb.DB, names []string) ([]sequenceState, error) {
+	queries := make([]string, len(names))
+	for i, name := range names {
+		queries[i] = fmt.Sprintf("SELECT %d, last_value, is_called, seqincrement < 0 FROM %s, pg_sequence WHERE seqrelid = %s::regclass", i, name, literal(name))
+	}
+	rows, err := db.Rows(ctx, strings.Join(queries, " UNION ALL ")+" ORDER BY 1")
+	if err != nil {
+		return nil, fmt.Errorf("read the sequences of %s: %w; its user needs SELECT on them", db.Endpoint, err)
+	}
+	states := make([]sequenceState, len(rows))
+	for i, row := range rows {
+		last, _ := new(big.Int).SetString(row[1], 10)
+		states[i] = sequenceState{last, row[2] == "t", row[3] == "t"}
+	}
+	return states, nil
+}
+
+// sessionQuery returns a statement that gives a transaction the settings with which the source's own sessions begin.
+const sessionQuery = `SELECT 'SELECT ' || string_agg(format('set_config(%L, %L, true)', name, reset_val), ', ') FROM pg_settings
+	WHERE lower(name) IN ('search_path', 'timezone', 'datestyle', 'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config')`
+
+// refreshes fills the materialized views that have rows in the source, each after those that it reads.
+func (x *comparison) refreshes(ctx context.Context) (differences []ddl.Difference, err error) {
+	settings, err := x.from.Value(ctx, sessionQuery)
+	for _, o := range x.want.sorted(needsOf) {
+		if o.Populated && !o.leftOut && o.twin != nil {
+			differences = append(differences, difference(o, ddl.Cutover, settings, "REFRESH MATERIALIZED VIEW "+o.Relation))
+		}
+	}
+	return differences, err
+}
