@@ -310,7 +310,7 @@ func TestPostgresWithoutDumpProgram(t *testing.T) {
 	s := withEverything(t, postgres, postgres)
 	path := os.Getenv("PATH")
 	t.Setenv("PATH", t.TempDir())
-	s.source.run("DROP TABLE shapes, readings", "ALTER TABLE users DROP pair, DROP span, DROP bio CASCADE",
+	s.source.run("DROP TABLE shapes, readings", "ALTER DOMAIN code DROP CONSTRAINT short", "ALTER TABLE users DROP pair, DROP span, DROP bio CASCADE",
 		"ALTER TABLE users ADD short bool GENERATED ALWAYS AS (is_short(role)) STORED")
 	s.comparer.SearchOnlyPath()
 	s.once(ddl.Loaded)

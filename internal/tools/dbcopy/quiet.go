@@ -150,9 +150,16 @@ func (f *cutover) readCounters(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	counters := map[string]string{}
-	for _, use := range sequenceUses(d) {
-		if use.source == (sqldb.Sequence{}) {
+	counters, uses := map[string]string{}, sequenceUses(d)
+	for _, t := range d.Selection.Of(d.Source) { // the target may get a counter only in the cutover
+		for _, column := range d.Selection.Columns(t) {
+			if !slices.Contains(d.Source.Lacking[column.Sequence], "SELECT") {
+				uses = append(uses, sequenceUse{source: column.Sequence})
+			}
+		}
+	}
+	for _, use := range uses {
+		if _, isRead := counters[use.source.Name.String()]; isRead || use.source == (sqldb.Sequence{}) {
 			continue
 		}
 		counter, err := f.Source.Counter(ctx, use.source)

@@ -10,13 +10,16 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/postgres"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 // newComparer returns the comparer for a pair of databases, or nil.
 func newComparer(source, target *sqldb.DB, selection sqldb.Selection) ddl.Comparer {
-	_, _, _ = source, target, selection
+	if selection.ClonesPostgres(source.Kind, target.Kind) {
+		return postgres.New(source, target, selection)
+	}
 	return nil
 }
 

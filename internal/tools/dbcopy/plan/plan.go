@@ -82,7 +82,9 @@ func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
 	if len(p.Errors) > 0 {
 		return p
 	}
-	p.Warnings = append(p.Warnings, d.Source.LargeObjects(t, d.Selection.Columns(t))...)
+	if !d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) {
+		p.Warnings = append(p.Warnings, d.Source.LargeObjects(t, d.Selection.Columns(t))...)
+	}
 	existing := d.Target.Find(d.TargetName(t))
 	if existing == nil {
 		var found Findings
@@ -166,6 +168,9 @@ func (d Databases) rival(t *sqldb.Table) *sqldb.Table {
 func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 	if existing.MissingGrant != "" {
 		found.fail("the target's user may not write its tables. Run there: %s", existing.MissingGrant)
+	}
+	if d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) && (existing.Key() == nil || existing.KeyOn(t.Key()) != nil) {
+		return found // it gets the source's key and columns
 	}
 	if reason, _ := d.Aside(t); reason == "" && existing.KeyOn(t.Key()) == nil {
 		found.fail("the target's table %s needs a primary key or a unique index of NOT NULL columns on (%s), as the source has",

@@ -83,6 +83,12 @@ func (s *Selection) Unmatched(c *Catalog) (patterns []string) {
 	return patterns
 }
 
+// ClonesPostgres reports whether a copy is between two PostgreSQL servers and keeps the names of the tables, so that the source's own
+// statements suit the target.
+func (s *Selection) ClonesPostgres(source, target Kind) bool {
+	return source == PostgreSQL && target == PostgreSQL && s.Format(source, target, "") == "${schema}.${table}"
+}
+
 // Format returns the name of a table's copy, with ${schema} and ${table}. Only PostgreSQL has schemas, so elsewhere a table
 // outside public has its schema as a prefix.
 func (s *Selection) Format(source, target Kind, schema string) string {

@@ -51,7 +51,9 @@ func (v *verifier) pair(from *sqldb.Table) TableReport {
 		return r
 	}
 	r.Target = to.Name.String()
-	r.Notes = v.catalogs[source].LargeObjects(from, v.Selection.Columns(from))
+	if !v.Selection.ClonesPostgres(v.catalogs[source].Kind, v.catalogs[target].Kind) { // its cutover copies and compares them
+		r.Notes = v.catalogs[source].LargeObjects(from, v.Selection.Columns(from))
+	}
 	var common []*sqldb.Column
 	for _, c := range v.Selection.Columns(from) {
 		switch {

@@ -59,7 +59,7 @@ func (x *comparison) run(ctx context.Context) {
 			x.removeSurplus(ctx, o)
 		}
 	}
-	for _, o := range x.want.sorted(func(o *object) []*object { return x.needsWithParts(ctx, o) }) {
+	for _, o := range x.want.sorted(func(o *object) []*object { return withDomainParts(o, x.needsWithParts(ctx, o)) }) {
 		switch {
 		case o.leftOut, x.plans[o] != nil, x.awaitsNewTable(o):
 		case o.twin == nil:

@@ -192,6 +192,16 @@ func (x *comparison) needsWithParts(ctx context.Context, o *object) []*object {
 	return needs
 }
 
+// withDomainParts adds the constraints of the domains that an object needs. The server takes none once a column has an array of one.
+func withDomainParts(o *object, needs []*object) []*object {
+	for _, other := range needs {
+		if other.Kind == typeKind && other != o.top() {
+			needs = slices.Concat(needs, other.parts)
+		}
+	}
+	return needs
+}
+
 // suitsDump reports whether pg_dump's statement for a table or a type will work. Otherwise it is created bare, and its parts follow.
 func (x *comparison) suitsDump(ctx context.Context, o *object) bool {
 	isLate := func(other *object) bool {
