@@ -190,6 +190,9 @@ func TestPostgresSchemaComesInPhases(t *testing.T) {
 			t.Parallel()
 			s := withEverything(t, servers[0], servers[1])
 			s.source.run("CREATE PUBLICATION own FOR TABLE users")
+			if name == "downgrade" { // no dump of it could be loaded
+				s.source.run("CREATE TABLE doubles (n int, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL)")
+			}
 			const indexes = "SELECT indexname FROM pg_indexes WHERE tablename IN ('users', 'bookings') ORDER BY 1"
 			s.once(ddl.Open)
 			s.target.has(indexes, "")
@@ -207,6 +210,11 @@ func TestPostgresSchemaComesInPhases(t *testing.T) {
 			s.finish()
 			s.target.has("SELECT count(*) FROM pg_publication", "0")
 			s.source.run("DROP PUBLICATION own")
+			if name == "downgrade" {
+				s.same("INSERT INTO doubles VALUES (2) RETURNING twice", "INSERT INTO capitals (size) VALUES (1) RETURNING id || name")
+				s.source.run("DROP TABLE doubles, capitals")
+				s.target.run("DROP TABLE doubles, capitals")
+			}
 			s.checkEqual()
 		})
 	}

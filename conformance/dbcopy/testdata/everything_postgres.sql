@@ -48,7 +48,8 @@ CREATE TYPE shape AS (id int, name text);
 CREATE TABLE shapes OF shape (PRIMARY KEY (id));
 
 CREATE TABLE cities (id serial PRIMARY KEY, name text NOT NULL DEFAULT 'a' CHECK (name <> ''), size int);
-CREATE TABLE capitals (country text, PRIMARY KEY (id)) INHERITS (cities);
+CREATE TABLE capitals (country text) INHERITS (cities);
+ALTER TABLE capitals ADD PRIMARY KEY (id);
 ALTER TABLE cities ADD founded int;
 ALTER TABLE capitals ALTER name SET DEFAULT 'b', ALTER size SET NOT NULL;
 

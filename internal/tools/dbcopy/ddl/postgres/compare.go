@@ -43,6 +43,7 @@ type plan struct {
 }
 
 func (x *comparison) run(ctx context.Context) {
+	x.storeVirtualColumns()
 	x.pair()
 	for _, o := range x.have.objects {
 		if o.Grants != "" {

@@ -23,13 +23,23 @@ func partitionsOf(o *object) []*object {
 	return slices.DeleteFunc(slices.Clone(o.dependents), func(other *object) bool { return other.parent != o || other.Kind != ddl.Table })
 }
 
-// addPartitions lists the partitions that a table of the target lacks, as one difference. They take their columns and indexes from the
-// parent as it is now, and the next comparison corrects the rest.
-//
-// The partitions that may have their rows are detached meanwhile. One that overlaps a new partition stays detached.
+// addPartitions lists the partitions that a table of the target lacks. They take their columns and indexes from the parent as it is now,
+// and the next comparison corrects the rest.
 func (x *comparison) addPartitions(ctx context.Context, parent *object) {
 	added := slices.DeleteFunc(partitionsOf(parent), func(o *object) bool { return o.twin != nil })
 	displaced := slices.DeleteFunc(partitionsOf(parent.twin), func(o *object) bool { return o.twin != nil && o.Bound != "DEFAULT" })
+	// A transaction has room for some thousand locks. But a partition that stays detached must first have given its rows to all others.
+	perStep := 100
+	if slices.ContainsFunc(displaced, func(o *object) bool { return o.twin == nil }) {
+		perStep = len(added)
+	}
+	for some := range slices.Chunk(added, perStep) {
+		x.repartition(ctx, parent, some, displaced)
+	}
+}
+
+// repartition creates partitions in one transaction. Those that may have their rows are detached meanwhile, and stay so if they overlap.
+func (x *comparison) repartition(ctx context.Context, parent *object, added, displaced []*object) {
 	var statements, names []string
 	if len(displaced) > 0 {
 		statements = x.prepareMove(ctx, parent.twin)

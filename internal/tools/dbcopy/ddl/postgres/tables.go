@@ -69,7 +69,7 @@ func (x *comparison) planTable(ctx context.Context, o *object) (*plan, string) {
 	isParentBare := func(other *object) bool {
 		return other.Kind == ddl.Table && other.twin == nil && x.plans[other] != nil && !x.plans[other].fromDump
 	}
-	if x.suitsDump(ctx, o) && !slices.ContainsFunc(o.needs, isParentBare) {
+	if x.suitsDump(ctx, o) && !x.needsNewerServer(o) && !slices.ContainsFunc(o.needs, isParentBare) {
 		p := x.planAfter(o, ddl.Open, x.needsWithParts(ctx, o))
 		p.fromDump = true
 		return p, x.entries(ctx, o)
@@ -83,6 +83,23 @@ func (x *comparison) planTable(ctx context.Context, o *object) (*plan, string) {
 	p := x.planAfter(o, ddl.Open, needs)
 	p.phase = ddl.Open
 	return p, x.bareTable(o)
+}
+
+// needsNewerServer reports whether pg_dump may describe a table with syntax of version 18, which the target does not have.
+func (x *comparison) needsNewerServer(o *object) bool {
+	isNew := func(part *object) bool { return part.Kind == inheritanceKind || part.isGenerated() }
+	return x.want.Version >= withVirtualColumns && x.have.Version < withVirtualColumns && slices.ContainsFunc(o.parts, isNew)
+}
+
+const withVirtualColumns = 18
+
+// storeVirtualColumns gives an older target stored columns in their place, which have the same values.
+func (x *comparison) storeVirtualColumns() {
+	for _, o := range x.want.objects {
+		if clause, isVirtual := strings.CutSuffix(o.Definition, "VIRTUAL"); isVirtual && o.Kind == ddl.Column && x.have.Version < withVirtualColumns {
+			o.Definition = clause + "STORED"
+		}
+	}
 }
 
 func (x *comparison) isInBareTable(part *object) bool {
