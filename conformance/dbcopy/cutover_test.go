@@ -24,7 +24,8 @@ func TestCutoverOfMySQL(t *testing.T) {
 			t.Error("no warning at the start")
 		}
 		says(t, c.Do("finish"), 1, "GRANT PROCESS", "--accept open-transactions")
-		says(t, c.Do("finish", "--accept", "open-transactions"), 0)
+		says(t, c.Do("finish", "--accept", "open-transactions"), 1, "grant it TRIGGER")
+		says(t, c.Do("finish", "--accept", "open-transactions", "--accept", source.name()), 0)
 	})
 	t.Run("open transactions", func(t *testing.T) {
 		source, target, c := pair(t, cutoverServer, nil)

@@ -29,6 +29,14 @@ func loadDump(source, target database) {
 	}
 }
 
+// accept returns the flags for what has no counterpart in another kind of database.
+func accept(names ...string) (flags []string) {
+	for _, name := range names {
+		flags = append(flags, "--accept", name)
+	}
+	return flags
+}
+
 func TestLibraryOfPostgres(t *testing.T) {
 	t.Parallel()
 	for name, server := range map[string]*rig.Server{"mysql": mysql, "dump": postgres, "postgres": postgres, "sqlite": nil} {
@@ -39,16 +47,20 @@ func TestLibraryOfPostgres(t *testing.T) {
 			if name == "dump" {
 				loadDump(source, target)
 			}
+			var accepted []string
+			if server != postgres {
+				accepted = accept("titles", "book.touch", "book.note", "book.worth", "branch.branch_manager_fkey", "receipts", "loan.id")
+			}
 			run := c.Run()
 			says(t, c.Do("verify"), 0, "2,605 rows in 6 tables")
-			if warned := run.Printed("public.book.worth is generated") > 0; warned != (server != postgres) {
+			if warned := run.Printed("generated column public.book.worth is not copied") > 0; warned != (server != postgres) {
 				t.Errorf("the warning of the generated column: %t", warned)
 			}
 			source.run("UPDATE book SET id = id + 1000, copies = 5 WHERE id < 20", "DELETE FROM book WHERE id > 290 AND id < 1000", "DELETE FROM clerk WHERE id = 3",
 				"UPDATE loan SET day = day + 100 WHERE id % 7 = 0", "UPDATE branch SET name = 'x' WHERE id = 1", "UPDATE branch SET name = 'North' WHERE id = 2",
 				"ALTER TYPE binding ADD VALUE 'scroll'", "UPDATE book SET binding = 'scroll' WHERE id = 50", "TRUNCATE audit.book",
 				"INSERT INTO book (title, price, copies) VALUES ('New', 1, 1)", "SELECT nextval('clerk_id_seq')")
-			says(t, c.Do("finish"), 0, "the copy equals its source", "can take over")
+			says(t, c.Do("finish", accepted...), 0, "the copy equals its source", "can take over")
 
 			const totals = "SELECT count(*) FROM loan UNION ALL SELECT sum(book) FROM loan UNION ALL SELECT count(clerk) FROM loan ORDER BY 1"
 			target.has(totals, source.value(totals))
@@ -81,6 +93,10 @@ func TestLibraryOfMySQL(t *testing.T) {
 				loadDump(source, target)
 				says(t, c.Do("run"), 1, "has triggers", "stamp", "--triggers suspend", "nothing was changed")
 			}
+			var accepted []string
+			if server != mysql {
+				accepted = accept("titles", "book.stamp", "book.*_title", "book.worth", "book.initial", "branch.name", "Empty Shelf.PRIMARY", "book_text.title", "loan.id")
+			}
 			c.Run("--triggers", "suspend")
 			says(t, c.Do("verify"), 0, "1,507 rows in 7 tables")
 			source.run("UPDATE book SET copies = 5, title = 'Other' WHERE id < 20", "UPDATE loan SET day = day + INTERVAL 100 DAY WHERE id % 7 = 0",
@@ -88,10 +104,10 @@ func TestLibraryOfMySQL(t *testing.T) {
 				"DELETE FROM clerk WHERE name = 'Gone'", "INSERT INTO book (title, price, copies, added) VALUES ('New', 1, 1, now())", "DELETE FROM book WHERE id = 299")
 			says(t, c.Do("verify"), 0) // also the review that a cascade has deleted
 			target.run("INSERT INTO review (id, book) VALUES (99, 1)")
-			says(t, c.Do("finish"), 1, "id=99: only in the copy", "weir copy verify --repair")
+			says(t, c.Do("finish", accepted...), 1, "id=99: only in the copy", "weir copy verify --repair")
 			says(t, c.Do("verify", "--repair"), 1, "review: delete 1 row from the copy", "--yes")
 			says(t, c.Do("verify", "--repair", "--yes"), 0)
-			says(t, c.Do("finish"), 0, "can take over")
+			says(t, c.Do("finish", accepted...), 0, "can take over")
 
 			if server != nil {
 				target.run("INSERT INTO clerk (name, branch, active) VALUES ('Di', 1, 1)")

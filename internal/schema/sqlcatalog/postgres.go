@@ -60,7 +60,8 @@ const postgresColumns = `WITH c AS MATERIALIZED (
 			FROM pg_class s JOIN pg_namespace sn ON sn.oid = relnamespace WHERE relkind = 'S' AND s.oid = ANY (array(
 				SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass UNION ALL
 				SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND (refobjid, refobjsubid) = (c.oid, a.attnum) AND deptype = 'i'
-			)) LIMIT 1) END
+			)) LIMIT 1) END,
+		CASE WHEN %[1]t THEN pg_get_expr(y.typdefaultbin, 0) END
 	FROM c CROSS JOIN LATERAL (SELECT *, attnum = min(attnum) OVER () AS first FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) a
 	JOIN pg_type y ON y.oid = a.atttypid
 	CROSS JOIN LATERAL (` + typeChain + `) chain JOIN pg_type base ON base.oid = chain.id
@@ -82,7 +83,7 @@ func PostgreSQL(ctx context.Context, q Query, s Scope) ([]Table, error) {
 		var modifier int
 		err := scan(row, &t.Inherited, &keys, &c.Name, &c.Number, &c.Kind, &c.Declared, &modifier, &c.Nullable, &c.UnvalidatedNotNull, &c.Key,
 			&c.HasDefault, &c.AutoIncrement, &c.Generated, &c.Identity, &c.Default, &c.Comment, &c.TypeOID, &c.Modifier, &c.NotNullDomain,
-			&c.Dimensions, &c.Base[0], &c.Base[1], &c.Composite, &c.Expression, &c.Labels, &c.Sequence)
+			&c.Dimensions, &c.Base[0], &c.Base[1], &c.Composite, &c.Expression, &c.Labels, &c.Sequence, &c.DomainDefault)
 		switch {
 		case c.Kind == "numeric" && modifier > 0:
 			c.Precision, c.Scale = (modifier-4)>>16, ((modifier-4)&0x7ff^0x400)-0x400 // the scale has 11 bits and a sign

@@ -1,5 +1,5 @@
-// Package sqlcatalog reads the columns and the unique keys of tables from the catalogs of PostgreSQL, MariaDB, MySQL and SQLite. The
-// connectors and weir copy all use it, so they agree on what a table is. It imports no driver.
+// Package sqlcatalog reads the columns and the unique keys of tables, and the other [Objects], from the catalogs of PostgreSQL, MariaDB,
+// MySQL and SQLite. The connectors and weir copy all use it, so they agree on what a table is. It imports no driver.
 package sqlcatalog
 
 import (
@@ -65,6 +65,7 @@ type Column struct {
 	Composite     bool      // that is a composite type
 	Labels        []string  // if that is an enum
 	Sequence      [2]string // the schema and the name of the sequence that its identity or its default uses
+	DomainDefault string    // the default of its type, as SQL
 }
 
 // Key is a unique index that holds for all rows, so it is neither partial nor invalid.
@@ -111,7 +112,7 @@ func (t *Table) RowKeys() (keys []Key) {
 type Scope struct {
 	Schema, Name string // one table or view; without Schema, the one that a statement would find
 	OID          uint32 // one table of PostgreSQL
-	// Details asks PostgreSQL for Expression, Labels and Sequence. Only then may it wait for a lock on a table.
+	// Details asks PostgreSQL for Expression, Labels, Sequence and DomainDefault. Only then may it wait for a lock on a table.
 	Details bool
 }
 

@@ -86,6 +86,7 @@ func (c *Copy) databases(ctx context.Context) (d plan.Databases, err error) {
 		d.Target, err = c.Target.Catalog(ctx)
 	}
 	if err == nil {
+		c.Selection.Match(d.Source, d.Target)
 		err = c.markCreated(ctx, d)
 	}
 	return d, err

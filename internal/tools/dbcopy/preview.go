@@ -37,7 +37,7 @@ func (c *Copy) previewSchema(ctx context.Context, p *Plan) error {
 	if facts.InCutover() {
 		p.Errors = append(p.Errors, fmt.Sprintf("copy %s was interrupted while it ended; run weir copy finish again, or weir copy remove", c.Name))
 	}
-	comparer := newComparer(c.Source, target, c.Selection)
+	comparer := c.newComparer(target)
 	if err != nil || comparer == nil || len(p.Errors) > 0 {
 		return err
 	}

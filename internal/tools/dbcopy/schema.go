@@ -10,22 +10,27 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/across"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/postgres"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 // newComparer returns the comparer for a pair of databases, or nil.
-func newComparer(source, target *sqldb.DB, selection sqldb.Selection) ddl.Comparer {
+func (c *Copy) newComparer(target *sqldb.DB) ddl.Comparer {
+	source, selection := c.Source, c.Selection
 	if selection.ClonesPostgres(source.Kind, target.Kind) {
 		return postgres.New(source, target, selection)
+	}
+	if source.Kind != target.Kind || source.Kind == sqldb.PostgreSQL {
+		return across.New(source, target, selection, acrossHost{c, target})
 	}
 	return nil
 }
 
 func (c *Copy) hasComparer() bool {
 	if c.comparer == nil && c.Target != nil {
-		c.comparer = newComparer(c.Source, c.Target, c.Selection)
+		c.comparer = c.newComparer(c.Target)
 	}
 	return c.comparer != nil
 }

@@ -71,7 +71,7 @@ func missingGrants(d plan.Databases) (problems []string) {
 	var lacking [2][]string
 	for _, t := range d.Selection.Of(d.Source) {
 		for _, column := range t.Columns {
-			if d.Target.Kind != sqldb.SQLite && slices.Contains(d.Source.Lacking[column.Sequence], "SELECT") {
+			if (d.Target.Kind != sqldb.SQLite || slices.Equal(t.Key(), []string{column.Name})) && slices.Contains(d.Source.Lacking[column.Sequence], "SELECT") {
 				lacking[0] = append(lacking[0], sqldb.PostgreSQL.Qualified(column.Sequence.Name))
 			}
 		}

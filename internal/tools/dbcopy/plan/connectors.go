@@ -163,7 +163,17 @@ func jdbcURL(e sqldb.Endpoint) string {
 
 // isMapped reports whether the sink's format gives a table another name than its copy has.
 func (d Databases) isMapped(n sqldb.Name) bool {
-	return d.Selection.Format(d.Source.Kind, d.Target.Kind, n.Schema) != d.Selection.Format(d.Source.Kind, d.Target.Kind, "public")
+	return d.Selection.Format(d.Source.Kind, d.Target.Kind, n.Schema) != d.Selection.Format(d.Source.Kind, d.Target.Kind, "public") ||
+		d.Selection.IsRespelled(d.Source.Kind, d.Target, n)
+}
+
+// mappedName returns the copy of a table as the sink's mapping names it.
+func (d Databases) mappedName(n sqldb.Name) string {
+	name := d.Selection.Target(d.Source.Kind, d.Target, n)
+	if d.Target.Kind == sqldb.PostgreSQL {
+		return sqldb.PostgreSQL.Qualified(name)
+	}
+	return sqldb.PostgreSQL.Quote(name.Table)
 }
 
 // Listing returns the keys that name the qualified tables of a copy.
@@ -175,7 +185,7 @@ func (d Databases) Listing(name Name, tables []string) Connectors {
 	for _, table := range slices.Sorted(slices.Values(OrNone(tables))) {
 		captured, topics = append(captured, Expression(table)), append(topics, name.Topic(table))
 		if n := d.NameOf(table); table != noTable && d.isMapped(n) {
-			mapping = append(mapping, name.Topic(table)+":"+sqldb.PostgreSQL.Quote(d.Selection.Target(d.Source.Kind, d.Target, n).Table))
+			mapping = append(mapping, name.Topic(table)+":"+d.mappedName(n))
 		}
 	}
 	for _, pattern := range d.Selection.ExcludeColumns {

@@ -12,30 +12,18 @@ import (
 // It adds the schemas and types that they create to the target's catalog, so that no other table repeats them.
 func (d Databases) Create(t *sqldb.Table) (statements []string, found Findings) {
 	to, name := d.Target.Kind, d.TargetName(t)
-	columns := slices.DeleteFunc(d.Selection.Columns(t), func(c *sqldb.Column) bool {
-		lacks := d.isNotSent(c) && to != sqldb.PostgreSQL
-		if lacks {
-			found.warn("%s.%s is generated, and change events lack it, so it is left out; to have it, create the table with such a column", t.Name, c.Name)
-		}
-		return lacks
-	})
-	types := make([]columnType, len(columns))
-	for i, c := range columns {
-		if types[i] = d.typeFor(c); d.lacksCollation(c) && slices.Contains(t.Key(), c.Name) {
-			types[i] = columnType{c.Declared + d.exactCollation(), "the target lacks its collation " + c.Collation + ", so the key becomes case-sensitive"}
-		}
-	}
-	if to == sqldb.MySQL && d.Source.Kind != sqldb.MySQL {
-		d.fitMySQL(t, columns, types)
-	}
+	types := d.ColumnTypes(t)
 	statements = d.createSchema(name.Schema)
 	var lines []string
-	for i, c := range columns {
-		if types[i].declared != "" && types[i].limit != "" {
-			found.warn("%s.%s: %s", t.Name, c.Name, types[i].limit)
+	for _, c := range t.Columns {
+		if _, ok := types[c]; !ok {
+			continue
+		}
+		if types[c].Declared != "" && types[c].Limit != "" {
+			found.warn("%s.%s: %s", t.Name, c.Name, types[c].Limit)
 		}
 		statements = append(statements, d.createEnum(c)...)
-		lines = append(lines, to.Quote(c.Name)+" "+types[i].declared+d.attributes(t, c, types[i].declared))
+		lines = append(lines, to.Quote(c.Name)+" "+types[c].Declared+d.attributes(t, c, types[c].Declared))
 	}
 	definition := "(\n  " + strings.Join(lines, ",\n  ")
 	if t.Key() != nil {
@@ -55,11 +43,11 @@ func (d Databases) Create(t *sqldb.Table) (statements []string, found Findings) 
 func (d Databases) AddColumns(t *sqldb.Table) (statements []string) {
 	to, existing := d.Target.Kind, d.Target.Find(d.TargetName(t))
 	for _, c := range d.Selection.Columns(t) {
-		if existing == nil || existing.Column(c.Name) != nil || c.Generated != "" || d.typeFor(c).declared == "" || !d.fitsName(c.Name) {
+		if existing == nil || existing.Column(c.Name) != nil || c.Generated != "" || d.typeFor(c).Declared == "" || !d.fitsName(c.Name) {
 			continue
 		}
 		statements = append(append(statements, d.createEnum(c)...),
-			"ALTER TABLE "+to.Qualified(existing.Name)+" ADD COLUMN "+to.Quote(c.Name)+" "+d.typeFor(c).declared+" NULL")
+			"ALTER TABLE "+to.Qualified(existing.Name)+" ADD COLUMN "+to.Quote(c.Name)+" "+d.typeFor(c).Declared+" NULL")
 	}
 	return statements
 }
@@ -81,7 +69,7 @@ func (d Databases) HasOutgrown(t, existing *sqldb.Table) bool {
 		case theirs == nil:
 			return false
 		case d.Target.Kind == sqldb.SQLite:
-			return theirs.Declared != d.typeFor(c).declared
+			return theirs.Declared != d.typeFor(c).Declared
 		}
 		isUnsignedBigint := theirs.Length == 20 && theirs.Scale == 0 // as PostgreSQL gets it
 		return c.Class == sqldb.Number && theirs.Class == sqldb.Number && isDecimal(c) != isDecimal(theirs) && (isDecimal(c) || !isUnsignedBigint)

@@ -116,8 +116,8 @@ func (d Databases) Check(t *sqldb.Table) (found Findings) {
 		case isKey && excluded:
 			found.fail("%s.%s is part of the key, but is excluded; copy it%s", t.Name, c.Name, orExclude)
 		case excluded, d.isNotSent(c):
-		case typ.declared == "":
-			found.fail("%s.%s: %s; change its type, or leave it out with --exclude-column %[1]s.%[2]s", t.Name, c.Name, typ.limit)
+		case typ.Declared == "":
+			found.fail("%s.%s: %s; change its type, or leave it out with --exclude-column %[1]s.%[2]s", t.Name, c.Name, typ.Limit)
 		case !d.fitsName(c.Name):
 			found.fail("the name of %s.%s is too long for the target; rename it, or leave it out with --exclude-column", t.Name, c.Name)
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,33 +10,57 @@ import (
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-// columnType is the type of a column of the copy. It is empty if the target has no counterpart.
-type columnType struct {
-	declared string
-	limit    string // which values it cannot keep, or ""
+// ColumnType is the type of a column of the copy. It is empty if the target has no counterpart.
+type ColumnType struct {
+	Declared string // it may end with a collation
+	Limit    string // which values it cannot keep, or ""
+}
+
+// ColumnTypes returns the types of the columns that a new copy of a table has. PostgreSQL's generated columns are not among them
+// in another kind of database, because change events lack their values.
+func (d Databases) ColumnTypes(t *sqldb.Table) map[*sqldb.Column]ColumnType {
+	to := d.Target.Kind
+	columns := slices.DeleteFunc(d.Selection.Columns(t), func(c *sqldb.Column) bool { return d.isNotSent(c) && to != sqldb.PostgreSQL })
+	types := make([]ColumnType, len(columns))
+	for i, c := range columns {
+		switch types[i] = d.typeFor(c); {
+		case d.lacksCollation(c) && slices.Contains(t.Key(), c.Name):
+			types[i] = ColumnType{c.Declared + " COLLATE " + d.ExactCollation(), "the target lacks its collation " + c.Collation + ", so the key becomes case-sensitive"}
+		case to == sqldb.SQLite && c.Sequence.OfTable && c.Type == "bigint" && slices.Equal(t.Key(), []string{c.Name}):
+			types[i].Declared = "INTEGER" // also if it is unsigned, since no other type counts
+		}
+	}
+	if to == sqldb.MySQL && d.Source.Kind != sqldb.MySQL {
+		d.fitMySQL(t, columns, types)
+	}
+	byColumn := make(map[*sqldb.Column]ColumnType, len(columns))
+	for i, c := range columns {
+		byColumn[c] = types[i]
+	}
+	return byColumn
 }
 
 // typeFor returns the type that keeps the values of a column. In MySQL, text and bytes get their longest type, which [fitMySQL] narrows.
-func (d Databases) typeFor(c *sqldb.Column) columnType {
+func (d Databases) typeFor(c *sqldb.Column) ColumnType {
 	from, to := d.Source.Kind, d.Target.Kind
 	switch {
-	case c.Dimensions > 1:
-		return columnType{limit: "change events cannot hold an array of several dimensions"}
 	case c.Class == sqldb.Money && d.Source.MoneyScale != d.Target.MoneyScale:
-		return columnType{limit: "its currency (lc_monetary) has another number of decimals than the target would assume"}
+		return ColumnType{Limit: "its currency (lc_monetary) has another number of decimals than the target would assume"}
 	case from == sqldb.PostgreSQL && to == sqldb.PostgreSQL:
 		return d.samePostgresType(c)
 	case from == sqldb.MySQL && to == sqldb.MySQL:
 		return d.sameMySQLType(c)
 	case hasNoCounterpart(c):
-		return columnType{limit: fmt.Sprintf("%s has no type for %s", to, c.Declared+brackets(c))}
+		return ColumnType{Limit: fmt.Sprintf("%s has no type for %s", to, c.Declared+brackets(c))}
+	case c.Type == "timetz" && c.Dimensions == 0: // with its offset
+		return ColumnType{Declared: map[sqldb.Kind]string{sqldb.MySQL: "VARCHAR(32)", sqldb.SQLite: "TEXT"}[to]}
 	}
 	t := kindOf(c, to)
 	declared := t.In([...]sqltypes.Database{sqldb.PostgreSQL: sqltypes.PostgreSQL, sqldb.MySQL: sqltypes.MySQL, sqldb.SQLite: sqltypes.SQLite}[to])
 	if to == sqldb.PostgreSQL && (c.Type == "char" || c.Type == "varchar") && c.Length > 0 {
 		declared = fmt.Sprintf("varchar(%d)", c.Length)
 	}
-	return columnType{declared, limitOf(t, to, declared)}
+	return ColumnType{declared, limitOf(t, to, declared)}
 }
 
 // hasNoCounterpart reports whether only PostgreSQL can read a column's values as change events have them.
@@ -48,28 +73,28 @@ func brackets(c *sqldb.Column) string { return strings.Repeat("[]", c.Dimensions
 
 const losesZone = "its times are converted to UTC, and lose their offsets"
 
-func (d Databases) samePostgresType(c *sqldb.Column) columnType {
+func (d Databases) samePostgresType(c *sqldb.Column) ColumnType {
 	switch {
 	case c.Type == "timetz":
-		return columnType{c.Declared + brackets(c), losesZone}
+		return ColumnType{c.Declared + brackets(c), losesZone}
 	case c.TypeName.Table == "", c.Labels != nil, d.Target.Types[sqldb.PostgreSQL.Qualified(c.TypeName)]:
-		return columnType{declared: c.Declared + brackets(c)}
+		return ColumnType{Declared: c.Declared + brackets(c)}
 	}
 	substitute := "text" + brackets(c)
 	if c.Class == sqldb.JSON || c.Class == sqldb.Hstore {
 		substitute = "jsonb"
 	}
-	return columnType{substitute, fmt.Sprintf("the target lacks the type %s, so it becomes %s; to keep it, create that type or its extension first", c.TypeName, substitute)}
+	return ColumnType{substitute, fmt.Sprintf("the target lacks the type %s, so it becomes %s; to keep it, create that type or its extension first", c.TypeName, substitute)}
 }
 
-func (d Databases) sameMySQLType(c *sqldb.Column) columnType {
+func (d Databases) sameMySQLType(c *sqldb.Column) ColumnType {
 	switch {
 	case !d.Target.MariaDB && slices.Contains([]string{"uuid", "inet4", "inet6"}, c.Type):
-		return columnType{declared: "varchar(45)"}
+		return ColumnType{Declared: "varchar(45)"}
 	case c.Collation == "", d.lacksCollation(c):
-		return columnType{declared: strings.Replace(c.Declared, "geomcollection", "geometrycollection", 1)}
+		return ColumnType{Declared: strings.Replace(c.Declared, "geomcollection", "geometrycollection", 1)}
 	}
-	return columnType{declared: c.Declared + " COLLATE " + c.Collation}
+	return ColumnType{Declared: c.Declared + " COLLATE " + c.Collation}
 }
 
 // lacksCollation reports whether a column is copied between MySQL and MariaDB, and cannot keep its collation.
@@ -77,12 +102,12 @@ func (d Databases) lacksCollation(c *sqldb.Column) bool {
 	return d.Target.Kind == sqldb.MySQL && c.Collation != "" && !d.Target.Collations[c.Collation]
 }
 
-// exactCollation makes a, A, ä and "a " four different keys.
-func (d Databases) exactCollation() string {
+// ExactCollation returns the collation of MySQL in which a, A, ä and "a " are four different keys.
+func (d Databases) ExactCollation() string {
 	if d.Target.MariaDB {
-		return " COLLATE utf8mb4_nopad_bin"
+		return "utf8mb4_nopad_bin"
 	}
-	return " COLLATE utf8mb4_0900_bin"
+	return "utf8mb4_0900_bin"
 }
 
 // kindOf returns what a column holds, for another kind of database.
@@ -103,8 +128,6 @@ func kindOf(c *sqldb.Column, to sqldb.Kind) sqltypes.Type {
 		return sqltypes.Type{Kind: sqltypes.Bits, Length: max(c.Length, 1)}
 	case c.Class == sqldb.Bits:
 		kind = sqltypes.Bool
-	case c.Type == "timetz":
-		kind = sqltypes.ZonedTime
 	case fromMySQL:
 		kind = mysqlKind(c, kind)
 	}
@@ -144,11 +167,9 @@ func numberOf(c *sqldb.Column) sqltypes.Type {
 	return sqltypes.Type{Kind: kind}
 }
 
-// limitOf returns [columnType.limit].
+// limitOf returns [ColumnType.Limit].
 func limitOf(t sqltypes.Type, to sqldb.Kind, declared string) string {
 	switch {
-	case t.Kind == sqltypes.ZonedTime:
-		return losesZone
 	case to == sqldb.PostgreSQL:
 		return map[sqltypes.Kind]string{
 			sqltypes.Time:     "a time below zero or beyond 24 hours would stop the copy",
@@ -170,30 +191,23 @@ const (
 )
 
 // fitMySQL gives text and bytes of a limited length a type with that limit, for as long as a row has room for them. MySQL counts their
-// longest values against the size of a row, and InnoDB the short ones against half a page. A key must have such a type.
-func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []columnType) {
-	const maxKeyChars, bytesPerChar = 700, 4
-	rowBytes, pageBytes, longKeys := 60_000-40*len(columns), 7500-40*len(columns), 0
-	isLongKey := func(i int) bool {
-		return slices.Contains(t.Key(), columns[i].Name) && slices.Contains([]string{longText, longBlob, "JSON"}, types[i].declared)
-	}
-	for i := range columns {
-		if isLongKey(i) {
-			longKeys++
-		}
-	}
+// longest values against the size of a row, and InnoDB the short ones against half a page. A column of a unique index must have such a type.
+func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []ColumnType) {
+	const bytesPerChar = 4
+	rowBytes, pageBytes, rooms := 60_000-40*len(columns), 7500-40*len(columns), keyRooms(t, columns, types)
 	for i, c := range columns {
 		length, size := 0, 0
 		if c.Class == sqldb.Text && c.Dimensions == 0 {
 			length, size = c.Length, bytesPerChar*c.Length
 		}
 		switch {
-		case isLongKey(i):
-			types[i] = d.mysqlKeyType(types[i], length, maxKeyChars/longKeys)
+		case rooms[i] > 0:
+			types[i] = d.mysqlKeyType(types[i], length, rooms[i])
+			rowBytes -= bytesPerChar * min(cmp.Or(length, rooms[i]), rooms[i])
 		case length > 0 && size <= rowBytes && (size > 255 || size <= pageBytes):
-			types[i].declared, rowBytes = fmt.Sprintf("VARCHAR(%d)", length), rowBytes-size
+			types[i].Declared, rowBytes = fmt.Sprintf("VARCHAR(%d)", length), rowBytes-size
 			if c.Padded() && length <= 255 {
-				types[i].declared = fmt.Sprintf("CHAR(%d)", length)
+				types[i].Declared = fmt.Sprintf("CHAR(%d)", length)
 			}
 			if size <= 255 {
 				pageBytes -= size
@@ -202,12 +216,37 @@ func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []col
 	}
 }
 
-func (d Databases) mysqlKeyType(long columnType, length, room int) (t columnType) {
-	if length == 0 || length > room {
-		length, t.limit = room, fmt.Sprintf("a key of more than %d characters would stop the copy", room)
+// keyRooms returns how many characters each long column of a unique index may have, so that all its indexes fit. It is 0 for the others.
+func keyRooms(t *sqldb.Table, columns []*sqldb.Column, types []ColumnType) []int {
+	const maxKeyChars = 700
+	rooms := make([]int, len(columns))
+	for n, key := range append([][]string{t.Key()}, t.Uniques...) {
+		var long []int
+		total := 0
+		for i, c := range columns {
+			if declared := types[i].Declared; slices.Contains(key, c.Name) && (declared == longText || declared == longBlob || declared == "JSON" && n == 0) {
+				long, total = append(long, i), total+cmp.Or(c.Length, maxKeyChars+1)
+			}
+		}
+		for _, i := range long {
+			room := maxKeyChars / len(long)
+			if total <= maxKeyChars {
+				room = columns[i].Length
+			}
+			if !slices.Contains(key, "") { // such an index is not translated
+				rooms[i] = min(cmp.Or(rooms[i], room), room)
+			}
+		}
 	}
-	if t.declared = fmt.Sprintf("VARCHAR(%d)%s", length, d.exactCollation()); long.declared == longBlob {
-		t.declared = fmt.Sprintf("VARBINARY(%d)", length)
+	return rooms
+}
+
+func (d Databases) mysqlKeyType(long ColumnType, length, room int) (t ColumnType) {
+	if length == 0 || length > room {
+		length, t.Limit = room, fmt.Sprintf("a key of more than %d characters would stop the copy", room)
+	}
+	if t.Declared = fmt.Sprintf("VARCHAR(%d) COLLATE %s", length, d.ExactCollation()); long.Declared == longBlob {
+		t.Declared = fmt.Sprintf("VARBINARY(%d)", length)
 	}
 	return t
 }

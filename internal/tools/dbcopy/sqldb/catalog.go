@@ -36,7 +36,8 @@ type Catalog struct {
 	Types      map[string]bool // of PostgreSQL, by their quoted and qualified names
 	Collations map[string]bool // of MySQL
 
-	byName map[string][]*Table // by the lower case of their unqualified names; nil in a catalog that was not read
+	byName    map[string][]*Table // by the lower case of their unqualified names; nil in a catalog that was not read
+	spellings map[Name]Name       // see [Selection.Match]
 }
 
 // Name is the name of a table. Schema is the database in MySQL, and empty in SQLite.
@@ -68,12 +69,13 @@ func IsInternal(table string) bool {
 type Table struct {
 	Name         Name
 	Columns      []*Column
-	Keys         []Key  // the unique indexes of whole columns that cannot be null, the one that change capture uses first
-	Rows         int64  // an estimate, or 0
-	Partitioned  bool   // in PostgreSQL
-	Comment      string // in SQLite, its whole definition
-	HidesColumns bool   // from this user
-	Created      bool   // by the copy; [DB.Catalog] does not know that
+	Keys         []Key      // the unique indexes of whole columns that cannot be null, the one that change capture uses first
+	Uniques      [][]string // the columns of all unique indexes that are not partial
+	Rows         int64      // an estimate, or 0
+	Partitioned  bool       // in PostgreSQL
+	Comment      string     // in SQLite, its whole definition
+	HidesColumns bool       // from this user
+	Created      bool       // by the copy; [DB.Catalog] does not know that
 
 	Owner        string   // in PostgreSQL
 	MissingGrant string   // the statement that would let the user read and write it, or ""
@@ -131,6 +133,8 @@ type Column struct {
 	Unique    bool     // it is part of a unique index
 	TypeName  Name     // in PostgreSQL, of a type that is not built in
 	Labels    []string // of an enum of PostgreSQL
+
+	Details *sqlcatalog.Column // as the catalog has it
 }
 
 // Padded reports whether the server adds spaces to the column's values.
@@ -257,7 +261,10 @@ func (c *Catalog) describe(ctx context.Context, db *DB, read sqlcatalog.Reader, 
 			to, sorted := column(t, from)
 			to.Name, to.NotNull, unsorted[from.Name] = from.Name, from.NeverNull() || from.NotNullDomain > 0, !sorted
 			to.Unique = slices.ContainsFunc(d.Keys, func(k sqlcatalog.Key) bool { return slices.Contains(k.Columns, from.Name) })
-			t.Columns = append(t.Columns, to)
+			to.Details, t.Columns = from, append(t.Columns, to)
+		}
+		for _, k := range d.Keys {
+			t.Uniques = append(t.Uniques, k.Columns)
 		}
 		for _, k := range d.RowKeys() {
 			t.Keys = append(t.Keys, Key{k.Columns, k.Sorted && !slices.ContainsFunc(k.Columns, func(name string) bool { return unsorted[name] })})

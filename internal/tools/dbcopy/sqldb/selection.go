@@ -101,9 +101,47 @@ func (s *Selection) Format(source, target Kind, schema string) string {
 	return cmp.Or(s.TargetName, "${table}")
 }
 
+// Match lets [Selection.Target] find the tables of a target of another kind whatever their case. The same CREATE TABLE USERS makes USERS
+// in MySQL, but users in PostgreSQL. A table that has the exact name of one copy is never taken for another.
+func (s *Selection) Match(source, target *Catalog) {
+	target.spellings = map[Name]Name{}
+	if source.Kind == target.Kind || target.FoldsCase {
+		return
+	}
+	tables, isExact := s.Of(source), map[Name]bool{}
+	for _, t := range source.Tables {
+		isExact[s.formatted(source.Kind, target, t.Name)] = true
+	}
+	for _, t := range tables {
+		wanted := s.formatted(source.Kind, target, t.Name)
+		alike := slices.DeleteFunc(slices.Clone(target.Named(wanted.Table)), func(theirs *Table) bool {
+			return isExact[theirs.Name] || !strings.EqualFold(theirs.Name.Schema, wanted.Schema)
+		})
+		if len(alike) > 0 && target.Find(wanted) == nil {
+			target.spellings[wanted] = alike[len(alike)-1].Name // lower case is sorted last
+		}
+	}
+}
+
+// IsRespelled reports whether the copy of a table has another case than the format gives it.
+func (s *Selection) IsRespelled(source Kind, target *Catalog, n Name) bool {
+	return s.Target(source, target, n) != s.formatted(source, target, n)
+}
+
 // Target returns the name of a table's copy.
 func (s *Selection) Target(source Kind, target *Catalog, n Name) Name {
-	fill := strings.NewReplacer("${schema}", n.Schema, "${table}", n.Table).Replace
+	wanted := s.formatted(source, target, n)
+	return cmp.Or(target.spellings[wanted], wanted)
+}
+
+func (s *Selection) formatted(source Kind, target *Catalog, n Name) Name {
+	fill := func(format string) string { // a Replacer would cost too much for thousands of tables
+		parts := strings.Split(format, "${table}")
+		for i, part := range parts {
+			parts[i] = strings.ReplaceAll(part, "${schema}", n.Schema)
+		}
+		return strings.Join(parts, n.Table)
+	}
 	format := s.Format(source, target.Kind, n.Schema)
 	if schema, table, qualified := strings.Cut(format, "."); qualified && target.Kind == PostgreSQL {
 		return Name{fill(schema), fill(table)}

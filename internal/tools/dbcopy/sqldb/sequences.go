@@ -14,7 +14,7 @@ type Sequence struct {
 
 // Counter is the state of a [Sequence].
 type Counter struct {
-	Last       *big.Int // it gives only values beyond this one
+	Last       *big.Int // its next value is one step beyond this one
 	Descending bool
 }
 
@@ -32,12 +32,12 @@ func (db *DB) Counter(ctx context.Context, s Sequence) (Counter, error) {
 	var query string
 	switch {
 	case db.Kind == PostgreSQL:
-		query = "SELECT last_value::numeric - CASE WHEN is_called THEN 0 ELSE sign(seqincrement::numeric) END, (seqincrement < 0)::int FROM " + name +
+		query = "SELECT last_value::numeric - CASE WHEN is_called THEN 0 ELSE seqincrement END, (seqincrement < 0)::int FROM " + name +
 			", pg_sequence WHERE seqrelid = " + db.Kind.Text(name) + "::regclass"
 	case db.Kind == SQLite:
 		query = "SELECT coalesce(max(seq), 0), 0 FROM sqlite_sequence WHERE name = " + text
 	case !s.OfTable:
-		query = "SELECT next_not_cached_value - if(increment < 0, -1, 1), increment < 0 FROM " + name
+		query = "SELECT next_not_cached_value - if(increment = 0, 1, increment), increment < 0 FROM " + name
 	default:
 		// MySQL caches the statistics for a day. MariaDB does not, and skips the comment.
 		if err := db.Exec(ctx, "SET autocommit = 1 /*!80000 , information_schema_stats_expiry = 0 */"); err != nil {
@@ -62,7 +62,10 @@ func (db *DB) Advance(ctx context.Context, s Sequence, last *big.Int) error {
 	name, text := db.Kind.Qualified(s.Name), db.Kind.Text(s.Name.Table)
 	switch {
 	case db.Kind == PostgreSQL:
-		return db.Exec(ctx, fmt.Sprintf("SELECT setval(%s, %d)", db.Kind.Text(name), last))
+		// A sequence that has been restarted may be less than one step from its bound.
+		return db.Exec(ctx, fmt.Sprintf("SELECT setval(seqrelid, (n + CASE WHEN valid THEN 0 ELSE seqincrement END)::bigint, valid) "+
+			"FROM pg_sequence, LATERAL (SELECT n, n BETWEEN seqmin AND seqmax FROM CAST(%d AS numeric) n) v(n, valid) WHERE seqrelid = %s::regclass",
+			last, db.Kind.Text(name)))
 	case db.Kind == SQLite:
 		return db.Exec(ctx, "DELETE FROM sqlite_sequence WHERE name = "+text, fmt.Sprintf("INSERT INTO sqlite_sequence VALUES (%s, %d)", text, last))
 	case !s.OfTable:

@@ -1,0 +1,100 @@
+package across
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+)
+
+// SQLite cannot alter a column or add a constraint, so a table is created again with its rows. The sink does that too when it follows a
+// migration, and it can only for a plain table, which has nothing but columns and a key. So a copy stays plain for as long as the sink
+// writes it, and gets its defaults, its counter and its constraints at the cutover, in one step that can be taken back.
+
+// rebuild has the reasons to create a table of SQLite again.
+type rebuild struct {
+	isPossible  bool      // the table is plain, so it loses nothing
+	reshapes    bool      // it needs other types or another key
+	phase       ddl.Phase // for those
+	constrains  bool      // it needs anything else
+	constraints []string
+}
+
+var (
+	sqliteOpaque   = regexp.MustCompile("\"[^\"]*\"|'[^']*'|`[^`]*`|/\\*(?s:.*?)\\*/|--.*")
+	sqliteKeywords = regexp.MustCompile(`(?i)\b(CHECK|REFERENCES|UNIQUE|COLLATE|AS|AUTOINCREMENT|WITHOUT|STRICT|CONFLICT|VIRTUAL)\b`)
+)
+
+func isPlain(definition string) bool {
+	return !sqliteKeywords.MatchString(sqliteOpaque.ReplaceAllString(definition, " "))
+}
+
+// rebuildFor notes that the table has to be created again for an object. It reports false, and adds an obstacle, if that is not possible.
+func (t *table) rebuildFor(o ddl.Object, phase ddl.Phase, reshapes bool) bool {
+	switch r := &t.rebuild; {
+	case !r.isPossible:
+		t.lack(o, "it differs in the target, and SQLite cannot alter a table that has constraints; create the table with it")
+		return false
+	case !reshapes:
+		r.constrains = true
+	case !r.reshapes || phase < r.phase:
+		r.reshapes, r.phase = true, phase
+	}
+	return true
+}
+
+func (t *table) addConstraint(o ddl.Object, sql string) {
+	if t.rebuildFor(o, ddl.Cutover, false) {
+		t.rebuild.constraints = append(t.rebuild.constraints, sql)
+	}
+}
+
+// reshape runs while the sink does. It names no columns, so it fails if the sink has added one since the comparison.
+func (c *comparison) reshape(t *table) {
+	if t.rebuild.reshapes {
+		t.add(ddl.Difference{
+			Object: ddl.Object{Kind: "columns of", Name: t.Name.String()}, Phase: t.rebuild.phase, Statements: c.rebuildSQL(t, c.tableSQL(t, nil), "*"),
+		})
+	}
+}
+
+func (c *comparison) constrain(t *table) {
+	if !t.rebuild.constrains {
+		return
+	}
+	d := ddl.Difference{Object: ddl.Object{Kind: "constraints of", Name: t.Name.String()}, Phase: ddl.Cutover}
+	d.Statements = c.rebuildSQL(t, c.tableSQL(t, t.rebuild.constraints), "*")
+	if t.copy != nil {
+		var kept []string // a later step drops the others
+		for _, theirs := range t.copy.Columns {
+			if _, had := c.had(t.object(ddl.Column, theirs.Name)); t.Column(theirs.Name) != nil || !had && !t.created {
+				kept = append(kept, theirs.Name)
+			}
+		}
+		d.Undo = c.rebuildSQL(t, t.has.Definition, c.to.QuoteAll(kept))
+	}
+	t.add(d)
+}
+
+// rebuildSQL returns the statements that create a table again with its rows, indexes and triggers. Renaming a new table would save one
+// copy of the rows, but reads the whole schema each time, and fails if a view refers to the table.
+func (c *comparison) rebuildSQL(t *table, create, columns string) []string {
+	name, into := sqldb.SQLite.Qualified(t.name), ""
+	if columns != "*" {
+		into = " (" + columns + ")"
+	}
+	statements := []string{
+		"BEGIN IMMEDIATE", "CREATE TEMPORARY TABLE weir_rows AS SELECT * FROM " + name, "DROP TABLE " + name, create,
+		// The source's rows may be older than its checks.
+		"PRAGMA ignore_check_constraints = ON", "INSERT INTO " + name + into + " SELECT " + columns + " FROM weir_rows", "PRAGMA ignore_check_constraints = OFF",
+		"DROP TABLE weir_rows",
+	}
+	for _, index := range t.indexes {
+		statements = append(statements, index.Definition)
+	}
+	for _, trigger := range t.has.Others {
+		statements = append(statements, trigger.Definition)
+	}
+	return append(slices.DeleteFunc(statements, func(statement string) bool { return statement == "" }), "COMMIT")
+}
