@@ -227,7 +227,7 @@ func TestPrivilegesAreNamedAtTheStart(t *testing.T) {
 	target.run("CREATE TABLE t (id int PRIMARY KEY, s varchar(2))", "CREATE USER w"+user, "ALTER TABLE t OWNER TO w"+user)
 	as(user, c, postgres)
 	refusal := c.Do("run")
-	says(t, refusal, 1, "is text, but character varying(2) in the target")
+	says(t, refusal, 1, "the target's user may not write its tables")
 	// Each statement that it names is run as it is.
 	for line := range strings.SplitSeq(refusal.Err, "\n") {
 		if m := regexp.MustCompile(`GRANT .* TO "?` + user + `"?`).FindString(line); strings.Contains(line, "Run there") || strings.Contains(line, "ON PARAMETER") {
