@@ -213,7 +213,9 @@ func (s *source) readSnapshot(ctx context.Context) (plugin.Batch, error) {
 			return s.finishSnapshot(ctx)
 		}
 		if s.snapshot.scan == nil { // a table has ended
-			return s.batch(), nil
+			batch := s.batch()
+			batch.Behind = true // so that small tables share a transaction
+			return batch, nil
 		}
 	}
 	n := s.snapshot

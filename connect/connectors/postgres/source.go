@@ -75,10 +75,11 @@ type source struct {
 		commit uint64 // LSN of the last position returned to the worker
 		time   time.Time
 	}
-	nextHeartbeat time.Time // when the next heartbeat is due
-	lastCheck     time.Time // when the slot was last checked
-	reselects     bool      // unavailable.value.read
-	external      bool      // snapshot.mode is external
+	nextHeartbeat time.Time     // when the next heartbeat is due
+	lastCheck     time.Time     // when the slot was last checked
+	checkCost     time.Duration // how long that took
+	reselects     bool          // unavailable.value.read
+	external      bool          // snapshot.mode is external
 	started       bool
 	unconfirmed   int   // positions that were read, but not committed
 	uncovered     bool  // records were read after the last position

@@ -15,12 +15,19 @@ func (s *settings) watchInterval() time.Duration {
 	return min(max(s.StatusInterval(), 100*time.Millisecond), 10*time.Second)
 }
 
+// nextCheck returns when the slot and the publication are due. A check reads the layout of every table, and the stream waits for it, so with
+// thousands of tables it is made less often.
+func (s *source) nextCheck() time.Time {
+	const workPerCheck = 10
+	return s.lastCheck.Add(max(s.watchInterval(), min(workPerCheck*s.checkCost, time.Minute)))
+}
+
 // chunkBackoff is the delay before retrying a chunk whose MVCC snapshot missed a streamed transaction.
 const chunkBackoff = 50 * time.Millisecond
 
 // nextDeadline returns when an idle task next has work to do.
 func (s *source) nextDeadline() time.Time {
-	next := s.lastCheck.Add(s.watchInterval())
+	next := s.nextCheck()
 	if s.tx.open { // everything else waits for the commit
 		return next
 	}
@@ -69,11 +76,12 @@ func (s *source) heartbeat(ctx context.Context) (sent bool, err error) {
 
 // watch periodically checks the slot and the publication. It reports the retained WAL and the conditions to the worker.
 func (s *source) watch(ctx context.Context) error {
-	if time.Since(s.lastCheck) < s.watchInterval() || s.String("snapshot.mode") == config.InitialOnly {
+	began := time.Now()
+	if began.Before(s.nextCheck()) || s.String("snapshot.mode") == config.InitialOnly {
 		return nil
 	}
 	_, err := client.Detached(ctx, func(ctx context.Context) (any, error) { return nil, s.inspect(ctx) })
-	s.lastCheck = time.Now()
+	s.lastCheck, s.checkCost = time.Now(), time.Since(began)
 	return err
 }
 

@@ -19,3 +19,13 @@ func TestNothingIsDueWhileIdle(t *testing.T) {
 		t.Error("due within a transaction, when nothing can be saved")
 	}
 }
+
+func TestChecksOfManyTablesLeaveTimeForTheStream(t *testing.T) {
+	t.Parallel()
+	s := &source{settings: configured(t), lastCheck: time.Now()}
+	for cost, want := range map[time.Duration]time.Duration{time.Millisecond: s.watchInterval(), 3 * time.Second: 30 * time.Second, time.Hour: time.Minute} {
+		if s.checkCost = cost; s.nextCheck().Sub(s.lastCheck) != want {
+			t.Errorf("after a check of %v, the next is due in %v", cost, s.nextCheck().Sub(s.lastCheck))
+		}
+	}
+}

@@ -80,7 +80,7 @@ func (s *Supervisor) Run(ctx context.Context) (state string) {
 		if cancel(); state != "" {
 			return state
 		}
-		env.Sleep(ctx, c.Clock, superviseInterval)
+		env.Sleep(ctx, c.Clock, c.pause(superviseInterval))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()

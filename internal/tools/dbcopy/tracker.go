@@ -17,8 +17,9 @@ import (
 // and has swept by the marks of the source's repairs, so has the target, unless a table is still loading.
 type tracker struct {
 	started time.Time
-	probes  []probe   // the oldest first
-	probed  time.Time // of the latest
+	probes  []probe       // the oldest first
+	probed  time.Time     // of the latest
+	cost    time.Duration // of the last look at the connectors, which grows with the number of topics
 
 	tables    []string
 	loading   map[string]bool // the tables whose topics the sink does not read yet
@@ -45,12 +46,21 @@ type probe struct {
 // maxProbes bounds the memory of a copy that is behind. Beyond it, every other probe is dropped.
 const maxProbes = 256
 
+// pause returns how long to wait between two looks at the connectors, so that most of the time is left to them.
+func (c *Copy) pause(least time.Duration) time.Duration {
+	if c.tracker == nil {
+		return least
+	}
+	return max(least, min(4*c.tracker.cost, 5*time.Second))
+}
+
 // track takes a new probe, and looks at the connectors.
 func (c *Copy) track(ctx context.Context) (*tracker, error) {
 	if c.tracker == nil {
 		c.tracker = &tracker{started: c.Clock.Now(), moved: c.Clock.Now()}
 	}
 	t, now := c.tracker, c.Clock.Now()
+	defer func() { t.cost = c.Clock.Now().Sub(now) }()
 	var config plan.Config
 	if err := c.call(ctx, http.MethodGet, c.Name.Source(), "/config", nil, &config); err != nil {
 		return t, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
@@ -98,6 +99,7 @@ func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tra
 			return true, fmt.Errorf("the copy is behind, and makes no progress: %s", trouble)
 		}
 		say("waiting for the copy to catch up: %s", cmp.Or(trouble, t.source.stall(), t.sink.stall(), t.loadingText(), humanize.Comma(t.lagRecords())+" records are in its topics"))
+		env.Sleep(ctx, c.Clock, c.pause(0)/2)
 		return false, nil
 	})
 	return t, err
