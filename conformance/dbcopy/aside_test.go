@@ -80,8 +80,9 @@ func TestTableWithoutAReplicaIdentityIsNeverPublished(t *testing.T) {
 	source, target, c := pair(t, postgres, postgres)
 	source.run(orders, "CREATE TABLE codes (id int NOT NULL UNIQUE, n int)", "CREATE UNLOGGED TABLE cache (id int PRIMARY KEY, n int)",
 		"CREATE TABLE parts (id int NOT NULL UNIQUE, n int) PARTITION BY RANGE (id)", "CREATE TABLE part1 PARTITION OF parts FOR VALUES FROM (0) TO (10)",
-		"ALTER TABLE part1 REPLICA IDENTITY FULL", "CREATE TABLE lost (id int PRIMARY KEY, n int)")
-	all := []string{"cache", "codes", "lost", "parts"}
+		"ALTER TABLE part1 REPLICA IDENTITY FULL", "CREATE TABLE lost (id int PRIMARY KEY, n int)",
+		"CREATE TABLE hits (id int PRIMARY KEY, n int) PARTITION BY RANGE (id)", "CREATE UNLOGGED TABLE hits1 PARTITION OF hits DEFAULT")
+	all := []string{"cache", "codes", "hits", "lost", "parts"}
 	each := func(format string) {
 		for _, table := range all {
 			rig.Wait(t, "writes to "+table, func() bool {
@@ -92,7 +93,7 @@ func TestTableWithoutAReplicaIdentityIsNeverPublished(t *testing.T) {
 	}
 	each("INSERT INTO %s VALUES (1, 0), (2, 0), (3, 0)")
 	c.Run()
-	awaitAside(t, c, "cache", "codes")
+	awaitAside(t, c, "cache", "codes", "hits")
 	target.await("SELECT count(*) FROM lost", "3")
 	const published = "SELECT prrelid::regclass::text FROM pg_publication_rel ORDER BY 1"
 	source.has(published, "lost,orders,parts")
@@ -114,7 +115,7 @@ func TestTableWithoutAReplicaIdentityIsNeverPublished(t *testing.T) {
 	for _, table := range all {
 		target.await("SELECT string_agg(id || '=' || n, ' ' ORDER BY id) FROM "+table, "1=1 3=2 11=1")
 	}
-	says(t, c.Do("verify"), 0, "13 rows in 5 tables")
+	says(t, c.Do("verify"), 0, "16 rows in 6 tables")
 }
 
 func TestTableThatLosesItsKeyInMySQL(t *testing.T) {

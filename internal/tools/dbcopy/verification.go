@@ -92,7 +92,7 @@ func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tra
 			return true, err
 		}
 		trouble, now := cmp.Or(t.source.trouble(), t.sink.trouble()), c.Clock.Now()
-		if c.blockingTable(t) != "" { // its table is about to be set aside
+		if c.willUnblock(t) {
 			start = now
 		}
 		if trouble != "" && now.Sub(t.moved) > patience && now.Sub(start) > patience {
@@ -103,6 +103,11 @@ func (c *Copy) await(ctx context.Context, patience time.Duration, done func(*tra
 		return false, nil
 	})
 	return t, err
+}
+
+// willUnblock reports whether a connector fails on a record whose table is about to be set aside.
+func (c *Copy) willUnblock(t *tracker) bool {
+	return c.blockingTable(t) != "" && !t.source.isPaused() && !t.sink.isPaused()
 }
 
 // awaitCurrent waits until the target has all changes that were committed before the call. It sets aside the tables that are in the way.
@@ -142,9 +147,15 @@ func (c *Copy) awaitTending(ctx context.Context, patience time.Duration, migrate
 
 // awaitSent waits until the topics have all changes that were committed before the call.
 func (c *Copy) awaitSent(ctx context.Context, patience time.Duration) (t *tracker, err error) {
-	say, start := c.rarely(), c.Clock.Now()
+	say, start, r := c.rarely(), c.Clock.Now(), &review{}
 	err = c.poll(ctx, func() (_ bool, err error) {
-		t, err = c.track(ctx)
+		if t, err = c.track(ctx); err == nil && t.source.failure() != "" {
+			var reviewed bool
+			if reviewed, err = c.reviewTables(ctx, r, t, &migrations{}); reviewed || c.willUnblock(t) {
+				start = c.Clock.Now()
+				return false, err
+			}
+		}
 		if trouble := t.source.trouble(); err == nil && trouble != "" && c.Clock.Now().Sub(start) > patience {
 			err = fmt.Errorf("the source is not being read: %s", trouble)
 		}

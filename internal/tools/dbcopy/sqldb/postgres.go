@@ -82,14 +82,15 @@ func (s *postgresSession) close(ctx context.Context) error {
 	return s.conn.Close(ctx)
 }
 
-// The eighth value has a statement for each table or partition in which the server would refuse updates if it were published.
-const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', c.relpersistence = 'u', obj_description(c.oid, 'pg_class'), part.*,
+// logging and identities have a statement for each table or partition that is unlogged, or would refuse updates if it were published.
+const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', part.logging, obj_description(c.oid, 'pg_class'), part.rows, part.identities,
 	pg_get_userbyid(c.relowner), NOT has_schema_privilege(n.oid, 'USAGE') OR EXISTS (
 		SELECT FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) p WHERE NOT has_table_privilege(c.oid, p))
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 		WITH RECURSIVE tree(id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
-		SELECT sum(greatest(p.reltuples, 0))::bigint, string_agg('ALTER TABLE ' || p.oid::regclass || ' REPLICA IDENTITY FULL', '; ' ORDER BY p.oid)
-			FILTER (WHERE ` + lacksIdentity + `)
+		SELECT sum(greatest(p.reltuples, 0))::bigint AS rows,
+			string_agg('ALTER TABLE ' || p.oid::regclass || ' SET LOGGED', '; ' ORDER BY p.oid) FILTER (WHERE p.relpersistence = 'u') AS logging,
+			string_agg('ALTER TABLE ' || p.oid::regclass || ' REPLICA IDENTITY FULL', '; ' ORDER BY p.oid) FILTER (WHERE ` + lacksIdentity + `) AS identities
 		FROM tree JOIN pg_class p ON p.oid = id WHERE p.relkind <> 'p') part
 	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
@@ -123,8 +124,8 @@ func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 			t.MissingGrant = fmt.Sprintf("GRANT USAGE ON SCHEMA %[1]s TO %[2]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %[1]s TO %[2]s",
 				PostgreSQL.Quote(t.Name.Schema), PostgreSQL.Quote(db.User))
 		}
-		if row[4] == "t" {
-			t.Uncapturable, t.Remedy = "it is unlogged", "ALTER TABLE "+PostgreSQL.Qualified(t.Name)+" SET LOGGED"
+		if row[4] != "" {
+			t.Uncapturable, t.Remedy = "it is unlogged", strings.TrimSuffix(row[4]+"; "+row[7], "; ")
 		} else if row[7] != "" {
 			t.Uncapturable, t.Remedy = "it has no replica identity", row[7]
 		}

@@ -11,7 +11,8 @@ import { OverallState } from "./connectors/detail.js";
  * @typedef {{time: string, result: string, rows: number, different_rows: number, undecided_rows: number, unequal_tables?: string[]}} Verification
  * @typedef {{name: string, source: string, target: string, state: string, updated: string, connectors: string[], tables: number,
  *   copied_tables: number, lag_seconds: number, lag_records: number, slot?: string, retained_bytes?: number,
- *   problems?: {text: string, advice?: string}[], warnings?: string[], verification?: Verification, location?: Location}} Copy
+ *   problems?: {text: string, advice?: string}[], warnings?: string[], set_aside?: {table: string, bytes: number, reason: string, remedy?: string, stopped?: boolean}[],
+ *   verification?: Verification, location?: Location}} Copy
  * @typedef {{source: string, target: string, name?: string, data?: string, worker?: string, source_password_file?: string,
  *   target_password_file?: string, password_variables?: string[]}} Location
  */
@@ -89,6 +90,11 @@ function silence(c, connectors) {
 const findings = (c, connectors) => [
   ...(c.state === "stopped" ? silence(c, connectors) : []),
   ...(c.problems ?? []).map((p) => ({ ...severities.problem, text: p.text, advice: p.advice })),
+  ...(c.set_aside ?? []).filter((a) => !a.stopped).map((a) => ({
+    ...severities.info,
+    text: `${a.table} (${bytes(a.bytes)}) is copied during weir copy finish, because ${a.reason}.`,
+    advice: a.remedy && `To have it followed, run in the source: ${a.remedy}`,
+  })),
   ...(c.warnings ?? []).map((text) => ({ ...severities.info, text })),
   c.verification?.result === "different" && {
     ...severities.problem,
