@@ -219,8 +219,8 @@ func (d Databases) KeepsCollations() bool {
 func (d Databases) checkType(t *sqldb.Table, c, theirs *sqldb.Column) (found Findings) {
 	isShorter := theirs.Length > 0 && theirs.Length < 1<<24 && (c.Length == 0 && c.Type != "enum" && d.Source.Kind == sqldb.PostgreSQL || theirs.Length < c.Length)
 	switch {
-	case c.Type == "timetz":
-		found.warn("%s.%s: %s", t.Name, c.Name, losesZone)
+	case c.Type == "timetz" && theirs.Type == "time" && d.Target.Kind != sqldb.SQLite:
+		found.warn("%s.%s: its times lose their offsets in the target's %s, which the verification takes for a difference", t.Name, c.Name, theirs.Declared)
 	case d.Source.Kind == d.Target.Kind && c.Type != theirs.Type, c.Class == theirs.Class && theirs.Scale < c.Scale,
 		c.Class == theirs.Class && isShorter && (isDecimal(theirs) || c.Class == sqldb.Text):
 		found.warn("%s.%s is %s, but %s in the target; the copy widens it when a value needs that, or stops if it cannot", t.Name, c.Name, c.Declared, theirs.Declared)

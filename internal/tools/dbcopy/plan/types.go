@@ -71,12 +71,8 @@ func hasNoCounterpart(c *sqldb.Column) bool {
 
 func brackets(c *sqldb.Column) string { return strings.Repeat("[]", c.Dimensions) }
 
-const losesZone = "its times are converted to UTC, and lose their offsets"
-
 func (d Databases) samePostgresType(c *sqldb.Column) ColumnType {
 	switch {
-	case c.Type == "timetz":
-		return ColumnType{c.Declared + brackets(c), losesZone}
 	case c.TypeName.Table == "", c.Labels != nil, d.Target.Types[sqldb.PostgreSQL.Qualified(c.TypeName)]:
 		return ColumnType{Declared: c.Declared + brackets(c)}
 	}
