@@ -51,3 +51,16 @@ func TestPostgresTargetTakesOver(t *testing.T) {
 		})
 	}
 }
+
+// The copy's own tables are found by the search path, which both a schema named after the user and a setting of the database change.
+func TestPostgresSchemaChangesTheSearchPath(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run("CREATE SCHEMA postgres", "CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY)", "INSERT INTO app.t DEFAULT VALUES",
+		"ALTER DATABASE "+source.name()+` SET search_path = app, "$user", public`)
+	c.Run()
+	source.run("INSERT INTO app.t DEFAULT VALUES")
+	target.await("SELECT count(*) FROM app.t", "2")
+	says(t, c.Do("finish"), 0, "can take over")
+	copycmd.CheckSchemasEqual(t, source.URL, target.URL)
+}

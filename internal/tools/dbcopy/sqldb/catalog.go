@@ -82,6 +82,9 @@ type Table struct {
 	Uncapturable string   // why its changes are not in the server's log, or ""
 	Remedy       string   // the statement that changes that, or ""
 	Triggers     []string // those that run even when a replica writes
+
+	// PostgreSQL finds it without its schema. The copied schema can put another one first on the search path, such as the user's own.
+	isOnPath bool
 }
 
 // Key is a unique index.
@@ -149,7 +152,7 @@ func (db *DB) Catalog(ctx context.Context) (*Catalog, error) {
 	}
 	c.Tables = slices.DeleteFunc(c.Tables, func(t *Table) bool {
 		internal := IsInternal(t.Name.Table)
-		if internal && t.Name.Schema == c.Namespace {
+		if internal && (t.Name.Schema == c.Namespace || t.isOnPath) {
 			c.Internal = append(c.Internal, t)
 		}
 		return internal

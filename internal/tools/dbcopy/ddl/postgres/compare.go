@@ -16,6 +16,7 @@ type comparison struct {
 	from, to   *sqldb.DB
 	want, have *catalog // of the source, and of the target
 	quotesAll  bool
+	ownSchemas [][]string // the rows of ownSchemasQuery
 
 	plans    map[*object]*plan // for the objects of the source that differ
 	outgrown map[*object]bool  // the tables of both catalogs that ALTER TABLE cannot make equal
@@ -181,6 +182,9 @@ func (x *comparison) submit(o *object, p *plan, d ddl.Difference) {
 	if p.waits || o.owner != nil && x.isBlocked(o.owner) {
 		return
 	}
+	if o.Object == (ddl.Object{Kind: "database setting", Name: "search_path"}) {
+		d.Obstacle = x.hidesOwnTables(o.Definition)
+	}
 	if d.Phase, d.Table = p.phase, p.table; p.blocker != nil {
 		d.Obstacle = fmt.Sprintf("it needs %s, which the target lacks", p.blocker.Object)
 	} else if d.Obstacle != "" {
@@ -196,6 +200,23 @@ func (x *comparison) submit(o *object, p *plan, d ddl.Difference) {
 	} else {
 		x.differences = append(x.differences, d)
 	}
+}
+
+// ownSchemasQuery lists the schemas in which the copy's sessions find its tables, unless the database's setting does not apply to them.
+const ownSchemasQuery = `SELECT quote_ident(coalesce(nspname, current_schema())) FROM pg_settings
+	LEFT JOIN (pg_class c JOIN pg_namespace n ON n.oid = relnamespace) ON relname LIKE 'weir\_%' AND relkind = 'r' AND pg_table_is_visible(c.oid)
+	WHERE name = 'search_path' AND source NOT IN ('client', 'session', 'user', 'database user')`
+
+// hidesOwnTables returns the obstacle to a search path on which the cutover would lose its ledger, or "".
+func (x *comparison) hidesOwnTables(path string) string {
+	schemas := strings.Split(strings.ReplaceAll(path, `"$user"`, x.to.User), ", ")
+	for _, row := range x.ownSchemas {
+		if !slices.Contains(schemas, row[0]) {
+			return fmt.Sprintf("it would hide the copy's own tables in the schema %s; run this in the target after the cutover: ALTER DATABASE %s SET search_path = %s",
+				row[0], quote(x.to.Database), path)
+		}
+	}
+	return ""
 }
 
 func (x *comparison) isBlocked(o *object) bool {
