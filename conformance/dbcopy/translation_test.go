@@ -92,6 +92,13 @@ func (r *translator) converge(phase ddl.Phase) string {
 	}
 }
 
+func (r *translator) takeBack() {
+	r.t.Helper()
+	facts, err := r.ledger.Read(r.t.Context())
+	r.must(err)
+	r.must((&ddl.Resolver{Ledger: r.ledger}).TakeBack(r.t.Context(), facts, across.New(r.open(r.sourceURL, sqldb.Read), r.ledger.DB, r.selection, r)))
+}
+
 func (r *translator) names(differences []ddl.Difference) string {
 	var names []string
 	for _, d := range differences {
@@ -227,9 +234,7 @@ func TestTranslatedTablesBehaveAsTheirSource(t *testing.T) {
 		r.target.has(indexes[to], "4")
 
 		// The cutover can be taken back with the rows, and repeated.
-		facts, err := r.ledger.Read(t.Context())
-		r.must(err)
-		r.must((&ddl.Resolver{Ledger: r.ledger}).TakeBack(t.Context(), facts, across.New(r.open(s.URL, sqldb.Read), r.ledger.DB, r.selection, r)))
+		r.takeBack()
 		r.target.run("INSERT INTO posts (id, author) VALUES (9, 99)", "DELETE FROM posts WHERE id = 9")
 		r.lacks()
 		agree(s, r.target, "INSERT INTO posts (id, author) VALUES (9, 99)", "SELECT id FROM posts ORDER BY id")
@@ -255,7 +260,7 @@ func TestTranslationFollowsMigrations(t *testing.T) {
 				"MODIFY n varchar(9), MODIFY was varchar(4)"),
 			"ALTER TABLE t ALTER b SET DEFAULT 3", "ALTER TABLE t DROP COLUMN gone", "ALTER TABLE t ADD label varchar(9)", "CREATE UNIQUE INDEX one_label ON t (label)",
 			"ALTER TABLE t ADD verified int NOT NULL DEFAULT 1", "ALTER TABLE t ALTER verified SET DEFAULT 0", "ALTER TABLE t ADD extra int DEFAULT 4",
-			"ALTER TABLE t ALTER extra DROP DEFAULT", "DROP TABLE old", "ALTER TABLE rekeyed DROP "+s.either("CONSTRAINT k", "PRIMARY KEY")+", ADD PRIMARY KEY (a, b)",
+			"ALTER TABLE t "+s.either("ALTER extra DROP DEFAULT", "MODIFY extra int"), "DROP TABLE old", "ALTER TABLE rekeyed DROP "+s.either("CONSTRAINT k", "PRIMARY KEY")+", ADD PRIMARY KEY (a, b)",
 			"ALTER TABLE keyless ADD PRIMARY KEY (a)", "ALTER TABLE retyped "+s.either("ALTER at TYPE date USING NULL", "MODIFY at date"))
 		// The sink has been faster.
 		r.target.run("ALTER TABLE t ADD label "+map[bool]string{false: "text", true: "longtext"}[to == mysql], "ALTER TABLE t ADD verified integer DEFAULT 1",
@@ -271,6 +276,8 @@ func TestTranslationFollowsMigrations(t *testing.T) {
 				"UPDATE t SET label = 'far too long' WHERE id = 2")
 		}
 		r.target.run("UPDATE t SET mine = 1", "DROP INDEX own"+map[bool]string{true: " ON t"}[to == mysql])
+		r.takeBack()
+		r.target.has("SELECT sum(mine) FROM t", "3")
 	})
 }
 

@@ -282,15 +282,20 @@ func (c *comparison) compareValues(t *table, col *column) {
 	}
 }
 
-// dropSurplusColumns waits for the cutover. The sink has emptied such a column, and fills it again if the source adds one with its name.
+// dropSurplusColumns waits for the cutover if the sink writes the table. That has emptied such a column, and fills it again if the source
+// adds one with its name.
 func (c *comparison) dropSurplusColumns(t *table) {
 	if t.copy == nil {
 		return
 	}
+	phase := ddl.Open
+	if c.isFollowed(t.Name) {
+		phase = ddl.Cutover
+	}
 	for _, theirs := range t.copy.Columns {
 		if t.Column(theirs.Name) == nil {
 			o, _ := c.had(t.object(ddl.Column, theirs.Name))
-			t.add(ddl.Difference{Object: o, Phase: ddl.Cutover, Surplus: true, Statements: []string{c.alterTable(t, "DROP COLUMN "+c.to.Quote(theirs.Name))}})
+			t.add(ddl.Difference{Object: o, Phase: phase, Surplus: true, Statements: []string{c.alterTable(t, "DROP COLUMN "+c.to.Quote(theirs.Name))}})
 		}
 	}
 }

@@ -92,14 +92,19 @@ func applyCast(t *table, tokens []token, name string) bool {
 		*last = token{letters: "N", sql: last.text}
 		return true
 	case last.letters == "N":
-		return name == "numeric" || name == "double precision" || name == "bigint" && !strings.Contains(last.sql, ".") && numberText.MatchString(last.sql)
-	case last.letters != "T" && last.letters != "C":
-		return false
+		return name == "numeric" || name == "double precision" || name == "bigint" && strings.Trim(last.sql, "-0123456789") == ""
 	default:
-		return name == "text" || name == "character varying" || last.isText && slices.ContainsFunc(t.columns, func(col *column) bool {
-			return col.Labels != nil && strings.HasSuffix("."+strings.ReplaceAll(name, `"`, ""), "."+col.TypeName.Table)
-		})
+		return keepsText(t, *last, name)
 	}
+}
+
+// keepsText reports whether a text is cast to another type of text, or a string to an enum.
+func keepsText(t *table, operand token, cast string) bool {
+	isEnum := func(col *column) bool {
+		return col.Labels != nil && strings.HasSuffix("."+strings.ReplaceAll(cast, `"`, ""), "."+col.TypeName.Table)
+	}
+	return (operand.letters == "T" || operand.letters == "C") && (cast == "text" || cast == "character varying") ||
+		operand.isText && slices.ContainsFunc(t.columns, isEnum)
 }
 
 func (c *comparison) wordToken(t *table, text string, isCalled bool) (token, bool) {

@@ -137,12 +137,17 @@ func (c *comparison) literalFor(col *column, v value) (string, bool) {
 		return "", false
 	case col.Dimensions == 0 && (col.Class == sqldb.Bytes || col.Class == sqldb.Bits):
 		return c.binaryFor(col, text, have)
-	case c.to == sqldb.MySQL && (have.size >= 1<<16-1 && have.family == texts || have.family == "json" || strings.HasSuffix(col.def.declared, "text")):
+	case c.to == sqldb.MySQL && isMySQLLarge(col.def.declared):
 		return "(" + c.text(text) + ")", true
 	case c.to == sqldb.SQLite && col.Class != sqldb.Text && have.family != texts && numberText.MatchString(text):
 		return text, true
 	}
 	return c.text(text), true
+}
+
+// isMySQLLarge reports whether a type takes a literal as its default only in parentheses.
+func isMySQLLarge(declared string) bool {
+	return strings.HasSuffix(strings.ToLower(declared), "text") || strings.EqualFold(declared, "json")
 }
 
 // mayHideCharacters reports whether a text of the source's catalog may be another. MySQL shows a character of four bytes as a question mark.

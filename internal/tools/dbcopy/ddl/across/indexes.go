@@ -249,21 +249,21 @@ func (c *comparison) canIndex(d *definition) bool {
 
 // fitParts keeps the values of a plain index within the target's limit, since a longer one would be rejected.
 func (c *comparison) fitParts(t *table, parts []sqlcatalog.IndexPart) (_ []sqlcatalog.IndexPart, method string) {
-	var long []int
-	total := 0
+	lengths, total := map[int]int{}, 0 // of the parts that have texts or bytes
 	for i, p := range parts {
-		if s := c.shapeOf(t.definition(p.Column).declared); s.family == texts || s.family == bytes {
-			long, total = append(long, i), total+min(s.size, maxKeyChars+1)
+		if s := c.shapeOf(t.definition(p.Column).declared); s.isString() {
+			lengths[i], total = s.size, total+min(s.size, maxKeyChars+1)
 		}
 	}
-	for _, i := range long {
-		switch size := c.shapeOf(t.definition(parts[i].Column).declared).size; {
-		case c.to == sqldb.MySQL && c.from != c.to && total > maxKeyChars && size > min(maxPrefix, maxKeyChars/len(long)):
-			parts[i].Prefix = min(maxPrefix, maxKeyChars/len(long))
-		case c.to == sqldb.PostgreSQL && parts[i].Prefix > 0 && size > maxKeyChars && i > 0:
+	for i, p := range parts {
+		switch room := min(maxPrefix, maxKeyChars/max(len(lengths), 1)); {
+		case c.to == sqldb.MySQL && c.from != c.to && total > maxKeyChars && lengths[i] > room:
+			parts[i].Prefix = room
+		case c.to != sqldb.PostgreSQL, p.Prefix == 0, lengths[i] <= maxKeyChars:
+		case i > 0:
 			return parts[:i], ""
-		case c.to == sqldb.PostgreSQL && parts[i].Prefix > 0 && size > maxKeyChars:
-			return []sqlcatalog.IndexPart{{Column: parts[0].Column}}, " USING hash"
+		default:
+			return []sqlcatalog.IndexPart{{Column: p.Column}}, " USING hash"
 		}
 	}
 	return parts, ""

@@ -25,6 +25,10 @@ func (c *comparison) compareTableOthers(t *table) {
 			t.lack(o, notTranslated)
 		}
 	}
+}
+
+// compareAttributes lists what a column has that is never translated.
+func (c *comparison) compareAttributes(t *table) {
 	for _, ours := range c.Selection.Columns(t.Table) {
 		col := t.byName[ours.Name]
 		switch isGenerated := col != nil && (col.def.generated != "" || col.copy != nil && col.copy.Generated != ""); {

@@ -50,11 +50,14 @@ func (t *table) addConstraint(o ddl.Object, sql string) {
 	}
 }
 
-// reshape runs while the sink does. It names no columns, so it fails if the sink has added one since the comparison.
+// allRows names no columns, so a statement fails if the sink has added one since the comparison.
+const allRows = "SELECT * FROM weir_rows"
+
+// reshape runs while the sink does.
 func (c *comparison) reshape(t *table) {
 	if t.rebuild.reshapes {
 		t.add(ddl.Difference{
-			Object: ddl.Object{Kind: "columns of", Name: t.Name.String()}, Phase: t.rebuild.phase, Statements: c.rebuildSQL(t, c.tableSQL(t, nil), "*"),
+			Object: ddl.Object{Kind: "columns of", Name: t.Name.String()}, Phase: t.rebuild.phase, Statements: c.rebuildSQL(t, c.tableSQL(t, nil), allRows),
 		})
 	}
 }
@@ -64,30 +67,28 @@ func (c *comparison) constrain(t *table) {
 		return
 	}
 	d := ddl.Difference{Object: ddl.Object{Kind: "constraints of", Name: t.Name.String()}, Phase: ddl.Cutover}
-	d.Statements = c.rebuildSQL(t, c.tableSQL(t, t.rebuild.constraints), "*")
+	d.Statements = c.rebuildSQL(t, c.tableSQL(t, t.rebuild.constraints), allRows)
 	if t.copy != nil {
-		var kept []string // a later step drops the others
+		var names []string
+		from := "weir_rows"
 		for _, theirs := range t.copy.Columns {
-			if _, had := c.had(t.object(ddl.Column, theirs.Name)); t.Column(theirs.Name) != nil || !had && !t.created {
-				kept = append(kept, theirs.Name)
+			if names = append(names, theirs.Name); t.Column(theirs.Name) == nil { // a later step may have dropped it, and then it is null
+				from += " NATURAL LEFT JOIN (SELECT NULL AS " + c.to.Quote(theirs.Name) + " WHERE 0)"
 			}
 		}
-		d.Undo = c.rebuildSQL(t, t.has.Definition, c.to.QuoteAll(kept))
+		d.Undo = c.rebuildSQL(t, t.has.Definition, "SELECT "+c.to.QuoteAll(names)+" FROM "+from)
 	}
 	t.add(d)
 }
 
 // rebuildSQL returns the statements that create a table again with its rows, indexes and triggers. Renaming a new table would save one
 // copy of the rows, but reads the whole schema each time, and fails if a view refers to the table.
-func (c *comparison) rebuildSQL(t *table, create, columns string) []string {
-	name, into := sqldb.SQLite.Qualified(t.name), ""
-	if columns != "*" {
-		into = " (" + columns + ")"
-	}
+func (c *comparison) rebuildSQL(t *table, create, rows string) []string {
+	name := sqldb.SQLite.Qualified(t.name)
 	statements := []string{
 		"BEGIN IMMEDIATE", "CREATE TEMPORARY TABLE weir_rows AS SELECT * FROM " + name, "DROP TABLE " + name, create,
 		// The source's rows may be older than its checks.
-		"PRAGMA ignore_check_constraints = ON", "INSERT INTO " + name + into + " SELECT " + columns + " FROM weir_rows", "PRAGMA ignore_check_constraints = OFF",
+		"PRAGMA ignore_check_constraints = ON", "INSERT INTO " + name + " " + rows, "PRAGMA ignore_check_constraints = OFF",
 		"DROP TABLE weir_rows",
 	}
 	for _, index := range t.indexes {

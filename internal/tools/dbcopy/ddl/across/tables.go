@@ -122,6 +122,7 @@ func (c *comparison) compareTable(t *table) []ddl.Difference {
 	c.compareIndexes(t)
 	c.compareTouches(t)
 	c.compareTableOthers(t)
+	c.compareAttributes(t)
 	c.dropSurplusColumns(t)
 	return append(create, t.differences...)
 }

@@ -35,6 +35,8 @@ func (s shape) isNumber() bool {
 	return s.family == integers || s.family == decimals || s.family == floats
 }
 
+func (s shape) isString() bool { return s.family == texts || s.family == bytes }
+
 func (s shape) isMoment() bool { return s.family == "date" || strings.HasPrefix(s.family, "timestamp") }
 
 // isScalar reports whether the type holds only numbers or times.
@@ -178,22 +180,36 @@ func (c *comparison) compareType(t *table, col *column) {
 	}
 }
 
+// compareSizes widens a column at once. It narrows one that is not the user's when the rows are current, so that it rejects and rounds what
+// the source does.
 func (c *comparison) compareSizes(t *table, col *column, have, want shape) {
 	needed := neededShape(col, want)
 	isNarrower, isWider := have.size < needed.size || have.scale < needed.scale, have.size > want.size || have.scale > want.scale
 	switch {
-	case isNarrower && col.given && needed.size == unlimited && have.size >= 1<<24-1:
-	case isNarrower && col.given && (needed.size == unlimited || isWider || col.want.Limit != ""):
-		c.lackType(t, col)
+	case col.given:
+		if isNarrower {
+			c.widenGiven(t, col, have, needed, isWider)
+		}
 	case isNarrower && !isWider:
 		c.retype(t, col, ddl.Open, "")
-	case col.given, !isWider:
+	case !isWider:
 	case col.want.Limit != "" && have.size != unlimited: // the sink or the user has made room for a value
-	case have.scale > want.scale && !isNarrower:
-		// Only then is it certain that the sink writes no more values that this would round.
+	case have.scale > want.scale && !isNarrower: // only then is it certain that the sink writes no more values that this would round
 		c.retype(t, col, ddl.Cutover, "")
 	default:
-		c.retype(t, col, max(c.settledPhase(t), ddl.Current), "")
+		c.retype(t, col, ddl.Current, "")
+	}
+}
+
+// widenGiven leaves the choice to the user if the source has no limit, or if the column would lose something.
+func (c *comparison) widenGiven(t *table, col *column, have, needed shape, isWider bool) {
+	const plenty = 1<<24 - 1 // as in MEDIUMTEXT
+	switch {
+	case needed.size == unlimited && have.size >= plenty:
+	case needed.size == unlimited, isWider, col.want.Limit != "":
+		c.lackType(t, col)
+	default:
+		c.retype(t, col, ddl.Open, "")
 	}
 }
 
@@ -207,7 +223,7 @@ func neededShape(col *column, want shape) shape {
 		if own, ok := typeAliases(col.Type); ok {
 			want.size = min(want.size, own.size)
 		}
-	case (want.family == texts || want.family == bytes) && col.Length > 0 && col.Length < 1<<16-1:
+	case want.isString() && col.Length > 0 && col.Length < 1<<16-1:
 		want.size = col.Length
 	case col.Class != sqldb.Text && col.Class != sqldb.Bytes && col.Class != sqldb.Number, col.Type == "enum":
 		want.size = 0
@@ -221,8 +237,7 @@ func (c *comparison) compareFamilies(t *table, col *column, have, want shape) {
 	case col.given, isChosen && !have.isScalar() && !strings.HasPrefix(have.family, "enum("):
 	case want.family == texts && (have.isScalar() || have.family == "uuid"):
 		c.retype(t, col, ddl.Open, "")
-	case c.to == sqldb.SQLite, c.to == sqldb.MySQL && strings.ContainsRune(want.family, '\''), want.family == texts,
-		have.isNumber() && (want.isNumber() || c.to == sqldb.MySQL && want.family == "bit(1)"), have.isMoment() && want.isMoment():
+	case c.converts(have, want):
 		c.retype(t, col, c.settledPhase(t), "")
 	case isDocument(have) && isDocument(want), col.late && have.family == texts && col.Class == sqldb.Text:
 		c.retype(t, col, c.settledPhase(t), " USING "+quoted+"::text::"+col.want.Declared)
@@ -231,6 +246,14 @@ func (c *comparison) compareFamilies(t *table, col *column, have, want shape) {
 	default:
 		c.lackType(t, col)
 	}
+}
+
+// converts reports whether the target converts the values of one type to another without being told how.
+func (c *comparison) converts(have, want shape) bool {
+	if c.to == sqldb.MySQL && (strings.ContainsRune(want.family, '\'') || have.isNumber() && want.family == "bit(1)") { // also to an enum or a set
+		return true
+	}
+	return c.to == sqldb.SQLite || want.family == texts || have.isNumber() && want.isNumber() || have.isMoment() && want.isMoment()
 }
 
 func isDocument(s shape) bool { return s.family == "json" || s.family == "jsonb" }
@@ -249,15 +272,8 @@ func (c *comparison) retype(t *table, col *column, phase ddl.Phase, using string
 	if dropsDefault {
 		ch.postgres = slices.Insert(ch.postgres, 0, c.alterClause(col, "DROP DEFAULT"))
 	}
-	if c.to == sqldb.MySQL && (want.family == texts || want.family == bytes) && want.size > maxPrefix {
-		// MySQL cannot index all of a longer value. These come back with a prefix.
-		t.indexes = slices.DeleteFunc(t.indexes, func(index sqlcatalog.Index) bool {
-			isInTheWay := !col.given && !index.Unique && isOrdinary(index) && hasColumn(index.Parts, col.def.name)
-			if isInTheWay {
-				ch.mysql = append(ch.mysql, "DROP INDEX "+c.to.Quote(index.Name))
-			}
-			return isInTheWay
-		})
+	if c.to == sqldb.MySQL && !col.given && want.isString() && want.size > maxPrefix {
+		ch.mysql = c.dropPlainIndexes(t, col)
 	}
 	ch.edit = func(d *definition) {
 		if c.setType(d, col.want.Declared); dropsDefault {
@@ -270,6 +286,19 @@ func (c *comparison) retype(t *table, col *column, phase ddl.Phase, using string
 		d.autoIncrement = d.autoIncrement && want.family == integers
 	}
 	c.alter(t, col, ch)
+}
+
+// dropPlainIndexes returns the clauses that let a column of MySQL become too long for an index. The indexes come back with a prefix.
+func (c *comparison) dropPlainIndexes(t *table, col *column) (clauses []string) {
+	t.indexes = slices.DeleteFunc(t.indexes, func(index sqlcatalog.Index) bool {
+		_, had := c.had(t.indexObject(indexKind(index), columnsOf(index.Parts)))
+		isInTheWay := had && !index.Unique && isOrdinary(index) && hasColumn(index.Parts, col.def.name)
+		if isInTheWay {
+			clauses = append(clauses, "DROP INDEX "+c.to.Quote(index.Name))
+		}
+		return isInTheWay
+	})
+	return clauses
 }
 
 // prepareEnum creates the type of a column between two PostgreSQL servers.
