@@ -7,6 +7,7 @@
 //	time of day   10:00:00.123456, or 10:00:00+02:00 with an offset
 //	interval      P1Y2M3DT4H5M6.7S
 //	number        -12345678901234567890.5, also for a field that is a boolean
+//	stored form   a zero byte, and then cp932:ed40 for bytes that the field's text does not determine, or json:6:DATE, for the types in a document of MySQL
 //	all others    the database's own literal, such as 0000-00-00 00:00:00 or [0:1]={7,8}
 //
 // Programs pass headers on to records with other values. The worker therefore seals a header with a checksum of the record's value,
@@ -30,6 +31,20 @@ const (
 	// Before is about the old row of an update.
 	Before = "weir.exact.before"
 )
+
+// Stored returns the value for a field whose text is right, but does not determine how MySQL has stored it. Only a sink into MySQL uses it.
+func Stored(form, details string) string { return "\x00" + form + ":" + details }
+
+// JSON is the form of [Stored] for a document. All others are character sets.
+const JSON = "json"
+
+// CutStored is the inverse of [Stored]. The form is "" for any other value.
+func CutStored(value string) (form, details string) {
+	if rest, found := strings.CutPrefix(value, "\x00"); found {
+		form, details, _ = strings.Cut(rest, ":")
+	}
+	return form, details
+}
 
 // IsHeader reports whether a header is one of this package.
 func IsHeader(name string) bool { return name == Row || name == Before }

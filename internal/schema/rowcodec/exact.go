@@ -63,7 +63,7 @@ func (t *Target) exactValue(f *field, text string) (reflect.Value, bool) {
 	if f.typ == reflect.TypeFor[time.Time]() && strings.HasPrefix(text, "0000-00-00") {
 		return value.Elem(), true
 	}
-	if isAny(f.typ) || isBytes(f.typ) { // text would change their type or meaning
+	if form, _ := exact.CutStored(text); form != "" || isAny(f.typ) || isBytes(f.typ) { // text would change their type or meaning
 		return value, false
 	}
 	p, err := compiler{toast: t.toast}.plan(&data.Schema{Kind: data.String}, f.typ, f.tag)

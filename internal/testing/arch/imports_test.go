@@ -75,7 +75,7 @@ func repositoryRules() Rules {
 			"internal/tools/admin":  list("internal/cluster internal/kafka internal/logcopy internal/redelivery/unavailable internal/schema internal/security/acl internal/streamsmeta"),
 			"internal/tools/backup": list("internal/tools/admin/backupstate internal/tools/admin/mirrorstate internal/cluster/extension internal/cut internal/kafka internal/logcopy"),
 			"internal/tools/bench":  list("consumer registry/registrytest schema streams internal/httpapi/rest"),
-			"internal/tools/dbcopy": list("internal/schema/sqlcatalog internal/schema/sqltypes internal/tools/admin/copystate internal/httpapi/rest internal/kafka"),
+			"internal/tools/dbcopy": list("internal/schema/mysqljson internal/schema/sqlcatalog internal/schema/sqltypes internal/tools/admin/copystate internal/httpapi/rest internal/kafka"),
 			"internal/tools/mirror": list("internal/tools/admin/mirrorstate internal/cluster/extension internal/cut internal/httpapi/ops internal/kafka internal/logcopy"),
 			"internal/tools/reset":  list("internal/tools/admin/inspect internal/kafka internal/streamsmeta"),
 			"internal/tools/query":  list("internal/cut internal/kafka internal/logcopy internal/redelivery/unavailable internal/schema internal/streamsmeta schema/data"),

@@ -93,7 +93,7 @@ func connect(ctx context.Context, c plugin.Config, isSource bool) (*DB, error) {
 			r.connector = pg
 			stall.FindBlockerWith(ctx, pg.findBlocker)
 		} else if my, ok := r.connector.(*mysqlConnector); ok && !isSource {
-			my.setup = append(slices.Clip(my.setup), sinkStatement())
+			my.setup = append(slices.Clip(my.setup), sinkStatement(c.Flag("write.as.replica")))
 		}
 		db, err := r.open(ctx)
 		if err != nil {

@@ -30,12 +30,14 @@ const sessionStatement = `SET time_zone = '+00:00', autocommit = 1, sql_select_l
 	',STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO')`
 
 // sinkStatement keeps only the SQL modes that decide which values are valid. A sink runs no query of the user's, and restates columns
-// from SHOW CREATE TABLE, whose quotes, escapes and attributes depend on the other modes.
-func sinkStatement() string {
+// from SHOW CREATE TABLE, whose quotes, escapes and attributes depend on the other modes. A replica takes the zero dates that its source has.
+func sinkStatement(asReplica bool) string {
 	var kept strings.Builder
 	for mode := range strings.FieldsSeq(`STRICT_ALL_TABLES STRICT_TRANS_TABLES NO_AUTO_VALUE_ON_ZERO NO_ZERO_DATE NO_ZERO_IN_DATE
 		ERROR_FOR_DIVISION_BY_ZERO NO_ENGINE_SUBSTITUTION TIME_TRUNCATE_FRACTIONAL TIME_ROUND_FRACTIONAL`) {
-		fmt.Fprintf(&kept, ", IF(FIND_IN_SET('%[1]s', @@sql_mode), '%[1]s', NULL)", mode)
+		if !asReplica || !strings.HasPrefix(mode, "NO_ZERO") {
+			fmt.Fprintf(&kept, ", IF(FIND_IN_SET('%[1]s', @@sql_mode), '%[1]s', NULL)", mode)
+		}
 	}
 	return "SET sql_quote_show_create = 1, sql_mode = CONCAT_WS(','" + kept.String() + ")"
 }

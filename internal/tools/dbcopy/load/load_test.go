@@ -6,21 +6,6 @@ import (
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-func TestDocumentsKeepTheirNumbers(t *testing.T) {
-	for text, want := range map[string]string{
-		`{"a": [1, 2.5, 3.0, "0.10000000000000002"], "b": 18446744073709551615}`: `'{"a": [1, 2.5, 3.0, "0.10000000000000002"], "b": 18446744073709551615}'`,
-
-		`0.30000000000000004`:               `JSON_REPLACE('0.30000000000000004','$',0.30000000000000004e0)`,
-		`[{}, {"x": true, "y": [0, 1.50]}]`: `JSON_REPLACE('[{}, {"x": true, "y": [0, 1.50]}]','$[1]."y"[1]',1.50)`,
-		`{"it's \"": -1e-300}`:              `JSON_REPLACE('{"it\'s \\"": -1e-300}','$."it\'s \\""',-1e-300)`,
-		`[18446744073709551616]`:            `JSON_REPLACE('[18446744073709551616]','$[0]',18446744073709551616)`,
-	} {
-		if got := string(appendDocument(nil, []byte(text))); got != want {
-			t.Errorf("got  %s\nwant %s", got, want)
-		}
-	}
-}
-
 func TestSupportsOnlyTheSameTypes(t *testing.T) {
 	type column = sqldb.Column
 	for _, c := range []struct {

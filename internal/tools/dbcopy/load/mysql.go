@@ -14,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -91,13 +92,20 @@ func (p *mysqlPipe) each(ctx context.Context, charset, query string, visit func(
 	})
 }
 
-func (p *mysqlPipe) copy(ctx context.Context, t Table, where string, passed func()) (rows int64, _ error) {
+func (p *mysqlPipe) copy(ctx context.Context, t Table, where string, passed func()) (int64, error) {
+	if p.keepsHistory(ctx, t) { // such a table is only copied whole
+		return p.copyVersions(ctx, t)
+	}
+	return p.copyFrom(ctx, t, sqldb.MySQL.From(t.From)+" WHERE "+where, passed)
+}
+
+func (p *mysqlPipe) copyFrom(ctx context.Context, t Table, from string, passed func()) (rows int64, _ error) {
 	columns := t.written()
 	selected, formats := make([]string, len(columns)), make([]format, len(columns))
 	for i, c := range columns {
 		selected[i], formats[i] = readingOf(c)
 	}
-	query := "SELECT " + strings.Join(append(selected, "0"), ", ") + " FROM " + sqldb.MySQL.From(t.From) + " WHERE " + where // there may be no column
+	query := "SELECT " + strings.Join(append(selected, "0"), ", ") + " FROM " + from // there may be no column
 	insert := "INSERT INTO " + sqldb.MySQL.Qualified(t.To.Name) + " (" + t.targetColumns(sqldb.MySQL) + ") VALUES "
 
 	group, running := errgroup.WithContext(ctx)
@@ -144,7 +152,11 @@ func (b *batcher) add(ctx context.Context, row []driver.Value) error {
 		if i > 0 {
 			b.text = append(b.text, ',')
 		}
-		b.text = f.append(b.text, row[i])
+		if f == asDocument {
+			b.text, row = appendDocument(b.text, row[0], row[1]), row[2:]
+		} else {
+			b.text, row = f.append(b.text, row[0]), row[1:]
+		}
 	}
 	if b.text = append(b.text, "),"...); len(b.text) < statementBytes {
 		return nil
@@ -173,7 +185,7 @@ const (
 	asNumber format = iota
 	asBytes         // in the character set of the column, so that no conversion can merge two characters
 	asText
-	asDocument
+	asDocument // it takes two values of a row
 )
 
 // readingOf returns the expression that selects a column's exact value.
@@ -189,7 +201,7 @@ func readingOf(c *sqldb.Column) (expression string, f format) {
 	case c.Collation != "", c.Class == sqldb.Bytes, c.Class == sqldb.Bits, c.Class == sqldb.Geometry:
 		return name, asBytes
 	case c.Class == sqldb.JSON:
-		return name, asDocument
+		return name + ", " + mysqljson.Listing(name), asDocument
 	}
 	return name, asText
 }
@@ -208,13 +220,23 @@ func (f format) append(out []byte, value driver.Value) []byte {
 			return append(out, v...)
 		case asBytes:
 			return appendQuoted(append(out, "_binary"...), v)
-		case asDocument:
-			return appendDocument(out, v)
 		default:
 			return appendQuoted(out, v)
 		}
 	}
 	return append(out, "NULL"...)
+}
+
+func appendDocument(out []byte, document, listing driver.Value) []byte {
+	text, isSet := document.([]byte)
+	if !isSet {
+		return append(out, "NULL"...)
+	}
+	listed, _ := listing.([]byte)
+	if replacements := mysqljson.Replacements(text, mysqljson.Locate(text, listed)); replacements != "" {
+		return append(append(appendQuoted(append(out, "JSON_REPLACE("...), text), replacements...), ')')
+	}
+	return appendQuoted(out, text)
 }
 
 // appendQuoted appends a string literal. In UTF-8, which is the session's character set, no character contains the byte of a quote.

@@ -1,12 +1,15 @@
 package change
 
 import (
+	"encoding/hex"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/internal/lossy"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/jsonb"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/exact"
 )
 
 // loss is a way in which the values of a column change in a field, with the text that keeps them.
@@ -84,12 +87,12 @@ func (s *Shape) addExact(records []*plugin.Record, before, after table.Row) {
 
 // lossesOf lists the ways in which the values of a column change in a field. The others are kept, or fail their records.
 func lossesOf(c *table.Column, field *plugin.Schema) (all []loss) {
-	const exactTimes = "Set time.precision.mode=adaptive_time_microseconds."
-	add := func(what, remedy string, affects func(table.Cell) bool, exact func(table.Cell) string) {
-		all = append(all, loss{lossy.Loss[table.Cell]{What: what, Remedy: remedy, Affects: affects}, exact})
+	const exactTimes, otherKey = "Set time.precision.mode=adaptive_time_microseconds.", "Name other columns in message.key.columns."
+	add := func(what, remedy string, affects func(table.Cell) bool, text func(table.Cell) string) {
+		all = append(all, loss{lossy.Loss[table.Cell]{What: what, Remedy: remedy, Affects: affects}, text})
 	}
 	if c.Type == table.Date || c.Type == table.DateTime || c.Type == table.Timestamp {
-		add("a zero date, which is sent as 1970-01-01", "Name other columns in message.key.columns.", table.Cell.IsZeroDate, c.Format)
+		add("a zero date, which is sent as 1970-01-01", otherKey, table.Cell.IsZeroDate, c.Format)
 	}
 	switch {
 	case field.Name == plugin.TimestampName:
@@ -103,6 +106,18 @@ func lossesOf(c *table.Column, field *plugin.Schema) (all []loss) {
 		add(lossy.Microseconds, exactTimes, func(cell table.Cell) bool { return cell.Number%1000 != 0 }, c.Format)
 	case c.Type == table.Decimal && field.Kind == plugin.Float64:
 		add(lossy.Rounded, "Set decimal.handling.mode=precise or string.", func(cell table.Cell) bool { return lossy.ExceedsDouble(cell.Text) }, c.Format)
+	case c.Type == table.JSON:
+		typesOf := func(cell table.Cell) string {
+			_, types := jsonb.Cut(cell.Text)
+			return string(types)
+		}
+		add("a document with a decimal or a time, which is sent as JSON", otherKey, func(cell table.Cell) bool { return typesOf(cell) != "" },
+			func(cell table.Cell) string { return exact.Stored(exact.JSON, typesOf(cell)) })
+	case c.Type == table.Text && c.Collation.Charset.HasTwins():
+		add("a character that its character set has twice, and Unicode once", otherKey, func(cell table.Cell) bool { return c.Collation.Charset.HasTwin(cell.Text) },
+			func(cell table.Cell) string {
+				return exact.Stored(c.Collation.Charset.Name, hex.EncodeToString([]byte(cell.Text)))
+			})
 	case c.Type == table.TinyInt && field.Kind == plugin.Bool:
 		add("a number other than 0 and 1, which is sent as a boolean", "Omit the column from the selector of its entry in the key converters.",
 			func(cell table.Cell) bool { return cell.Number < 0 || cell.Number > 1 }, c.Format)

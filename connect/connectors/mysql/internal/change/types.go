@@ -132,7 +132,7 @@ func textCodec(c *table.Column) codec {
 	case table.Set:
 		return labelCodec("io.debezium.data.EnumSet", c.Labels)
 	case table.JSON:
-		return newCodec(plugin.String, "io.debezium.data.Json", asText)
+		return newCodec(plugin.String, "io.debezium.data.Json", format)
 	case table.UUID:
 		return newCodec(plugin.String, "io.debezium.data.Uuid", format)
 	default:

@@ -30,6 +30,8 @@ type Charset struct {
 	MaxBytes int // of one character
 
 	runes map[uint32]rune // by a character's bytes, as a big-endian number
+	codes map[rune]uint8  // how many byte sequences each character has
+	twins bool            // some have several
 	ascii int             // how many ASCII characters map to themselves
 }
 
@@ -48,12 +50,31 @@ func (c *Charset) Define(code uint32, converted string) {
 		return
 	}
 	if c.runes == nil {
-		c.runes = map[uint32]rune{}
+		c.runes, c.codes = map[uint32]rune{}, map[rune]uint8{}
+	}
+	if _, known := c.runes[code]; !known && r != utf8.RuneError {
+		c.codes[r]++
+		c.twins = c.twins || c.codes[r] > 1
 	}
 	c.runes[code] = r
 	if code < utf8.RuneSelf && r == rune(code) {
 		c.ascii++
 	}
+}
+
+// HasTwins reports whether some characters have several byte sequences, as ED40 and FA5C in cp932.
+func (c *Charset) HasTwins() bool { return c != nil && c.twins }
+
+// HasTwin reports whether stored text has such a character.
+func (c *Charset) HasTwin(raw string) bool {
+	for raw != "" {
+		r, size := c.next(raw)
+		if size == 0 || c.codes[r] > 1 {
+			return size > 0
+		}
+		raw = raw[size:]
+	}
+	return false
 }
 
 // Decode converts stored text to UTF-8.

@@ -43,7 +43,7 @@ func AppendPatched(dst, doc, diffs []byte) ([]byte, error) {
 			return dst, err
 		}
 	}
-	return root.appendText(dst, 0)
+	return root.appendDocument(dst)
 }
 
 // step is the member that the first leg of a path selects.

@@ -4,9 +4,11 @@ package jsonb
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
 	"github.com/weirstream/weir/internal/jsontext"
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 )
 
 // The types of binary values.
@@ -39,10 +41,26 @@ type value struct {
 	members []value // if not nil, replaces data; only containers on the path of a diff have it
 }
 
-// Append appends the text of a binary document. An empty document is null, as in the server.
+// Append appends the text of a binary document. An empty document is null, as in the server. If the text hides the types of some values,
+// a zero byte and those types follow it; see [Cut].
 func Append(dst, doc []byte) ([]byte, error) {
 	v := parseDocument(doc)
-	return v.appendText(dst, 0)
+	return v.appendDocument(dst)
+}
+
+// Cut splits what [Append] has appended to nothing.
+func Cut(document string) (text string, types mysqljson.Types) {
+	text, rest, _ := strings.Cut(document, "\x00")
+	return text, mysqljson.Types(rest)
+}
+
+func (v *value) appendDocument(dst []byte) ([]byte, error) {
+	var types []byte
+	dst, err := v.appendText(dst, 0, &types)
+	if types != nil {
+		dst = append(append(dst, 0), types...)
+	}
+	return dst, err
 }
 
 func parseDocument(doc []byte) value {
@@ -104,8 +122,11 @@ func (v *value) member(i, count int) (value, error) {
 	return m, nil
 }
 
-func (v *value) appendText(dst []byte, depth int) ([]byte, error) {
+func (v *value) appendText(dst []byte, depth int, types *[]byte) ([]byte, error) {
 	if !v.isContainer() {
+		if name := sqlType(v.kind, v.data); name != "" {
+			*types = mysqljson.AppendType(*types, len(dst), name)
+		}
 		return appendScalar(dst, v.kind, v.data)
 	}
 	count, err := v.count()
@@ -128,7 +149,7 @@ func (v *value) appendText(dst []byte, depth int) ([]byte, error) {
 		if v.isObject() {
 			dst = append(jsontext.MySQL.AppendBytes(dst, m.key), ": "...)
 		}
-		if dst, err = m.appendText(dst, depth+1); err != nil {
+		if dst, err = m.appendText(dst, depth+1, types); err != nil {
 			return dst, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
 	"github.com/weirstream/weir/internal/jsontext"
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 )
 
 func appendScalar(dst []byte, kind int, data []byte) ([]byte, error) {
@@ -76,6 +77,24 @@ func appendDouble(dst []byte, f float64) []byte {
 		return strconv.AppendFloat(dst, f, 'f', 1, 64)
 	}
 	return strconv.AppendFloat(dst, f, 'f', -1, 64)
+}
+
+// sqlType returns the type of a scalar that is printed like a double or a string, but is neither; or "".
+func sqlType(kind int, data []byte) string {
+	if kind != typeOpaque || len(data) == 0 {
+		return ""
+	}
+	switch data[0] {
+	case mysql.MYSQL_TYPE_NEWDECIMAL:
+		return mysqljson.Decimal
+	case mysql.MYSQL_TYPE_DATE:
+		return mysqljson.Date
+	case mysql.MYSQL_TYPE_TIME:
+		return mysqljson.Time
+	case mysql.MYSQL_TYPE_DATETIME, mysql.MYSQL_TYPE_TIMESTAMP:
+		return mysqljson.DateTime
+	}
+	return ""
 }
 
 // appendOpaque appends a value of an SQL type that JSON does not have.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/jsonb"
 )
 
 // SelectList returns the expressions whose results ScanRow reads. They have no aliases, so ORDER BY refers to the columns.
@@ -152,7 +154,10 @@ func (c *Column) Format(cell Cell) string {
 		return strconv.FormatFloat(cell.Float(), 'e', -1, 64)
 	case Date, Time, DateTime, Timestamp:
 		return c.formatTemporal(cell.Number)
-	case Decimal, Enum, Set, JSON:
+	case Decimal, Enum, Set:
+		return text
+	case JSON:
+		text, _ = jsonb.Cut(text)
 		return text
 	case Text:
 		return c.readable(text)

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 )
 
 var errNotJSON = errors.New("takes a string as the text of a JSON document, and this one is not valid JSON")
@@ -37,33 +38,28 @@ func toJSON(c *Column, v value) (any, bool, error) {
 	case !utf8.ValidString(text) || (v.Type == String || v.Type == Bytes) && !json.Valid([]byte(text)):
 		return nil, false, errNotJSON
 	case c.database == MySQL:
-		rounded, err := checkJSONNumbers(text)
-		return param, rounded, err
+		return param, false, checkJSONNumbers(text)
 	}
 	return param, false, nil
 }
 
-// checkJSONNumbers rejects numbers that MySQL cannot store: its JSON has only 64-bit integers and floats. Its parser may
-// be off in the last digit of a float, unless the digits and the power of ten are both exact floats.
-func checkJSONNumbers(text string) (rounded bool, err error) {
+// checkJSONNumbers rejects numbers that MySQL cannot store: its JSON has only floats, and the decimals that [mysqljson.Replacements] sets.
+func checkJSONNumbers(text string) error {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	for token, end := d.Token(); end == nil; token, end = d.Token() {
 		literal, ok := token.(json.Number)
-		_, signed := literal.Int64()
-		_, unsigned := strconv.ParseUint(string(literal), 10, 64)
-		if !ok || signed == nil || unsigned == nil {
+		if !ok || mysqljson.IsDecimal(string(literal)) {
 			continue
 		}
 		f, _ := literal.Float64()
 		n, _ := parseNumber(string(literal))
 		// Programs that print floats with %.17g write 0.10000000000000001 for 0.1.
 		if long, _ := parseNumber(strconv.FormatFloat(f, 'e', 16, 64)); !n.isFloat(f, 64) && n != long {
-			return false, fmt.Errorf("would round %.60s to a float; a column of type LONGTEXT keeps every digit", literal)
+			return fmt.Errorf("would round %.60s to a float; a column of type LONGTEXT keeps every digit", literal)
 		}
-		rounded = rounded || len(n.digits) > 15 || max(n.scale(), -n.scale()) > 22
 	}
-	return rounded, nil
+	return nil
 }
 
 func jsonText(v value) (string, error) {

@@ -100,7 +100,7 @@ func rules(d Database) []rule {
 			{dates, row{o, o, o, o, n, o, e, o, n, o, o}, toTimestamp, "DATE"},
 			{times, row{o, o, o, o, n, o, o, n, o, o, o}, toTime, "TIME"},
 			{timestamps, row{o, o, o, o, n, o, c, o, n, o, o}, toTimestamp, "DATETIME, TIMESTAMP"},
-			{documents, row{c, n, n, c, n, n, c, c, c, n, n}, toJSON, "MySQL's JSON, whose fractions are floats"},
+			{documents, row{c, n, n, c, n, n, c, c, c, n, n}, toJSON, "MySQL's JSON"},
 			{others, row{o, o, o, o, c, c, o, o, o, o, o}, toOther, "UUID, INET6, geometries and all others"},
 		}
 	}

@@ -135,20 +135,61 @@ func SizeOf(param any) int {
 		return len(x)
 	case []byte:
 		return len(x)
+	case Expression:
+		return len(x.Value) + len(x.After)
 	}
 	return 0
+}
+
+// Expression is a parameter with SQL around its placeholder. Only MariaDB and MySQL take it.
+type Expression struct {
+	Before, Value, After string
+	Plain                string // the ordinary parameter, which it refines
+}
+
+func isExpression(param any) bool {
+	_, is := param.(Expression)
+	return is
+}
+
+// execExpanded runs a statement whose parameters may be expressions.
+func execExpanded(ctx context.Context, tx *Transaction, statement string, params []any) error {
+	if slices.ContainsFunc(params, isExpression) {
+		statement, params = expand(statement, params)
+	}
+	_, err := tx.ExecContext(ctx, statement, params...)
+	return err
+}
+
+func expand(statement string, params []any) (string, []any) {
+	var text strings.Builder
+	plain, inName := make([]any, 0, len(params)), false // the statement has no strings
+	for _, c := range []byte(statement) {
+		if inName = inName != (c == '`'); inName || c != '?' {
+			text.WriteByte(c)
+		} else if e, ok := params[len(plain)].(Expression); ok {
+			text.WriteString(e.Before + "?" + e.After)
+			plain = append(plain, e.Value)
+		} else {
+			text.WriteByte(c)
+			plain = append(plain, params[len(plain)])
+		}
+	}
+	return text.String(), plain
 }
 
 // execRows writes n rows of a change in one statement.
 func execRows(ctx context.Context, tx *Transaction, c *Change, from, n int) (err error) {
 	values := c.ValuesOf(from, n)
 	switch {
+	case n == 1 && slices.ContainsFunc(values, isExpression):
+		err = execExpanded(ctx, tx, c.Text, values)
 	case n == 1:
 		err = tx.exec(ctx, c.Text, values)
 	case c.Kind == Remove:
 		err = deleteRows(ctx, tx, c.Statement, values, n)
 	default:
-		_, err = tx.ExecContext(ctx, c.head+c.row+strings.Repeat(", "+c.row, n-1)+c.tail, values...)
+		err = execExpanded(ctx, tx, c.head+c.row+strings.Repeat(", "+c.row, n-1)+c.tail, values)
 	}
 	e := (*mysql.MySQLError)(nil)
 	switch {

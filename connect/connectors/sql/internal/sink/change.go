@@ -29,7 +29,7 @@ func (bd *binder) addRow(ctx context.Context, c *dbtable.Change, r *record) erro
 	for i := range c.Params {
 		p := &c.Params[i]
 		if v := p.Column.ConvertUsual(&bd.params, r.schemas[p.Field], r.values[p.Field]); v != nil && p.Caveat == nil {
-			values = append(values, v)
+			values = append(values, bd.asStored(r, p, v))
 			continue
 		}
 		v, rounded, err := p.Column.Convert(r.schemas[p.Field], r.valueFor(p))
@@ -43,7 +43,7 @@ func (bd *binder) addRow(ctx context.Context, c *dbtable.Change, r *record) erro
 			return recordError{fmt.Errorf("table %s: the value for column %s has %d bytes; raise max_allowed_packet of the server, "+
 				"which is %d, and restart the task", c.Table.Table, p.Column.Name, dbtable.SizeOf(v), limit)}
 		}
-		values = append(values, v)
+		values = append(values, bd.asStored(r, p, v))
 	}
 	c.Values = values
 	c.Rows++

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
@@ -10,13 +11,15 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/exact"
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 )
 
 // preferExact replaces the fields that have lost a part of their values by what the record's header has.
 func (bd *binder) preferExact(t *dbtable.Table, r *record) {
 	for name := range r.exact {
 		i, c := slices.Index(r.names, name), bd.catalog.Column(t, name)
-		if i < 0 || c == nil || c.Generated || bd.isOnlySpelling(r.schemas[i], c) {
+		if form, _ := exact.CutStored(r.exact[name]); form != "" || i < 0 || c == nil || c.Generated || bd.isOnlySpelling(r.schemas[i], c) {
 			continue
 		}
 		if data := bd.exactValue(t, r, i); data != nil {
@@ -45,7 +48,7 @@ func (bd *binder) isOnlySpelling(s *plugin.Schema, c *database.Column) bool {
 // since they have the type that the source's settings ask for, such as a double for a decimal.
 func (bd *binder) exactValue(t *dbtable.Table, r *record, i int) any {
 	text, found := r.exact[r.names[i]]
-	if !found || bd.isOnlySpelling(r.schemas[i], bd.catalog.Column(t, r.names[i])) {
+	if form, _ := exact.CutStored(text); form != "" || !found || bd.isOnlySpelling(r.schemas[i], bd.catalog.Column(t, r.names[i])) {
 		return nil
 	}
 	var data any = text
@@ -60,4 +63,29 @@ func (bd *binder) exactValue(t *dbtable.Table, r *record, i int) any {
 		return data
 	}
 	return nil
+}
+
+// asStored returns the parameter for a text that MySQL would not store as the source has it. A key stays as it is, since its text
+// identifies the row everywhere else.
+func (bd *binder) asStored(r *record, p *dbtable.Param, v any) any {
+	isDocument := p.Column.Declared == "json"
+	if !isDocument && r.exact == nil || !bd.db.Kind.IsMySQL() || slices.Contains(r.key, r.names[p.Field]) {
+		return v
+	}
+	text, isText := v.(string)
+	form, details := exact.CutStored(r.exact[r.names[p.Field]])
+	switch charset, _, _ := strings.Cut(p.Column.Collation, "_"); {
+	case isText && isDocument:
+		if form != exact.JSON {
+			details = ""
+		}
+		if replacements := mysqljson.Replacements([]byte(text), mysqljson.Types(details)); replacements != "" {
+			return dbtable.Expression{Before: "JSON_REPLACE(", Value: text, After: replacements + ")", Plain: text}
+		}
+	case isText && form != "" && form == charset:
+		if _, err := hex.DecodeString(details); err == nil {
+			return dbtable.Expression{Before: "CONVERT(UNHEX(", Value: details, After: ") USING " + charset + ")", Plain: text}
+		}
+	}
+	return v
 }

@@ -87,6 +87,9 @@ func (wt *waiter) postponeRow(ctx context.Context, b *batch, t *dbtable.Table, r
 func lastRow(c *dbtable.Change) map[string]string {
 	row := map[string]string{}
 	for i, value := range c.ValuesOf(c.Rows-1, 1) {
+		if e, ok := value.(dbtable.Expression); ok {
+			value = e.Plain
+		}
 		row[c.Params[i].Column.Name] = roworder.EncodeParam(value)
 	}
 	return row

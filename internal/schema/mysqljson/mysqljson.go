@@ -1,0 +1,200 @@
+// Package mysqljson carries the documents of MySQL's type JSON from one server to another.
+//
+// Their text is not enough. The server's parser of JSON misrounds some doubles, reads the decimal 1.50 as the double 1.5, and leaves a
+// date a string. Its parser of SQL does none of that. So a document is written as its text, in which JSON_REPLACE then sets those values.
+package mysqljson
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Types lists the values of a document that have a type of SQL, by their positions in its text, as in "6:DECIMAL,17:DATE,".
+type Types string
+
+// The types, as JSON_TYPE names them.
+const (
+	Decimal  = "DECIMAL"
+	Date     = "DATE"
+	Time     = "TIME"
+	DateTime = "DATETIME"
+)
+
+// AppendType appends an entry of [Types].
+func AppendType(types []byte, position int, name string) []byte {
+	return fmt.Appendf(types, "%d:%s,", position, name)
+}
+
+func (t Types) parse() map[int]string {
+	if t == "" {
+		return nil
+	}
+	types := map[int]string{}
+	for entry := range strings.SplitSeq(string(t), ",") {
+		position, name, _ := strings.Cut(entry, ":")
+		if at, err := strconv.Atoi(position); err == nil {
+			types[at] = name
+		}
+	}
+	return types
+}
+
+// Listing returns the expression that lists the typed values of a column for [Locate], or is NULL. It looks at each value only if the
+// document's text would be stored in another number of bytes.
+func Listing(column string) string {
+	return fmt.Sprintf("COALESCE(/*!80014 IF(JSON_STORAGE_SIZE(%s) = JSON_STORAGE_SIZE(CAST(%[1]s AS CHAR)), NULL, "+
+		"(SELECT JSON_ARRAYAGG(JSON_ARRAY(CAST(weir_value AS CHAR), JSON_TYPE(weir_value))) "+
+		"FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_value JSON PATH '$')) weir_values "+
+		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s'))), */ NULL)", column, Decimal, Date, Time, DateTime)
+}
+
+// Locate finds the values of a [Listing] in the document's text. The server does not tell their paths, so a text that also occurs with
+// another type is left out.
+func Locate(text, listing []byte) Types {
+	var pairs [][2]string
+	if len(listing) == 0 || json.Unmarshal(listing, &pairs) != nil {
+		return ""
+	}
+	names, listed, found := map[string]string{}, map[string]int{}, map[string][]int{}
+	for _, pair := range pairs {
+		names[pair[0]] = pair[1]
+		listed[pair[0]]++
+	}
+	walk(text, func(_ []step, from, to int) {
+		if value := string(text[from:to]); listed[value] > 0 {
+			found[value] = append(found[value], from)
+		}
+	})
+	var types []byte
+	for value, positions := range found {
+		for i := 0; i < len(positions) && len(positions) == listed[value]; i++ {
+			types = AppendType(types, positions[i], names[value])
+		}
+	}
+	return Types(types)
+}
+
+// Replacements returns the arguments of JSON_REPLACE that follow a document's text, each after a comma, or "" if the text suffices.
+// The text must be valid JSON. The result is ASCII, and has no question mark.
+func Replacements(text []byte, types Types) string {
+	var out []byte
+	names := types.parse()
+	walk(text, func(path []step, from, to int) {
+		if literal := exactLiteral(text[from:to], names[from]); literal != "" {
+			out = append(append(hex.AppendEncode(append(out, ",_utf8mb4 x'"...), formatPath(path)), "',"...), literal...)
+		}
+	})
+	if out != nil && !jsontext.Value(text).IsValid() { // it has a name twice, and a path would mean the other member
+		return ""
+	}
+	return string(out)
+}
+
+// step is a part of a path: the name of a member in its quotes, or else an index.
+type step struct {
+	name     []byte
+	index    int
+	isObject bool
+}
+
+// walk calls visit with the path and the position of each number and string.
+func walk(text []byte, visit func(path []step, from, to int)) {
+	path := make([]step, 0, 8)
+	for i := 0; i < len(text); i++ {
+		switch c, last := text[i], len(path)-1; c {
+		case '{', '[':
+			path = append(path, step{isObject: c == '{'})
+		case '}', ']':
+			path = path[:last]
+		case ',':
+			path[last].index, path[last].name = path[last].index+1, nil
+		case '"':
+			end := endOfString(text, i)
+			if last >= 0 && path[last].isObject && path[last].name == nil {
+				path[last].name = text[i:end]
+			} else {
+				visit(path, i, end)
+			}
+			i = end - 1
+		case '-', '0', '1', '2', '3', '4', '5', '6', '7', '8', '9':
+			end := len(text) - len(bytes.TrimLeft(text[i:], "0123456789+-.eE"))
+			visit(path, i, end)
+			i = end - 1
+		}
+	}
+}
+
+func endOfString(text []byte, quote int) int {
+	i := quote + 1
+	for ; i < len(text) && text[i] != '"'; i++ {
+		if text[i] == '\\' {
+			i++
+		}
+	}
+	return i + 1
+}
+
+func formatPath(path []step) []byte {
+	out := []byte{'$'}
+	for _, s := range path {
+		if s.isObject {
+			out = append(append(out, '.'), s.name...)
+		} else {
+			out = append(strconv.AppendInt(append(out, '['), int64(s.index), 10), ']')
+		}
+	}
+	return out
+}
+
+// exactLiteral returns SQL for a number or a string, or "" if the parser of JSON reads it as it is.
+func exactLiteral(value []byte, name string) string {
+	if value[0] != '"' {
+		return exactNumber(string(value), name == Decimal)
+	}
+	content := value[1 : len(value)-1]
+	if name != Date && name != Time && name != DateTime || len(bytes.Trim(content, "0123456789-:. ")) > 0 {
+		return ""
+	}
+	if name != Date {
+		name += "(6)"
+	}
+	return "CAST('" + string(content) + "' AS " + name + ")"
+}
+
+// IsDecimal reports whether a DECIMAL can hold a number of JSON as it is written.
+func IsDecimal(number string) bool {
+	const maxDigits, maxScale = 65, 30
+	whole, fraction, _ := strings.Cut(strings.TrimPrefix(number, "-"), ".")
+	return !strings.ContainsAny(number, "eE") && len(whole)+len(fraction) <= maxDigits && len(fraction) <= maxScale
+}
+
+func exactNumber(text string, isDecimal bool) string {
+	const exactDigits = 15 // a quotient of two exact doubles is rounded correctly
+	whole, fraction, hasPoint := strings.Cut(strings.TrimPrefix(text, "-"), ".")
+	_, notSigned := strconv.ParseInt(text, 10, 64)
+	switch {
+	case strings.ContainsAny(text, "eE"):
+		return text
+	case !IsDecimal(text):
+		return text + "e0"
+	case isDecimal:
+		return fmt.Sprintf("CAST(%s AS DECIMAL(%d,%d))", text, len(whole)+len(fraction), len(fraction))
+	case notSigned == nil:
+		return ""
+	case !hasPoint:
+		return text
+	}
+	double, _ := strconv.ParseFloat(text, 64) // it has few enough digits
+	switch shortest := strconv.FormatFloat(double, 'f', -1, 64); {
+	case text != shortest && text != shortest+".0":
+		return text // only a decimal prints so
+	case len(text) > exactDigits:
+		return text + "e0"
+	}
+	return ""
+}
