@@ -114,7 +114,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 	now.tables, now.ends = t.tables, t.ends
 	activity := append(f.activity(f.quiet, now), unfollowed...)
 	for name, last := range counters {
-		if last != f.counters[name] && !f.accepts(name) {
+		if before, known := f.counters[name]; known && last != before && !f.accepts(name) {
 			activity = append(activity, "the sequence "+name+" has advanced")
 		}
 	}

@@ -11,21 +11,23 @@ import (
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/across"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/mysql"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/postgres"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-// newComparer returns the comparer for a pair of databases, or nil.
+// newComparer returns the comparer for a pair of databases.
 func (c *Copy) newComparer(target *sqldb.DB) ddl.Comparer {
 	source, selection := c.Source, c.Selection
 	if selection.ClonesPostgres(source.Kind, target.Kind) {
 		return postgres.New(source, target, selection)
 	}
-	if source.Kind != target.Kind || source.Kind == sqldb.PostgreSQL {
-		return across.New(source, target, selection, acrossHost{c, target})
+	translator := across.New(source, target, selection, acrossHost{c, target})
+	if source.Kind == sqldb.MySQL && target.Kind == sqldb.MySQL {
+		return mysql.New(source, target, selection, translator)
 	}
-	return nil
+	return translator
 }
 
 func (c *Copy) hasComparer() bool {

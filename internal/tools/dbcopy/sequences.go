@@ -17,6 +17,9 @@ func (c *Copy) advanceSequences(ctx context.Context) error {
 		return err
 	}
 	for _, use := range sequenceUses(d) {
+		if d.Source.Kind == sqldb.MySQL && d.Target.Kind == sqldb.MySQL && d.Source.MariaDB == d.Target.MariaDB {
+			break // the comparer has set them
+		}
 		counter, err := c.Target.Counter(ctx, use.target)
 		if err != nil {
 			return err

@@ -17,6 +17,12 @@ import (
 	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
+// mysqlMode rejects a value rather than change it, and takes all that a table can hold.
+const mysqlMode = "'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'"
+
+// MySQLSettings is the statement that gives a session its character sets, its time zone and its sql_mode back.
+const MySQLSettings = "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci, time_zone = '+00:00', sql_mode = " + mysqlMode
+
 func newMySQLSession(e Endpoint) (_ session, err error) {
 	if e.User == "" {
 		return nil, errors.New("the URL names no user; write mysql://USER@HOST/DATABASE")
@@ -25,7 +31,7 @@ func newMySQLSession(e Endpoint) (_ session, err error) {
 	c.Net, c.Addr, c.DBName, c.User, c.Passwd = "tcp", e.Address(), e.Database, e.User, e.Password
 	c.Timeout, c.MaxAllowedPacket, c.Logger = e.timeout(), 0, &mysql.NopLogger{}
 	c.Params = map[string]string{
-		"time_zone": "'+00:00'", "sql_mode": "'STRICT_ALL_TABLES'", "sql_select_limit": "18446744073709551615", "autocommit": "1",
+		"time_zone": "'+00:00'", "sql_mode": mysqlMode, "sql_quote_show_create": "1", "sql_select_limit": "18446744073709551615", "autocommit": "1",
 		"foreign_key_checks": "0", "sql_safe_updates": "0", "net_write_timeout": "3600", "lock_wait_timeout": "60",
 	}
 	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
@@ -95,7 +101,7 @@ func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
 		case "SEQUENCE":
 			c.Sequences = append(c.Sequences, Sequence{Name: t.Name})
 		case "SYSTEM VERSIONED":
-			t.Uncapturable = "it is system-versioned, so the binlog does not tell its rows from their history"
+			t.Versioned, t.Uncapturable = true, "it is system-versioned, so the binlog does not tell its rows from their history"
 			fallthrough
 		case "BASE TABLE":
 			tables[row[0]], c.Tables = t, append(c.Tables, t)
@@ -118,19 +124,10 @@ func readMySQLPrivileges(ctx context.Context, db *DB, c *Catalog) error {
 	for _, t := range c.Tables {
 		t.HidesColumns = c.MayHideTables && isDenied(t.Name.Table)
 	}
-	grants, err := db.Rows(ctx, "SHOW GRANTS")
-	var held []string // on the whole database
-	for _, grant := range grants {
-		privileges, on, _ := strings.Cut(strings.ReplaceAll(strings.TrimPrefix(grant[0], "GRANT "), `\`, ""), " ON ")
-		if on, _, _ = strings.Cut(on, " TO "); on == "*.*" || on == MySQL.Quote(c.Namespace)+".*" || strings.Contains(on, "%") {
-			held = append(held, strings.Split(privileges, ", ")...)
-		}
-	}
-	isHeld := func(privilege string) bool {
-		return slices.Contains(held, privilege) || slices.Contains(held, "ALL PRIVILEGES")
-	}
+	grants, err := db.Grants(ctx, c.Namespace)
+	isHeld := func(privilege string) bool { return grants.Has(privilege, "") }
 	if missing := slices.DeleteFunc(strings.Fields("SELECT INSERT UPDATE DELETE CREATE ALTER DROP"), isHeld); len(missing) > 0 {
-		c.MissingGrants = []string{"GRANT " + strings.Join(missing, ", ") + " ON " + MySQL.Quote(c.Namespace) + ".* TO " + MySQL.Quote(db.User)}
+		c.MissingGrants = []string{"GRANT " + strings.Join(missing, ", ") + " ON " + MySQL.Quote(c.Namespace) + ".* TO " + grants.Account}
 	}
 	c.MayHideTriggers = !isHeld("TRIGGER")
 	return err
