@@ -183,14 +183,16 @@ func TestPostgresSchemaComesInPhases(t *testing.T) {
 	t.Parallel()
 	pairs := map[string][2]*rig.Server{"one-version": {postgres, postgres}}
 	if os.Getenv("PGBIN") != "" {
-		pairs["upgrade"], pairs["downgrade"] = [2]*rig.Server{oldPostgres, postgres}, [2]*rig.Server{postgres, oldPostgres}
+		pairs["from-debian"], pairs["to-debian"] = [2]*rig.Server{oldPostgres, postgres}, [2]*rig.Server{postgres, oldPostgres}
 	}
 	for name, servers := range pairs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := withEverything(t, servers[0], servers[1])
 			s.source.run("CREATE PUBLICATION own FOR TABLE users")
-			if name == "downgrade" { // no dump of it could be loaded
+			const has18 = "SELECT current_setting('server_version_num')::int >= 180000"
+			lacksSyntax := s.source.value(has18) == "true" && s.target.value(has18) == "false" // so no dump of these tables could be loaded
+			if lacksSyntax {
 				s.source.run("CREATE TABLE doubles (n int, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL)")
 			}
 			const indexes = "SELECT indexname FROM pg_indexes WHERE tablename IN ('users', 'bookings') ORDER BY 1"
@@ -210,7 +212,7 @@ func TestPostgresSchemaComesInPhases(t *testing.T) {
 			s.finish()
 			s.target.has("SELECT count(*) FROM pg_publication", "0")
 			s.source.run("DROP PUBLICATION own")
-			if name == "downgrade" {
+			if lacksSyntax {
 				s.same("INSERT INTO doubles VALUES (2) RETURNING twice", "INSERT INTO capitals (size) VALUES (1) RETURNING id || name")
 				s.source.run("DROP TABLE doubles, capitals")
 				s.target.run("DROP TABLE doubles, capitals")
@@ -345,6 +347,7 @@ func TestPostgresWithoutDumpProgram(t *testing.T) {
 	pipeDump(t, s.source, supplied.target)
 	t.Setenv("PATH", t.TempDir())
 	supplied.comparer.SearchOnlyPath()
+	supplied.reach(ddl.Open)
 	supplied.finish()
 }
 

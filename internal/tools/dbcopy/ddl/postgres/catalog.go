@@ -267,12 +267,7 @@ func (c *catalog) link(dependencies [][]string, selection sqldb.Selection) {
 		}
 	}
 	for _, d := range dependencies {
-		if from, to := c.find(d[0], false), c.find(d[1], true); from != nil && to != nil {
-			from.dividesTable = from.dividesTable || d[2] == "i" && from.Kind == ddl.Column && from.Address == d[0]
-			if !to.isIn(from) {
-				from.need(to)
-			}
-		}
+		c.addDependency(d[0], d[1], d[2] == "i")
 	}
 	for _, o := range c.objects {
 		c.linkToParent(o)
@@ -281,6 +276,19 @@ func (c *catalog) link(dependencies [][]string, selection sqldb.Selection) {
 	c.remove(isInheritedNotNull)
 	for _, o := range c.objects {
 		o.needNotNulls()
+	}
+}
+
+func (c *catalog) addDependency(address, needed string, isInternal bool) {
+	from, to := c.find(address, false), c.find(needed, true)
+	if from == nil || to == nil {
+		return
+	}
+	if isInternal && from.Kind == ddl.Column && from.Address == address {
+		from.dividesTable = true
+	}
+	if !to.isIn(from) {
+		from.need(to)
 	}
 }
 

@@ -278,7 +278,10 @@ WHERE datname = current_database() AND setrole = 0 AND (option_name LIKE '%.%' O
 	'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config', 'default_transaction_isolation', 'transform_null_equals'))
 
 SELECT tableoid || '/' || oid AS address, 'event trigger' AS kind, evtname AS name, 3 AS phase, true AS privileged,
-	concat_ws(' ', evtevent, evtfoid::regproc, evtenabled, evttags) AS definition, format('DROP EVENT TRIGGER IF EXISTS %I', evtname) AS drop
+	concat_ws(' ', evtevent, evtfoid::regproc, evtenabled, evttags) AS definition, format('DROP EVENT TRIGGER IF EXISTS %I', evtname) AS drop,
+	format('CREATE EVENT TRIGGER %1$I ON %s%s EXECUTE FUNCTION %s(); ALTER EVENT TRIGGER %1$I %5$s', evtname, evtevent,
+		(SELECT ' WHEN TAG IN (' || string_agg(quote_literal(tag), ', ') || ')' FROM unnest(evttags) tag), evtfoid::regproc,
+		'{"O": "ENABLE", "D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}'::jsonb ->> evtenabled::text) AS create
 FROM pg_event_trigger WHERE (tableoid::bigint, oid) NOT IN (SELECT * FROM members) ORDER BY oid
 
 SELECT concat_ws('/', classoid, objoid, nullif(objsubid, 0)) AS owner, 'comment' AS kind, 'on ' || type || ' ' || replace(identity, '"', '') AS name,
