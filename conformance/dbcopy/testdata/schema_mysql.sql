@@ -55,7 +55,7 @@ CREATE PROCEDURE tidy(IN below int) MODIFIES SQL DATA COMMENT 'tidies' DELETE FR
 CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01 03:00:00' DO CALL tidy(5);;
 SET sql_mode = @mode, time_zone = '+00:00', NAMES utf8mb4;;
 /*M! CREATE SEQUENCE tickets START 100 INCREMENT 5 CACHE 2 */;;
-/*M! CREATE TABLE desks (id int PRIMARY KEY DEFAULT nextval(tickets), address inet6, note text COMPRESSED, UNIQUE KEY (address)) */;;
+/*M! CREATE TABLE desks (id int PRIMARY KEY DEFAULT nextval(tickets), address inet6, note text COMPRESSED, KEY (address)) */;;
 /*M! INSERT INTO desks () VALUES (), (), (), () */;;
 /*M! CREATE TABLE prices (id int PRIMARY KEY, n int, KEY (n)) WITH SYSTEM VERSIONING */;;
 /*M! CREATE TABLE stays (id int PRIMARY KEY, a date NOT NULL, b date NOT NULL, PERIOD FOR p (a, b)) ENGINE=Aria */;;

@@ -84,13 +84,14 @@ func (d Databases) samePostgresType(c *sqldb.Column) ColumnType {
 }
 
 func (d Databases) sameMySQLType(c *sqldb.Column) ColumnType {
+	declared := strings.TrimSuffix(strings.TrimSuffix(c.Declared, " /*M!100301 COMPRESSED*/"), " /* mariadb-5.3 */") // how MariaDB stores it
 	switch {
 	case !d.Target.MariaDB && slices.Contains([]string{"uuid", "inet4", "inet6"}, c.Type):
 		return ColumnType{Declared: "varchar(45)"}
 	case c.Collation == "", d.lacksCollation(c):
-		return ColumnType{Declared: strings.Replace(c.Declared, "geomcollection", "geometrycollection", 1)}
+		return ColumnType{Declared: strings.Replace(declared, "geomcollection", "geometrycollection", 1)}
 	}
-	return ColumnType{Declared: c.Declared + " COLLATE " + c.Collation}
+	return ColumnType{Declared: declared + " COLLATE " + c.Collation}
 }
 
 // lacksCollation reports whether a column is copied between MySQL and MariaDB, and cannot keep its collation.
