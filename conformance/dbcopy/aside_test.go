@@ -46,10 +46,11 @@ func TestTableWithoutAKeyIsCopiedByFinish(t *testing.T) {
 
 		// The first attempt fills the tables, and fails on another.
 		target.run("INSERT INTO orders (id) VALUES (1)")
-		says(t, c.Do("finish"), 1, "tags: copied 3 rows")
+		accept := []string{"--accept", "later.row_id"} // only MySQL has invisible columns
+		says(t, c.Do("finish", accept...), 1, "tags: copied 3 rows")
 		target.run("DELETE FROM orders")
 		source.run("DELETE FROM tags WHERE post = 2", "INSERT INTO tags VALUES (1, 'a')")
-		says(t, c.Do("finish"), 0, "6 rows in 4 tables")
+		says(t, c.Do("finish", accept...), 0, "6 rows in 4 tables")
 		target.has("SELECT tag FROM tags", "a,a,a")
 	})
 }
@@ -134,6 +135,7 @@ func TestTableThatLosesItsKeyInMySQL(t *testing.T) {
 func TestWhateverADumpCopiesArrives(t *testing.T) {
 	t.Parallel()
 	source, target, c := pair(t, postgres, postgres)
+	const stopping = 4 // of these, the first may stop their tables
 	values := [][2]string{
 		{"numeric", "'NaN'"}, {"int[]", "'{{1,2},{3,4}}'"}, {"timestamp", "'294276-12-31 23:59:59'"}, {"text", fmt.Sprintf("repeat('\"', %d)", 80<<20)},
 		{"numeric", "19.90"}, {"numeric[]", "'{100.00,1}'"}, {"timetz", "'09:00+02'"}, {"timetz[]", "'{09:00+02}'"}, {"int[]", "'[0:1]={7,8}'"},
@@ -151,8 +153,12 @@ func TestWhateverADumpCopiesArrives(t *testing.T) {
 	source.run("INSERT INTO orders (id) VALUES (1)")
 	rig.Wait(t, "the first problem", func() bool { return run.Printed("public.t0 is set aside, because a change cannot be copied") > 0 })
 	run.Stop() // finish sets aside the others
-	says(t, c.Do("finish"), 0, "t0: copied 1 row", fmt.Sprint(len(values)+1, " rows"))
+	finish := c.Do("finish")
+	says(t, finish, 0, "t0: copied 1 row", fmt.Sprint(len(values)+1, " rows"))
 	for i := range values {
+		if i >= stopping && strings.Contains(finish.Err, fmt.Sprintf("t%d: copied 1 row", i)) {
+			t.Errorf("%s was not followed", values[i])
+		}
 		query := fmt.Sprint("SELECT md5(v::text) FROM t", i)
 		target.has(query, source.value(query))
 	}
