@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -113,9 +112,12 @@ func (k *Store) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin
 	if err != nil {
 		return nil, err
 	}
-	next := map[plugin.Place]int64{}
+	next, wanted := map[plugin.Place]int64{}, make(map[plugin.Place]bool, len(partitions))
+	for _, p := range partitions {
+		wanted[p] = true
+	}
 	for _, o := range all {
-		if !slices.Contains(partitions, o.Place) {
+		if !wanted[o.Place] {
 			continue
 		}
 		if err := k.Mark(ctx, o.Place); err != nil {
