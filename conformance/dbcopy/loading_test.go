@@ -183,3 +183,19 @@ func TestTableThatRefusesTheLoadGoesThroughTheSink(t *testing.T) {
 	source.run("UPDATE t SET v = id")
 	target.await("SELECT sum(v) FROM t", "3")
 }
+
+func TestRemoveEndsALoad(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	const held = "CREATE TABLE held (id int PRIMARY KEY)"
+	source.run(orders, "INSERT INTO orders (id) VALUES (1)", held, "INSERT INTO held VALUES (1)")
+	target.run(held)
+	release := holdLoad(target, "held")
+	run := c.Run()
+	target.await("SELECT count(*) FROM orders", "1")
+	says(t, c.Do("remove"), 0)
+	release()
+	rig.Wait(t, "the end of weir copy run", run.HasExited)
+	target.has("SELECT count(*) FROM held", "0")
+	target.has("SELECT count(*) FROM pg_tables WHERE tablename LIKE 'weir%'", "0")
+}

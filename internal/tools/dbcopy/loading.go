@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -265,7 +266,7 @@ func (c *Copy) load(ctx context.Context, l *loads) error {
 	if tables := plan.Tables(stored.Source); err != nil || len(without(c.readTables(stored), loading)) == len(tables) {
 		return err
 	}
-	unlock, err := c.Target.TryLock(ctx, c.Name.Prefix()+" load")
+	unlock, err := c.tryLockLoads(ctx)
 	if unlock == nil {
 		return err
 	}
@@ -275,8 +276,45 @@ func (c *Copy) load(ctx context.Context, l *loads) error {
 	if err := r.begin(ctx); err != nil || len(r.plans) == 0 {
 		return err
 	}
-	if err := r.run(ctx, slices.Sorted(maps.Keys(r.plans))); !errors.Is(err, errTargetBusy) {
-		return err
+	tables := slices.Sorted(maps.Keys(r.plans))
+	running, stop := c.whileListed(ctx, tables)
+	defer stop()
+	if err = r.run(running, tables); errors.Is(err, errTargetBusy) || running.Err() != nil {
+		return ctx.Err() // the next round continues with the tables that are left
 	}
-	return nil
+	return err
+}
+
+func (c *Copy) tryLockLoads(ctx context.Context) (unlock func(), err error) {
+	return c.Target.TryLock(ctx, c.Name.Prefix()+" load")
+}
+
+// whileListed returns a context that ends when one of some tables leaves the source connector, or the copy ends.
+func (c *Copy) whileListed(ctx context.Context, tables []string) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for env.Sleep(ctx, c.Clock, superviseInterval) {
+			if stored, err := c.Stored(ctx); err == nil && len(without(tables, plan.Tables(stored.Source))) > 0 {
+				cancel()
+			}
+		}
+	})
+	return ctx, func() { cancel(); watching.Wait() }
+}
+
+// awaitNoLoad waits until another process has noticed that the connectors are gone, and no longer writes the target.
+func (c *Copy) awaitNoLoad(ctx context.Context) error {
+	if c.Host == nil || !c.isOfOneKind() {
+		return nil
+	}
+	say := c.rarely()
+	return c.poll(ctx, func() (bool, error) {
+		unlock, err := c.tryLockLoads(ctx)
+		if unlock != nil {
+			unlock()
+		}
+		say("waiting for weir copy run to stop loading the target")
+		return unlock != nil, err
+	})
 }

@@ -330,7 +330,8 @@ func (r *loadRound) handOver(ctx context.Context, jobs []*load.Job) error {
 	if err != nil {
 		return err
 	}
-	jobs = slices.DeleteFunc(jobs, func(j *load.Job) bool { return j.Plan != nil && plans[j.Name] == nil }) // it has been made to begin again
+	// A table may have been made to begin again, or a crash of the target may have cost its last ranges.
+	jobs = slices.DeleteFunc(jobs, func(j *load.Job) bool { return j.Plan != nil && !plans[j.Name].Covers(j.Plan) })
 	if err := errors.Join(r.requestLacking(ctx, jobs), r.skipToStarts(ctx, jobs), r.loadProgress().MarkTarget(ctx)); err != nil {
 		return err
 	}

@@ -48,7 +48,10 @@ func (c *Copy) Remove(ctx context.Context) error {
 		return failure
 	}
 	if c.Target != nil {
-		unlock, err := c.lockTarget(ctx)
+		if err := c.awaitNoLoad(ctx); err != nil {
+		return errors.Join(failure, err)
+	}
+	unlock, err := c.lockTarget(ctx)
 		if err != nil {
 			return errors.Join(failure, err)
 		}

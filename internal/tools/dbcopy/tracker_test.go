@@ -57,3 +57,15 @@ func TestTargetIsCurrentOnlyAfterItsSweep(t *testing.T) {
 		}
 	}
 }
+
+func TestTargetIsNotCurrentWhileATableIsLoading(t *testing.T) {
+	t.Parallel()
+	var tr tracker
+	tr.add(probe{time: time.Unix(1, 0)})
+	for _, loading := range []map[string]bool{{"a": true}, nil} {
+		tr.loading = loading
+		if tr.advance(sqldb.PostgreSQL, &sourceOffset{}, offsets{"a": 0}, offsets{}, time.Unix(2, 0)); tr.until.IsZero() != (loading != nil) {
+			t.Errorf("while %v is loading, the target is current until %v", loading, tr.until)
+		}
+	}
+}

@@ -57,6 +57,9 @@ func (p *Plan) Fits(t Table) (Table, bool) {
 	return t, len(t.Columns) == len(p.Columns) && slices.Equal(p.Key, t.From.Key()) && !isDamaged
 }
 
+// Covers reports whether a stored plan, which may be nil, has come as far as another.
+func (p *Plan) Covers(other *Plan) bool { return p != nil && len(p.copied) >= len(other.copied) }
+
 func describe(c *sqldb.Column) string { return typeOf(c) + " " + c.Collation }
 
 // Rows returns how many rows have been copied, or are on their way.
