@@ -1,6 +1,9 @@
 package dbcopy
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -198,4 +201,56 @@ func TestRemoveEndsALoad(t *testing.T) {
 	rig.Wait(t, "the end of weir copy run", run.HasExited)
 	target.has("SELECT count(*) FROM held", "0")
 	target.has("SELECT count(*) FROM pg_tables WHERE tablename LIKE 'weir%'", "0")
+}
+
+// The sink has had no record of these tables, so it cannot tell how they have changed.
+func TestMigrationsDuringAndAfterALoad(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, server *rig.Server) {
+		source, target, c := pair(t, server, server)
+		migrations := map[string][2]string{ // for PostgreSQL, and if it differs for MySQL
+			"rekeyed": {"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (v, id)", "ALTER TABLE @ DROP PRIMARY KEY, ADD PRIMARY KEY (v, id)"},
+			"retyped": {"ALTER TABLE @ ALTER v TYPE text USING 'v' || v", "ALTER TABLE @ MODIFY v varchar(9) NOT NULL"},
+			"renamed": {"ALTER TABLE @ RENAME COLUMN v TO w"},
+			"widened": {"ALTER TABLE @ ADD w int NOT NULL DEFAULT 7"},
+			"swapped": {"DROP TABLE @; CREATE TABLE @ (v int, id int PRIMARY KEY); INSERT INTO @ VALUES (5, 2), (6, 3)"},
+		}
+		migrate := func(suffix string) {
+			for _, name := range slices.Sorted(maps.Keys(migrations)) {
+				script := migrations[name][0]
+				if source.IsMySQL() {
+					script = cmp.Or(migrations[name][1], script)
+				}
+				source.run(strings.Split(strings.ReplaceAll(script, "@", name+suffix), "; ")...)
+			}
+		}
+		const held = "CREATE TABLE zz_held (id int PRIMARY KEY)"
+		source.run(held, "INSERT INTO zz_held VALUES (1)")
+		target.run(held)
+		var tables []string
+		for name := range migrations {
+			tables = append(tables, name+"_during", name+"_after")
+		}
+		for _, table := range tables {
+			source.run("CREATE TABLE "+table+" (id int PRIMARY KEY, v int NOT NULL)", "INSERT INTO "+table+" VALUES (1, 10), (2, 20)")
+		}
+		release := holdLoad(target, "zz_held")
+		run := c.Run()
+		for _, table := range tables {
+			target.await("SELECT count(*) FROM "+table, "2")
+		}
+		migrate("_during")
+		release()
+		rig.Wait(t, "the end of the load", func() bool { return run.Printed("following the changes") > 0 })
+		migrate("_after")
+		for _, suffix := range []string{"_during", "_after"} {
+			target.await("SELECT sum(v) FROM swapped"+suffix, "11")
+			target.await("SELECT sum(w) FROM widened"+suffix, "14")
+			target.await("SELECT sum(w) FROM renamed"+suffix, "30")
+		}
+		says(t, c.Do("finish"), 0, "21 rows in 11 tables")
+		if run.Printed("set aside") > 0 {
+			t.Error("a table was set aside")
+		}
+	})
 }
