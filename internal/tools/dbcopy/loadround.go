@@ -137,7 +137,7 @@ func (r *loadRound) prepare(ctx context.Context, tables []string, starts offsets
 		case !fits && j.Plan != nil:
 			changed = append(changed, table)
 			continue
-		case !fits:
+		case !fits, j.Plan == nil && len(j.To.Keys) > 0 && j.To.KeyOn(j.From.Key()) == nil:
 			misfits = append(misfits, j)
 		case j.Plan != nil:
 			j.Start = j.Plan.Start
@@ -175,7 +175,12 @@ func (r *loadRound) refit(ctx context.Context, jobs []*load.Job) error {
 			phases[j.From.Name] = ddl.Open
 		}
 	}
-	if err := errors.Join(r.loader.Empty(ctx, jobs), r.convergeTo(ctx, goalOf(phases))); err != nil {
+	if err := r.loader.Empty(ctx, jobs); err != nil {
+		return err
+	}
+	goal := goalOf(phases)
+	goal.MayDrop = true // these copies have no values left
+	if _, err := r.reachFully(ctx, func(*schemaChanges) (ddl.Goal, error) { return goal, nil }); err != nil {
 		return err
 	}
 	d, err := r.databases(ctx)
