@@ -140,7 +140,9 @@ func (s *Sweep) Misfit(target, reason string) error {
 	if !s.Passed {
 		return ErrTooEarly
 	}
-	return s.Unknown(target, reason)
+	err := s.Unknown(target, reason)
+	err.Repair, err.Remedy = plugin.Rebuild, "alter the target to fit, or "+err.Remedy
+	return err
 }
 
 // Shared returns the error for a target that may have rows of others, or nil if the user has ruled that out.
