@@ -74,7 +74,7 @@ func (c *Copy) startAside(ctx context.Context, p *Plan) error {
 		err = errors.Join(err, c.forgetAside(ctx, table))
 	}
 	for i := 0; i < len(p.Aside) && err == nil; i++ {
-		if err = c.prepareTarget(ctx, p.AsideTables[i]); err == nil {
+		if err = c.suspendTriggers(ctx, p.AsideTables[i].Suspend); err == nil {
 			err = c.recordAside(ctx, p.Aside[i])
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Copy) admit(ctx context.Context, d plan.Databases, tables []*sqldb.Tabl
 			continue
 		}
 		if err == nil {
-			err = c.prepareTarget(ctx, p)
+			err = c.suspendTriggers(ctx, p.Suspend)
 		}
 		if err != nil {
 			return nil, err
@@ -162,9 +162,6 @@ func (c *Copy) reset(ctx context.Context, table sqldb.Name) error {
 	if err := c.discardRecords(ctx, table.String()); err != nil {
 		return err
 	}
-	if !c.hasComparer() {
-		return c.rebuild(ctx, table)
-	}
 	goal := ddl.Goal{MayDrop: true, Phase: func(name sqldb.Name) ddl.Phase {
 		if name != table {
 			return ddl.Untouched
@@ -173,23 +170,6 @@ func (c *Copy) reset(ctx context.Context, table sqldb.Name) error {
 	}}
 	_, err := c.reachFully(ctx, func(*schemaChanges) (ddl.Goal, error) { return goal, nil }) // the supervisor reports what is left
 	return err
-}
-
-// rebuild creates the copy of a table if it is missing, or if this copy has created it and it no longer fits.
-func (c *Copy) rebuild(ctx context.Context, table sqldb.Name) error {
-	d, err := c.databases(ctx)
-	if err != nil || d.Source.Find(table) == nil {
-		return err
-	}
-	t := d.Source.Find(table)
-	statements, _ := d.Create(t)
-	if existing := d.Target.Find(d.TargetName(t)); existing != nil {
-		if !d.HasCreated(existing) || !d.HasOutgrown(t, existing) {
-			return nil
-		}
-		statements = append([]string{"DROP TABLE " + d.Target.Kind.Qualified(existing.Name)}, statements...)
-	}
-	return c.Target.Exec(ctx, statements...)
 }
 
 // fillAside empties and fills the copy of each selected table that is not followed. The source must be quiet. A table that may differ

@@ -290,7 +290,7 @@ func (f *cutover) conclude(r *schemaResult) error {
 
 // copyContents copies what is outside of the tables, such as large objects.
 func (f *cutover) copyContents(ctx context.Context) error {
-	finisher, ok := f.comparer.(ddl.Finisher)
+	finisher, ok := f.targetComparer().(ddl.Finisher)
 	if !ok {
 		return nil
 	}

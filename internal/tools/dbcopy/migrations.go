@@ -152,7 +152,7 @@ func (c *Copy) schemaVersion(ctx context.Context) (version string, stored plan.C
 		err = ErrNotStarted
 	}
 	if err == nil {
-		version, err = c.digest(ctx)
+		version, err = c.targetComparer().Digest(ctx)
 	}
 	return version + "\n" + stored.Sink["topics"], stored, err
 }

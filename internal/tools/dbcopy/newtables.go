@@ -94,7 +94,7 @@ func (c *Copy) join(ctx context.Context, d plan.Databases, n *newTables, due []*
 		if len(p.Errors) > 0 {
 			err = errors.New(strings.Join(p.Errors, "; "))
 		} else if err == nil {
-			err = c.prepareTarget(ctx, p)
+			err = c.suspendTriggers(ctx, p.Suspend)
 		}
 		if p.Loads = plan.Loads(stored.Source) && mayLoad(d, p); err != nil {
 			n.refuse(p.Name, err.Error())

@@ -38,7 +38,7 @@ func (c *Copy) previewSchema(ctx context.Context, p *Plan) error {
 		p.Errors = append(p.Errors, fmt.Sprintf("copy %s was interrupted while it ended; run weir copy finish again, or weir copy remove", c.Name))
 	}
 	comparer := c.newComparer(target)
-	if err != nil || comparer == nil || len(p.Errors) > 0 {
+	if err != nil || len(p.Errors) > 0 {
 		return err
 	}
 	comparison, err := comparer.Compare(ctx)
@@ -83,13 +83,6 @@ func (p *Plan) Script() (script []string) {
 		}
 		for _, statement := range change.Statements {
 			script = append(script, strings.TrimRight(statement, "; \n")+";")
-		}
-	}
-	for _, t := range p.Tables {
-		for _, statement := range t.Create {
-			if len(p.Schema) == 0 {
-				script = append(script, statement+";")
-			}
 		}
 	}
 	return script

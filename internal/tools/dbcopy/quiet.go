@@ -73,7 +73,7 @@ func (f *cutover) observeSource(ctx context.Context, patience time.Duration) (*s
 func (f *cutover) observeCatalog(ctx context.Context, patience time.Duration) (s *sourceState, err error) {
 	s = &sourceState{}
 	if s.writers, err = f.openWriters(ctx, patience); err == nil {
-		s.digest, err = f.digest(ctx)
+		s.digest, err = f.targetComparer().Digest(ctx)
 	}
 	return s, err
 }

@@ -202,11 +202,6 @@ func (r *repair) planRows(ctx context.Context, t *tracker) (fixes []Fix, err err
 			return nil, fmt.Errorf("%s was dropped or renamed during the verification; repair again", name)
 		case !followed[name]:
 			r.Say("%s is not part of the copy; weir copy run adds it, or says why it cannot", name)
-		case !r.hasComparer() && r.rounds[name] < maxRounds && (found.MissingTable || d.Target.Find(d.TargetName(table)).KeyOn(table.Key()) == nil):
-			r.rounds[name]++
-			fixes = append(fixes, Fix{name, "create the copy, and send all rows", func(ctx context.Context) error {
-				return errors.Join(r.rebuild(ctx, table.Name), r.resend(ctx, name, ""))
-			}})
 		case found.MissingTable: // the problems say why
 		case r.rounds[name] < maxRounds:
 			r.rounds[name]++

@@ -30,19 +30,12 @@ func (c *Copy) newComparer(target *sqldb.DB) ddl.Comparer {
 	return translator
 }
 
-func (c *Copy) hasComparer() bool {
-	if c.comparer == nil && c.Target != nil {
+// targetComparer returns the comparer for the target, which must exist.
+func (c *Copy) targetComparer() ddl.Comparer {
+	if c.comparer == nil {
 		c.comparer = c.newComparer(c.Target)
 	}
-	return c.comparer != nil
-}
-
-// digest returns a text that changes with the source's catalog.
-func (c *Copy) digest(ctx context.Context) (string, error) {
-	if !c.hasComparer() {
-		return "", nil
-	}
-	return c.comparer.Digest(ctx)
+	return c.comparer
 }
 
 func (c *Copy) ledger() ddl.Ledger { return ddl.Ledger{DB: c.Target, Connector: c.Name.Sink()} }
@@ -76,10 +69,6 @@ type schemaChanges struct {
 // compareSchemas compares the catalogs, and notes the source's objects in the ledger.
 func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
 	s := &schemaChanges{copy: c, byTable: map[sqldb.Name][]ddl.Difference{}, resolver: &ddl.Resolver{Ledger: c.ledger(), Recreate: c.recreate}}
-	if !c.hasComparer() {
-		s.hasTables = true
-		return s, nil
-	}
 	unlock, err := c.lockTarget(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +80,7 @@ func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
 	if err != nil {
 		return nil, err
 	}
-	comparison, err := c.comparer.Compare(ctx)
+	comparison, err := c.targetComparer().Compare(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("compare the schemas: %w", err)
 	}
@@ -222,9 +211,6 @@ func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Na
 }
 
 func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
-	if !c.hasComparer() {
-		return nil
-	}
 	unlock, err := c.lockTarget(ctx)
 	if err != nil {
 		return err
@@ -307,8 +293,7 @@ func (c *Copy) takeBack(ctx context.Context) error {
 	if err := c.call(ctx, http.MethodGet, c.Name.Source(), "/config", nil, nil); err != nil {
 		return err
 	}
-	c.hasComparer()
-	if err := (&ddl.Resolver{Ledger: c.ledger()}).TakeBack(ctx, facts, c.comparer); err != nil {
+	if err := (&ddl.Resolver{Ledger: c.ledger()}).TakeBack(ctx, facts, c.targetComparer()); err != nil {
 		return fmt.Errorf("%w; the copy waits until that object is gone from the target", err)
 	}
 	if err := c.call(ctx, http.MethodPut, c.Name.Sink(), "/resume", nil, nil); err != nil {

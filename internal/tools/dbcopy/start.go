@@ -308,7 +308,7 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 		}
 	}
 	for _, t := range p.Tables {
-		if err := c.prepareTarget(ctx, t); err != nil {
+		if err := c.suspendTriggers(ctx, t.Suspend); err != nil {
 			return err
 		}
 	}
@@ -336,14 +336,4 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 	}
 	// A crash may have left one stopped.
 	return errors.Join(c.call(ctx, http.MethodPut, c.Name.Sink(), "/resume", nil, nil), c.call(ctx, http.MethodPut, c.Name.Source(), "/resume", nil, nil))
-}
-
-func (c *Copy) prepareTarget(ctx context.Context, t plan.Table) error {
-	if c.hasComparer() {
-		t.Create = nil
-	}
-	if err := c.Target.Exec(ctx, t.Create...); err != nil {
-		return fmt.Errorf("create the copy of %s: %w; or create that table yourself", t.Name, err)
-	}
-	return c.suspendTriggers(ctx, t.Suspend)
 }

@@ -30,7 +30,6 @@ type Supervisor struct {
 	onChange func(copystate.Status)
 
 	newTables  newTables
-	newColumns newColumns
 	migrations migrations
 	loads      loads
 	review     review
@@ -121,9 +120,7 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 			t, err = c.track(ctx)
 		}
 	}
-	if s.migrations.observe(t); err == nil && !c.hasComparer() {
-		err = c.addNewColumns(ctx, &s.newColumns, t)
-	}
+	s.migrations.observe(t)
 	if now := c.Clock.Now(); now.After(s.trimAt) && len(t.tables) > 0 {
 		s.trimAt, s.trimError = now.Add(trimInterval), c.Trim(ctx, t.tables)
 	}

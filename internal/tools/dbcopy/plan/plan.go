@@ -1,5 +1,5 @@
-// Package plan validates the tables of a copy, maps their column types, and builds the CREATE TABLE statements and the configurations of
-// the two connectors. It does no I/O.
+// Package plan validates the tables of a copy, maps their column types, and builds the configurations of the two connectors. It does
+// no I/O.
 package plan
 
 import (
@@ -82,14 +82,9 @@ func (d Databases) Add(t *sqldb.Table, hasRows bool, consent Consent) Table {
 	if len(p.Errors) > 0 {
 		return p
 	}
-	if !d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) {
-		p.Warnings = append(p.Warnings, d.Source.LargeObjects(t, d.Selection.Columns(t))...)
-	}
 	existing := d.Target.Find(d.TargetName(t))
 	if existing == nil {
-		var found Findings
-		p.Create, found = d.Create(t)
-		p.Add(found)
+		p.Warnings = d.typeWarnings(t)
 		return p
 	}
 	p.Add(d.CheckExisting(t, existing))
@@ -178,16 +173,14 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 	}
 	for _, c := range d.Selection.Columns(t) {
 		switch theirs := existing.Column(c.Name); {
-		case theirs == nil && !d.isNotSent(c):
-			found.warn("the target's table %s lacks the column %s, which is added with the first row", existing.Name, c.Name)
 		case theirs == nil:
 		case d.isNotSent(c) && theirs.Generated == "":
 			found.fail("%s.%s is generated, and change events lack it; make it generated in the target too, or leave it out with --exclude-column %[1]s.%[2]s",
 				t.Name, c.Name)
 		case c.Generated == "" && theirs.Generated != "":
 			found.warn("%s.%s is generated only in the target, so it does not get the source's values", existing.Name, c.Name)
-		default:
-			found.Add(d.checkType(t, c, theirs))
+		case c.Type == "timetz" && theirs.Type == "time" && d.Target.Kind != sqldb.SQLite:
+			found.warn("%s.%s: its times lose their offsets in the target's %s, which the verification takes for a difference", t.Name, c.Name, theirs.Declared)
 		}
 	}
 	found.Warnings = append(found.Warnings, CollationWarnings(t, existing)...)
@@ -215,17 +208,9 @@ func (d Databases) KeepsCollations() bool {
 	})
 }
 
-// checkType warns of an existing column that may not hold all values.
-func (d Databases) checkType(t *sqldb.Table, c, theirs *sqldb.Column) (found Findings) {
-	isShorter := theirs.Length > 0 && theirs.Length < 1<<24 && (c.Length == 0 && c.Type != "enum" && d.Source.Kind == sqldb.PostgreSQL || theirs.Length < c.Length)
-	switch {
-	case c.Type == "timetz" && theirs.Type == "time" && d.Target.Kind != sqldb.SQLite:
-		found.warn("%s.%s: its times lose their offsets in the target's %s, which the verification takes for a difference", t.Name, c.Name, theirs.Declared)
-	case d.Source.Kind == d.Target.Kind && c.Type != theirs.Type, c.Class == theirs.Class && theirs.Scale < c.Scale,
-		c.Class == theirs.Class && isShorter && (isDecimal(theirs) || c.Class == sqldb.Text):
-		found.warn("%s.%s is %s, but %s in the target; the copy widens it when a value needs that, or stops if it cannot", t.Name, c.Name, c.Declared, theirs.Declared)
-	}
-	return found
+// HasCreated reports whether this copy has created a table of the target. An earlier release has marked those with a comment.
+func (d Databases) HasCreated(existing *sqldb.Table) bool {
+	return existing.Created || strings.Contains(existing.Comment, "created by weir copy "+string(d.Name)+".")
 }
 
 func (p *Table) checkTriggers(kind sqldb.Kind, existing *sqldb.Table, choice string) {

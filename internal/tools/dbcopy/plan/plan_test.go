@@ -29,14 +29,14 @@ func TestARowFitsIntoMySQL(t *testing.T) {
 	for i, length := range append([]int{0, 20}, slices.Repeat([]int{60, 5000}, 40)...) {
 		table.Columns = append(table.Columns, &sqldb.Column{Name: fmt.Sprint("c", i), Type: "varchar", Length: length})
 	}
-	statements, found := toMySQL(table).Create(table)
+	types, warnings := fmt.Sprint(toMySQL(table).ColumnTypes(table)), toMySQL(table).typeWarnings(table)
 	for text, want := range map[string]int{"VARCHAR(350) COLLATE": 1, "VARCHAR(20) COLLATE": 1, "VARCHAR(60)": 17, "VARCHAR(5000)": 2, "LONGTEXT": 61} {
-		if got := strings.Count(statements[0], text); got != want {
+		if got := strings.Count(types, text); got != want {
 			t.Errorf("%d columns are %s, want %d", got, text, want)
 		}
 	}
-	if len(found.Warnings) != 1 || !strings.Contains(found.Warnings[0], "wide.c0: a key of more than 350") {
-		t.Error(found)
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "wide.c0: a key of more than 350") {
+		t.Error(warnings)
 	}
 }
 
@@ -62,22 +62,5 @@ func TestNamesDoNotDependOnLogins(t *testing.T) {
 	name := DefaultName(parse("postgresql://ann:x@db1:5432/My_Shop?sslmode=require"), parse("mariadb://bo@db2/shop"))
 	if name != "my-shop-cb8472b9" || name != DefaultName(parse("postgres://db1/My_Shop"), parse("mysql://db2:3306/shop")) || NameOfSlot(name.Slot()) != name {
 		t.Error(name)
-	}
-}
-
-func TestATableOutgrowsItsCopyWhenANumberChangesItsKind(t *testing.T) {
-	t.Parallel()
-	integer, price, unsigned := sqldb.Column{Type: "bigint"}, sqldb.Column{Type: "decimal", Length: 8, Scale: 2}, sqldb.Column{Type: "numeric", Length: 20}
-	table := func(c sqldb.Column) *sqldb.Table {
-		c.Name, c.Class = "n", sqldb.Number
-		return &sqldb.Table{Keys: []sqldb.Key{{Columns: []string{"n"}}}, Columns: []*sqldb.Column{&c}}
-	}
-	for _, c := range []struct {
-		source, target sqldb.Column
-		want           bool
-	}{{integer, price, true}, {price, integer, true}, {price, price, false}, {integer, integer, false}, {integer, unsigned, false}} {
-		if got := toMySQL().HasOutgrown(table(c.source), table(c.target)); got != c.want {
-			t.Errorf("%s in %s: got %v", c.source.Type, c.target.Type, got)
-		}
 	}
 }

@@ -40,6 +40,20 @@ func (d Databases) ColumnTypes(t *sqldb.Table) map[*sqldb.Column]ColumnType {
 	return byColumn
 }
 
+// typeWarnings says which values a new copy of a table cannot keep.
+func (d Databases) typeWarnings(t *sqldb.Table) (warnings []string) {
+	if d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) {
+		return nil
+	}
+	types := d.ColumnTypes(t)
+	for _, c := range t.Columns {
+		if limit := types[c].Limit; limit != "" {
+			warnings = append(warnings, fmt.Sprintf("%s.%s: %s", t.Name, c.Name, limit))
+		}
+	}
+	return warnings
+}
+
 // typeFor returns the type that keeps the values of a column. In MySQL, text and bytes get their longest type, which [fitMySQL] narrows.
 func (d Databases) typeFor(c *sqldb.Column) ColumnType {
 	from, to := d.Source.Kind, d.Target.Kind
@@ -67,6 +81,13 @@ func (d Databases) typeFor(c *sqldb.Column) ColumnType {
 func hasNoCounterpart(c *sqldb.Column) bool {
 	return slices.Contains([]string{"varbit", "box", "lseg", "path", "polygon", "line", "circle"}, c.Type) && c.Class != sqldb.Geometry ||
 		c.Dimensions > 0 && c.Class == sqldb.Geometry
+}
+
+func isDecimal(c *sqldb.Column) bool { return c.Type == "numeric" || c.Type == "decimal" }
+
+// isNotSent reports whether change events lack a column.
+func (d Databases) isNotSent(c *sqldb.Column) bool {
+	return c.Generated != "" && d.Source.Kind == sqldb.PostgreSQL
 }
 
 func brackets(c *sqldb.Column) string { return strings.Repeat("[]", c.Dimensions) }
