@@ -50,20 +50,8 @@ func (c *Copy) addNewTables(ctx context.Context, n *newTables, t *tracker) (adde
 	if err != nil {
 		return nil, err
 	}
-	seen, now, followed := map[string]time.Time{}, c.Clock.Now(), setOf(t.tables)
-	var due []*sqldb.Table
-	for _, table := range c.Selection.Of(d.Source) {
-		name := table.Name.String()
-		if reason, _ := d.Aside(table); followed[name] || reason != "" || aside[name].Table != "" {
-			continue
-		}
-		if seen[name] = n.seen[name]; seen[name].IsZero() {
-			seen[name] = now
-		}
-		if isDue(seen[name]) {
-			due = append(due, table)
-		}
-	}
+	now := c.Clock.Now()
+	seen, due := n.sight(d, t, aside, now)
 	if n.problems = nil; len(due) > 0 {
 		if added, err = c.join(ctx, d, n, due); err != nil {
 			return nil, err
@@ -76,6 +64,24 @@ func (c *Copy) addNewTables(ctx context.Context, n *newTables, t *tracker) (adde
 		n.recheckAt = now.Add(recheckInterval)
 	}
 	return added, nil
+}
+
+// sight returns when each table that can join was first seen, and those that are due.
+func (n *newTables) sight(d plan.Databases, t *tracker, aside map[string]copystate.Aside, now time.Time) (seen map[string]time.Time, due []*sqldb.Table) {
+	seen, followed := map[string]time.Time{}, setOf(t.tables)
+	for _, table := range d.Selection.Of(d.Source) {
+		name := table.Name.String()
+		if reason, _ := d.Aside(table); followed[name] || reason != "" || aside[name].Table != "" {
+			continue
+		}
+		if seen[name] = n.seen[name]; seen[name].IsZero() {
+			seen[name] = now
+		}
+		if !t.sentUntil.Before(seen[name]) {
+			due = append(due, table)
+		}
+	}
+	return seen, due
 }
 
 func (n *newTables) refuse(table, why string) {

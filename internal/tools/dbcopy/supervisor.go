@@ -103,22 +103,7 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 		err = fmt.Errorf("%w; run weir copy finish again if that was interrupted, or else weir copy remove", err)
 	}
 	if err == nil {
-		var reviewed bool
-		if reviewed, err = c.reviewTables(ctx, &s.review, t, &s.migrations); reviewed && err == nil {
-			s.newTables.names = "" // a table may have been released
-			t, err = c.track(ctx)
-			followed := setOf(t.tables)
-			maps.DeleteFunc(s.snapshots, func(table string, _ int64) bool { return !followed[table] })
-		}
-	}
-	if err == nil {
-		var added []string
-		if added, err = c.addNewTables(ctx, &s.newTables, t); len(added) > 0 {
-			for _, table := range added {
-				s.snapshots[table] = -1
-			}
-			t, err = c.track(ctx)
-		}
+		t, err = s.updateTables(ctx, t)
 	}
 	s.migrations.observe(t)
 	if now := c.Clock.Now(); now.After(s.trimAt) && len(t.tables) > 0 {
@@ -129,6 +114,29 @@ func (s *Supervisor) step(ctx context.Context) (ended string) {
 		s.report(ctx, s.describe(ctx, t, errors.Join(err, s.trimError)))
 	}
 	return ""
+}
+
+// updateTables sets tables aside and adds new ones. It tracks the copy again after each change.
+func (s *Supervisor) updateTables(ctx context.Context, t *tracker) (*tracker, error) {
+	c := s.copy
+	reviewed, err := c.reviewTables(ctx, &s.review, t, &s.migrations)
+	if reviewed && err == nil {
+		s.newTables.names = "" // a table may have been released
+		t, err = c.track(ctx)
+		followed := setOf(t.tables)
+		maps.DeleteFunc(s.snapshots, func(table string, _ int64) bool { return !followed[table] })
+	}
+	if err != nil {
+		return t, err
+	}
+	added, err := c.addNewTables(ctx, &s.newTables, t)
+	if len(added) == 0 {
+		return t, err
+	}
+	for _, table := range added {
+		s.snapshots[table] = -1
+	}
+	return c.track(ctx)
 }
 
 // followSnapshots says how far the rows of each table have come. Offsets also count commits, so the numbers are a little high.
