@@ -112,3 +112,30 @@ func execute(t *testing.T, program string, args ...string) {
 		t.Fatalf("%s: %v\n%s", program, err, out)
 	}
 }
+
+// TestUpgradeOfARunningCopy finishes a copy that the last release has begun. Its bare tables get the source's schema.
+func TestUpgradeOfARunningCopy(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"postgres", "mysql"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, servers[kind], servers[kind])
+			source.run("CREATE TABLE carts (id int PRIMARY KEY)", "INSERT INTO carts VALUES (1)",
+				"CREATE TABLE orders (id serial PRIMARY KEY, item varchar(9) UNIQUE, n int DEFAULT 7, cart int, FOREIGN KEY (cart) REFERENCES carts (id) ON DELETE CASCADE)",
+				"INSERT INTO orders (item, cart) VALUES ('tea', 1)", "CREATE VIEW items AS SELECT item FROM orders")
+			run := c.Spawn("status", func() bool { return true }) // its process is used again, with another program
+			run.Kill()
+			run.Program, run.Args[1] = rig.ReleasedBinary(t, rig.LastRelease), "run"
+			run.Start()
+			target.await("SELECT count(*) FROM orders", "1")
+			rig.Wait(t, "the copy to follow", func() bool { return run.Printed("following the changes") > 0 })
+			run.Kill()
+			source.run("ALTER TABLE orders ADD note varchar(9)", "INSERT INTO orders (item, note) VALUES ('salt', 'new')")
+			c.Run()
+			target.await("SELECT max(note) FROM orders", "new")
+			says(t, c.Do("finish"), 0, "3 rows in 2 tables")
+			target.run("INSERT INTO orders (item) VALUES ('rice')", "DELETE FROM carts")
+			target.has("SELECT concat(id, item, n) FROM orders JOIN items USING (item) ORDER BY id", "2salt7,3rice7")
+		})
+	}
+}

@@ -89,6 +89,7 @@ func connectSuites() []suite {
 		{dir: "dbcopy", newer: true, smoke: copySmoke, part: part{components: "copy console connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true, notNewer: true},
 			{name: "values", run: "^Test(VerifyFindsEach|VerifyTellsLag|ValueThat|ChangedKey|Speed)", fullOnly: true},
+			{name: "interrupted", run: "^Test(FinishIsInterrupted|UpgradeOf)", fullOnly: true},
 		}},
 		{dir: "incidents", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "copy", run: "^TestCopyIsEqualOrSaysSo$", seeds: 50, perUnit: 25},

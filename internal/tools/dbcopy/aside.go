@@ -187,7 +187,7 @@ func (c *Copy) fillAside(ctx context.Context, mayDiffer func(table string) bool)
 		return fmt.Errorf("%s is not followed, and copying it directly would bypass %s; leave it out with weir copy run --exclude-table, or have it "+
 			"followed as weir copy status says", tables[0].Name, key)
 	}
-	if d, err = c.refitAside(ctx, d, tables); err != nil {
+	if d, err = c.fitColumns(ctx, d, tables, mayDiffer); err != nil {
 		return err
 	}
 	c.filled = nil
@@ -204,29 +204,6 @@ func (c *Copy) fillAside(ctx context.Context, mayDiffer func(table string) bool)
 		c.filled = append(c.filled, t.Name.String())
 	}
 	return nil
-}
-
-// refitAside empties the copies that a migration has left behind, since only a table without rows gets every column before it is current.
-func (c *Copy) refitAside(ctx context.Context, d plan.Databases, tables []*sqldb.Table) (plan.Databases, error) {
-	var emptied []sqldb.Name
-	for _, t := range tables {
-		to := d.Target.Find(d.TargetName(t))
-		if to == nil || d.Source.Kind != sqldb.MySQL || d.Target.Kind != sqldb.MySQL ||
-			load.Supports(d.Source, d.Target, load.Table{From: t, To: to, Columns: c.Selection.Columns(t)}) {
-			continue
-		}
-		if err := c.Target.Delete(ctx, to, "1 = 1"); err != nil {
-			return d, err
-		}
-		emptied = append(emptied, t.Name)
-	}
-	if len(emptied) == 0 {
-		return d, nil
-	}
-	if err := c.converge(ctx, ddl.Open, emptied...); err != nil {
-		return d, err
-	}
-	return c.databases(ctx)
 }
 
 // unfollowedTables returns the selected tables that the source connector does not capture, once each has a copy whose rows may be replaced.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
 )
@@ -133,9 +134,10 @@ func (f *cutover) checkEarly(ctx context.Context) error {
 // refuse returns an error with the differences that are left, unless the user has accepted all.
 func (f *cutover) refuse(r *schemaResult) error {
 	var lines []string
+	named := map[ddl.Object]bool{} // an object may differ in several ways
 	add := func(d ddl.Difference, why string) {
-		if !f.accepts(d.Name) {
-			lines = append(lines, "  "+d.Object.String()+": "+why)
+		if !f.accepts(d.Name) && !named[d.Object] {
+			lines, named[d.Object] = append(lines, "  "+d.Object.String()+": "+why), true
 		}
 	}
 	for _, d := range r.Blocked {
@@ -196,7 +198,7 @@ func (f *cutover) settle(ctx context.Context) (err error) {
 		if f.counters, err = f.readCounters(ctx); err != nil {
 			return err
 		}
-		return f.refuse(&schemaResult{Held: r.Held})
+		return f.refuse(&schemaResult{Held: r.choose(ddl.Everything(ddl.Cutover, !progressOf(f.tracker).sourceHasGap)).Held})
 	}
 	return errors.New("tables of the target had to be created again and again, so the copy goes on; finish again")
 }
@@ -208,6 +210,38 @@ func (f *cutover) fillTables(ctx context.Context) error {
 	}
 	_, err := f.reach(ctx, ddl.Current, ddl.Current)
 	return err
+}
+
+// fitColumns gives tables that are about to be filled the columns of the source, and returns the catalogs. That takes [ddl.Current], which
+// their old rows may not allow, so they are emptied first. A table that only lacks indexes and constraints gets those after its rows.
+func (c *Copy) fitColumns(ctx context.Context, d plan.Databases, tables []*sqldb.Table, keepsRows func(table string) bool) (plan.Databases, error) {
+	if len(tables) == 0 {
+		return d, nil
+	}
+	s, err := c.compareSchemas(ctx)
+	if err != nil {
+		return d, err
+	}
+	goal, outdated := ddl.Everything(ddl.Current, !progressOf(c.tracker).sourceHasGap), map[sqldb.Name]ddl.Phase{}
+	for _, t := range tables {
+		existing, due := d.Target.Find(d.TargetName(t)), ddl.Choose(s.byTable[t.Name], s.facts, goal).Due
+		if existing == nil || !slices.ContainsFunc(due, func(x ddl.Difference) bool { return x.Kind == ddl.Column || !x.Missing }) {
+			continue
+		}
+		if outdated[t.Name] = ddl.Current; !keepsRows(t.Name.String()) {
+			if err := c.Target.Delete(ctx, existing, "1 = 1"); err != nil {
+				return d, err
+			}
+		}
+	}
+	if len(outdated) == 0 {
+		return d, nil
+	}
+	goal.Phase = goalOf(outdated).Phase
+	if _, err := c.reachFully(ctx, func(*schemaChanges) (ddl.Goal, error) { return goal, nil }); err != nil {
+		return d, err
+	}
+	return c.databases(ctx)
 }
 
 // verifyRows compares all rows.

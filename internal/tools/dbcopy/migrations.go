@@ -240,6 +240,7 @@ func (r *schemaResult) report(isSettled bool) *schemaReport {
 			problems = append(problems, copystate.Problem{Table: d.Table.String(), Text: d.Object.String() + ": " + heldReason + ".", Advice: repairAdvice})
 		}
 	}
+	problems = slices.Compact(problems)
 	report := &schemaReport{problems: problems[:min(len(problems), maxSchemaProblems)]}
 	if blocked := r.choose(ddl.Everything(ddl.Cutover, true)).Blocked; len(blocked) > 0 {
 		report.warnings = []string{"weir copy finish will ask for what cannot be copied: " + abridge(objectNames(blocked))}
