@@ -137,7 +137,7 @@ func (f *cutover) refuse(r *schemaResult) error {
 	named := map[ddl.Object]bool{} // an object may differ in several ways
 	add := func(d ddl.Difference, why string) {
 		if !f.accepts(d.Name) && !named[d.Object] {
-			lines, named[d.Object] = append(lines, "  "+d.Object.String()+": "+why), true
+			lines, named[d.Object] = append(lines, "  "+d.String()+": "+why), true
 		}
 	}
 	for _, d := range r.Blocked {

@@ -128,7 +128,7 @@ func (m *migrations) step(ctx context.Context, c *Copy) (pause time.Duration, er
 		m.version, m.changedAt, m.reached, m.failures = version, now, nil, 0
 	}
 	wanted := p.stageAt(m.changedAt)
-	isDue := m.reached == nil || *m.reached != wanted || m.failures > 0 && now.After(m.retryAt)
+	isDue := m.isDue(wanted, now)
 	if !isDue && p.sinkFails && (!m.holds || p.sourceHasGap || !p.sentUntil.Before(m.changedAt)) {
 		m.settled.Store(&start)
 	}
@@ -144,6 +144,10 @@ func (m *migrations) step(ctx context.Context, c *Copy) (pause time.Duration, er
 		return pause, err
 	}
 	return pause, m.follow(ctx, c, wanted)
+}
+
+func (m *migrations) isDue(wanted stage, now time.Time) bool {
+	return m.reached == nil || *m.reached != wanted || m.failures > 0 && now.After(m.retryAt)
 }
 
 // schemaVersion returns a text that changes with the source's catalog and with the tables that the sink writes.
@@ -237,7 +241,7 @@ func (r *schemaResult) report(isSettled bool) *schemaReport {
 	}
 	for _, d := range r.Held {
 		if isSettled {
-			problems = append(problems, copystate.Problem{Table: d.Table.String(), Text: d.Object.String() + ": " + heldReason + ".", Advice: repairAdvice})
+			problems = append(problems, copystate.Problem{Table: d.Table.String(), Text: d.String() + ": " + heldReason + ".", Advice: repairAdvice})
 		}
 	}
 	problems = slices.Compact(problems)
@@ -251,7 +255,7 @@ func (r *schemaResult) report(isSettled bool) *schemaReport {
 func objectNames(differences []ddl.Difference) []string {
 	names := make([]string, len(differences))
 	for i, d := range differences {
-		names[i] = d.Object.String()
+		names[i] = d.String()
 	}
 	return names
 }

@@ -185,13 +185,7 @@ func (r *schemaResult) whyLeft(d ddl.Difference) string {
 	return "the target does not have it as the source does"
 }
 
-// resolve resolves the differences of one table up to a phase, without deleting values. It may be called from any goroutine, once for
-// each table.
-func (s *schemaChanges) resolve(ctx context.Context, phase ddl.Phase, table sqldb.Name) ([]ddl.Failure, error) {
-	outcome, err := s.apply(ctx, ddl.Choose(s.byTable[table], s.facts, ddl.Everything(phase, false)).Due)
-	return outcome.Failures, err
-}
-
+// apply resolves differences of this comparison. It may be called from any goroutine.
 func (s *schemaChanges) apply(ctx context.Context, due []ddl.Difference) (ddl.Outcome, error) {
 	if len(due) == 0 {
 		return ddl.Outcome{}, nil

@@ -19,7 +19,7 @@ type Resolver struct {
 }
 
 // Failure is a difference whose statements have failed.
-type Failure struct {
+type Failure struct { //nolint:errname // it is mostly used as a difference
 	Difference
 	Err error
 }

@@ -72,7 +72,7 @@ func tlsParameters() map[string]map[string]string {
 func withParameters(e Endpoint, parameters url.Values) (_ Endpoint, err error) {
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
-			if err := e.set(name, value); err != nil {
+			if err := setParameter(&e, name, value); err != nil {
 				return e, err
 			}
 		}
@@ -88,8 +88,8 @@ func withParameters(e Endpoint, parameters url.Values) (_ Endpoint, err error) {
 	return e, err
 }
 
-// set applies a parameter. Of several modes of TLS, the strongest holds.
-func (e *Endpoint) set(name, value string) error {
+// setParameter applies a parameter. Of several modes of TLS, the strongest holds.
+func setParameter(e *Endpoint, name, value string) error {
 	key := strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
 	word := strings.NewReplacer("_", "-", " ", "").Replace(strings.ToLower(value))
 	fields := map[string]*string{"user": &e.User, "password": &e.Password, "sslrootcert": &e.TLS.RootCert, "sslca": &e.TLS.RootCert}
@@ -110,14 +110,14 @@ func (e *Endpoint) set(name, value string) error {
 			e.TLS.Mode = mode
 		}
 	case key == "connecttimeout":
-		return e.setTimeout(name, value)
+		return setTimeout(e, name, value)
 	case !slices.Contains(strings.Fields(harmlessParameters), key) && !slices.Contains(harmlessValues()[key], word):
 		return fmt.Errorf("the parameter %.30s is not supported; %s", name, adviceOn(key))
 	}
 	return nil
 }
 
-func (e *Endpoint) setTimeout(name, value string) error {
+func setTimeout(e *Endpoint, name, value string) error {
 	n, err := strconv.ParseUint(value, 10, 31)
 	if err != nil {
 		return fmt.Errorf("%.30s: want a whole number", name)
