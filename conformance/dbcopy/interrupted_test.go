@@ -85,7 +85,7 @@ func TestFinishIsInterruptedAtEachStep(t *testing.T) {
 func testInterruptions(t *testing.T, server *rig.Server, kills bool) {
 	t.Helper()
 	source, target, c := pair(t, server, server)
-	here, counter := "database()", "AUTO_INCREMENT ="
+	here, counter := "database()", "AUTO_INCREMENT="
 	trigger := []string{"CREATE TRIGGER doubles BEFORE INSERT ON orders FOR EACH ROW SET NEW.n = 2 * NEW.n"}
 	if source.IsPostgres() {
 		here, counter, trigger = "'public'", "setval(", []string{
