@@ -164,8 +164,8 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 	if existing.MissingGrant != "" {
 		found.fail("the target's user may not write its tables. Run there: %s", existing.MissingGrant)
 	}
-	if d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) && (existing.Key() == nil || existing.KeyOn(t.Key()) != nil) {
-		return found // it gets the source's key and columns
+	if d.isCompleted(t, existing) {
+		return found
 	}
 	if reason, _ := d.Aside(t); reason == "" && existing.KeyOn(t.Key()) == nil {
 		found.fail("the target's table %s needs a primary key or a unique index of NOT NULL columns on (%s), as the source has",
@@ -185,6 +185,11 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 	}
 	found.Warnings = append(found.Warnings, CollationWarnings(t, existing)...)
 	return found
+}
+
+// isCompleted reports whether a table of the target will get whatever it lacks of the source's key and columns.
+func (d Databases) isCompleted(t, existing *sqldb.Table) bool {
+	return d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) && (existing.Key() == nil || existing.KeyOn(t.Key()) != nil)
 }
 
 // CollationWarnings names the unique columns of a copy that may take more values for equal than the source does.
