@@ -115,7 +115,7 @@ func purePackages() (paths []string) {
 		"connect/":                           "internal/sinkorder internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/internal/change connectors/postgres/internal/continuity connectors/sql/internal/coerce connectors/sql/internal/history",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `cluster/extension cluster/placement tools/backup/chain tools/bench/page jsontext kafka/rendezvous kafka/topicname logcopy/batch tools/mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/retrylog redelivery/unavailable
-			schema/connectjson schema/connecttext schema/exact schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/sqltypes schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
+			schema/connectjson schema/connecttext schema/exact schema/mysqljson schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/sqltypes schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
 		"": "consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {
 		paths = append(paths, in(prefix, names)...)

@@ -23,8 +23,7 @@ func (t *tableComparison) compareColumns(ctx context.Context) error {
 		if theirs == nil || !theirs.has("AUTO_INCREMENT") { // see addAutoIncrement
 			c = c.without("AUTO_INCREMENT")
 		}
-		switch isMoved := slices.Index(order, c.name) != i; {
-		case theirs == nil || c.has("VIRTUAL") != theirs.has("VIRTUAL"):
+		if theirs == nil || c.has("VIRTUAL") != theirs.has("VIRTUAL") {
 			d, err := t.addColumn(ctx, c, theirs, place)
 			if err != nil {
 				return err
@@ -32,15 +31,10 @@ func (t *tableComparison) compareColumns(ctx context.Context) error {
 			earliest = max(earliest, d.Phase)
 			d.Phase = earliest
 			t.changes = append(t.changes, d)
-		case isMoved && (t.isEmpty || c.asPrinted().typ == theirs.typ): // otherwise the next comparison moves it
+		} else if slices.Index(order, c.name) != i && (t.isEmpty || c.asPrinted().typ == theirs.typ) { // otherwise the next comparison moves it
 			t.modifyColumn(c, theirs, place, max(earliest, t.once(ddl.Current)))
-		case c.equals(theirs), c.doubted && strings.Contains(theirs.definition(), "x'"):
-		case c.asPrinted().widens(theirs):
-			t.modifyColumn(c, theirs, "", ddl.Open)
-		case c.asPrinted().typ != theirs.typ || c.asPrinted().collation != theirs.collation: // the sink may not get further without
-			t.modifyColumn(c, theirs, "", t.once(ddl.Loaded))
-		default:
-			t.modifyColumn(c, theirs, "", t.once(ddl.Current))
+		} else {
+			t.compareColumn(c, theirs)
 		}
 		if c.doubted {
 			t.changes = append(t.changes, t.obstacle(ddl.Column, c.name, t.doubt()))
@@ -49,6 +43,23 @@ func (t *tableComparison) compareColumns(ctx context.Context) error {
 		place = " AFTER " + quote(c.name)
 	}
 	t.replacePrimaryKey()
+	t.dropColumns()
+	return nil
+}
+
+func (t *tableComparison) compareColumn(c, theirs *column) {
+	switch p := c.asPrinted(); {
+	case c.equals(theirs), c.doubted && strings.Contains(theirs.definition(), "x'"):
+	case p.widens(theirs):
+		t.modifyColumn(c, theirs, "", ddl.Open)
+	case p.typ != theirs.typ || p.collation != theirs.collation: // the sink may not get further without
+		t.modifyColumn(c, theirs, "", t.once(ddl.Loaded))
+	default:
+		t.modifyColumn(c, theirs, "", t.once(ddl.Current))
+	}
+}
+
+func (t *tableComparison) dropColumns() {
 	for _, theirs := range slices.Backward(t.have.columns) { // a generated column follows those that it uses
 		if t.want.column(theirs.name) == nil {
 			d := t.difference(ddl.Column, theirs.name, ddl.Current, "DROP COLUMN "+quote(theirs.name))
@@ -56,7 +67,6 @@ func (t *tableComparison) compareColumns(ctx context.Context) error {
 			t.changes = append(t.changes, d)
 		}
 	}
-	return nil
 }
 
 func (t *tableComparison) modifyColumn(c, theirs *column, place string, phase ddl.Phase) {

@@ -171,7 +171,3 @@ func (x *comparison) dropStatements(p *program) []string {
 	}
 	return []string{p.dropStatement()}
 }
-
-func (p *program) isRoutine() bool {
-	return p.kind != kindView && p.kind != kindTrigger && p.kind != kindEvent
-}

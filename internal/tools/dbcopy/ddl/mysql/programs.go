@@ -24,12 +24,10 @@ func (x *comparison) comparePrograms(ctx context.Context) error {
 	last, isLate := map[string]int{}, map[string]bool{} // by table and time: the target's position so far, and whether that is out of order
 	for _, source := range wanted {
 		p, existing := x.adaptProgram(*source), theirs[x.key(source)]
-		o, isEqual := x.listed(p.kind, p.name), existing != nil && p.equals(existing)
-		if !isEqual && existing != nil && p.kind == kindView && p.text != "" && p.collation == existing.collation {
-			var err error
-			if isEqual, err = x.printsAlike(ctx, p, existing); err != nil {
-				return fmt.Errorf("compare the %s: %w", o, err)
-			}
+		o := x.listed(p.kind, p.name)
+		isEqual, err := x.hasProgram(ctx, p, existing)
+		if err != nil {
+			return fmt.Errorf("compare the %s: %w", o, err)
 		}
 		if p.kind == kindTrigger { // a new one runs after the others
 			group, at := p.when+" "+p.table, slices.Index(x.to.programs, existing)
@@ -47,6 +45,19 @@ func (x *comparison) comparePrograms(ctx context.Context) error {
 	}
 	x.programs = append(x.programs, x.hiddenKinds()...)
 	return nil
+}
+
+// hasProgram reports whether the target's program, which may be nil, is the one that it should have.
+func (x *comparison) hasProgram(ctx context.Context, p, existing *program) (bool, error) {
+	switch {
+	case existing == nil:
+		return false, nil
+	case p.equals(existing):
+		return true, nil
+	case p.kind == kindView && p.text != "" && p.collation == existing.collation:
+		return x.printsAlike(ctx, p, existing)
+	}
+	return false, nil
 }
 
 func (x *comparison) programDifference(o ddl.Object, p, existing *program) ddl.Difference {
@@ -120,8 +131,7 @@ func (x *comparison) selectPrograms() (selected []*program) {
 		}
 		isSelected[p] = true // routines may call each other
 		ts := lex(p.text, p.mode)
-		excluded := sqldb.Selection{ExcludeTables: x.selection.ExcludeTables}
-		ok := (p.kind != kindView || excluded.Includes(x.name(p.name))) && (p.kind != kindTrigger || x.keepsName(p.table)) && !x.usesLeftOut(ts)
+		ok := !x.isExcluded(p) && !x.usesLeftOut(ts)
 		for i, t := range ts {
 			for _, used := range byName[strings.ToLower(t.text)] {
 				if t.isName() && x.mayUse(p, used, ts, i) {
@@ -138,6 +148,11 @@ func (x *comparison) selectPrograms() (selected []*program) {
 		visit(p)
 	}
 	return selected
+}
+
+func (x *comparison) isExcluded(p *program) bool {
+	rest := sqldb.Selection{ExcludeTables: x.selection.ExcludeTables}
+	return p.kind == kindView && !rest.Includes(x.name(p.name)) || p.kind == kindTrigger && !x.keepsName(p.table)
 }
 
 // mayUse reports whether a token that has the name of a program stands for it, and not for a column.

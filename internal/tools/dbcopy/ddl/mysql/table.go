@@ -239,7 +239,8 @@ func (c *column) has(keywords ...string) bool {
 }
 
 // without returns the column without an attribute.
-func (c column) without(keywords ...string) *column {
+func (c *column) without(keywords ...string) *column {
+	c = new(*c)
 	if ts := lex(c.attributes, ""); ts.has(keywords...) {
 		at := ts.find(keywords...)
 		c.attributes = strings.TrimSuffix(c.attributes[:ts[at].from], " ") + c.attributes[ts[at+len(keywords)-1].to:]
@@ -247,7 +248,7 @@ func (c column) without(keywords ...string) *column {
 	if c.printed != nil {
 		c.printed = c.printed.without(keywords...)
 	}
-	return &c
+	return c
 }
 
 // defaultValue returns the position of the default in the attributes, if it is a string, a call or in parentheses.
@@ -265,14 +266,15 @@ func (c *column) defaultValue() (from, to int) {
 }
 
 // plain returns the column with no attribute but whether it can be null.
-func (c column) plain() *column {
+func (c *column) plain() *column {
+	c = new(*c)
 	if c.has("NOT", "NULL") {
 		c.attributes = " NOT NULL"
 	} else {
 		c.attributes = " NULL"
 	}
 	c.printed = nil
-	return &c
+	return c
 }
 
 // definition returns the column as a statement has it, in a table with the source's collation.

@@ -242,10 +242,7 @@ func (t *table) createStatement() string {
 	if t.counter != "" {
 		text += " AUTO_INCREMENT=" + t.counter
 	}
-	for _, o := range t.options {
-		text += " " + o.name + "=" + o.value
-	}
-	if t.versioned {
+	if text += optionsClause(t.options); t.versioned {
 		text += " WITH SYSTEM VERSIONING"
 	}
 	if t.partitions != "" {
@@ -254,12 +251,13 @@ func (t *table) createStatement() string {
 	return text
 }
 
-func (t table) asPrinted() *table {
-	t.columns = slices.Clone(t.columns)
-	for i, c := range t.columns {
-		t.columns[i] = c.asPrinted()
+func (t *table) asPrinted() *table {
+	printed := *t
+	printed.columns = nil
+	for _, c := range t.columns {
+		printed.columns = append(printed.columns, c.asPrinted())
 	}
-	return &t
+	return &printed
 }
 
 // compareOptions compares the collation and the options. Those of another engine come with that.
@@ -315,16 +313,21 @@ func (t *tableComparison) compareEngine() {
 
 // engineClause changes the engine together with the options, which another engine may reject.
 func engineClause(from, to *table) string {
-	clause := "ENGINE=" + to.engine
+	var unset []option
 	for _, o := range from.options {
 		if o.name != "COMMENT" && to.option(o.name) == "" {
-			clause += " " + o.name + "=" + o.unset()
+			unset = append(unset, option{o.name, o.unset()})
 		}
 	}
-	for _, o := range to.options {
-		clause += " " + o.name + "=" + o.value
+	return "ENGINE=" + to.engine + optionsClause(unset) + optionsClause(to.options)
+}
+
+func optionsClause(options []option) string {
+	var text strings.Builder
+	for _, o := range options {
+		text.WriteString(" " + o.name + "=" + o.value)
 	}
-	return clause
+	return text.String()
 }
 
 // compareCounter compares the next value of AUTO_INCREMENT, which the server keeps beyond the values of the rows.
