@@ -77,7 +77,11 @@ func TestChangedKeyKeepsTheColumnsThatAreNotCopied(t *testing.T) {
 		target.run("UPDATE users SET secret = name, note = name")
 		source.run("UPDATE users SET id = 3, tag = 'c', name = 'Anna' WHERE id = 1", "UPDATE users SET id = 1, tag = 'a' WHERE id = 2",
 			"INSERT INTO users VALUES (2, 'b', 'Cem', 's')")
-		says(t, c.Do("finish"), 0, "3 rows in 1 table")
+		var accepted []string
+		if from == postgres && to == mysql { // these have limits only in the target
+			accepted = accept("users.tag", "users.name")
+		}
+		says(t, c.Do("finish", accepted...), 0, "3 rows in 1 table")
 		target.has("SELECT coalesce(secret, '-') FROM users ORDER BY id", "Bob,-,Ann")
 		target.has("SELECT coalesce(note, '-') FROM users ORDER BY id", "Bob,-,Ann")
 	})
