@@ -42,6 +42,7 @@ const (
 	Index  = "index"
 )
 
+// String returns the kind and the name.
 func (o Object) String() string { return o.Kind + " " + o.Name }
 
 // Phase is how far a table has come. Each allows what the earlier ones do.

@@ -24,6 +24,7 @@ type Failure struct { //nolint:errname // it is mostly used as a difference
 	Err error
 }
 
+// Error names the object and the cause.
 func (f Failure) Error() string { return f.Object.String() + ": " + f.Err.Error() }
 
 // Outcome is the result of [Resolver.Resolve].
