@@ -21,7 +21,7 @@ func (t *tableComparison) compareColumns(ctx context.Context) error {
 	for i, c := range t.want.columns {
 		theirs := t.have.column(c.name)
 		if theirs == nil || !theirs.has("AUTO_INCREMENT") { // see addAutoIncrement
-			c = c.without("AUTO_INCREMENT")
+			c = c.withoutCounter()
 		}
 		if theirs == nil || c.has("VIRTUAL") != theirs.has("VIRTUAL") {
 			d, err := t.addColumn(ctx, c, theirs, place)
@@ -133,7 +133,7 @@ func baseType(typ string) string { return lex(typ, "").at(0).text }
 func (t *tableComparison) addAutoIncrement() {
 	if c := t.want.counted(); c != nil && (t.have.column(c.name) == nil || !t.have.column(c.name).has("AUTO_INCREMENT")) {
 		d := t.difference(ddl.Column, c.name, ddl.Cutover, "MODIFY "+c.definition())
-		d.Undo = t.alter("MODIFY " + c.without("AUTO_INCREMENT").definition())
+		d.Undo = t.alter("MODIFY " + c.withoutCounter().definition())
 		t.changes = append(t.changes, d)
 	}
 }

@@ -43,7 +43,7 @@ func (t *tableComparison) replacePrimaryKey() {
 		clause = theirs.dropClause() + ", " + clause
 	}
 	if old := t.have.counted(); old != nil && t.want.column(old.name) == nil && t.have.leadingIndex(old.name) == theirs {
-		clause = "MODIFY " + old.without("AUTO_INCREMENT").definition() + ", " + clause
+		clause = "MODIFY " + old.withoutCounter().definition() + ", " + clause
 	}
 	d := t.difference(ddl.Index, primary, t.once(ddl.Loaded), clause)
 	d.Missing = theirs == nil

@@ -251,6 +251,14 @@ func (c *column) without(keywords ...string) *column {
 	return c
 }
 
+// withoutCounter returns the column without AUTO_INCREMENT. MariaDB cannot hide it then, since an invisible column needs a default there.
+func (c *column) withoutCounter() *column {
+	if c.has("AUTO_INCREMENT") && !strings.Contains(c.asPrinted().attributes, "/*!80023") {
+		c = c.without("INVISIBLE")
+	}
+	return c.without("AUTO_INCREMENT")
+}
+
 // defaultValue returns the position of the default in the attributes, if it is a string, a call or in parentheses.
 func (c *column) defaultValue() (from, to int) {
 	ts := lex(c.attributes, "")

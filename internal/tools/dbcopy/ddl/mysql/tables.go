@@ -226,7 +226,7 @@ func (t *tableComparison) create(ctx context.Context, phase ddl.Phase) (err erro
 		first.options = slices.DeleteFunc(slices.Clone(first.options), func(o option) bool { return o.name != "COMMENT" })
 	}
 	if counted := first.countedByGroup(); counted != nil {
-		first.columns[slices.Index(first.columns, counted)], first.counter = counted.without("AUTO_INCREMENT"), ""
+		first.columns[slices.Index(first.columns, counted)], first.counter = counted.withoutCounter(), ""
 	}
 	d := t.difference(ddl.Table, "", phase)
 	d.Missing, d.Empties, d.Statements = t.have == nil, t.have != nil, t.inTableSession(t.want, first.createStatement())
@@ -298,7 +298,7 @@ func (t *tableComparison) compareEngine() {
 	if working.engine != t.have.engine && t.engineObstacle(t.have) == "" { // as in a dump
 		clause, undo := engineClause(t.have, working), engineClause(working, t.have)
 		if counted := t.have.countedByGroup(); counted != nil {
-			clause, undo = clause+", MODIFY "+counted.without("AUTO_INCREMENT").definition(), undo+", MODIFY "+counted.definition()
+			clause, undo = clause+", MODIFY "+counted.withoutCounter().definition(), undo+", MODIFY "+counted.definition()
 		}
 		d := t.difference(kindOption, "ENGINE", ddl.Open, clause)
 		d.Suspends, d.Undo = true, t.alter(undo)
