@@ -9,12 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/copycmd"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	pgddl "github.com/weirstream/weir/internal/tools/dbcopy/ddl/postgres"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 var oldPostgres = rig.OldPostgreSQL()
