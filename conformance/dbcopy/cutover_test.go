@@ -137,6 +137,6 @@ func TestFinishAcceptsRowsByName(t *testing.T) {
 	c.Run()
 	says(t, c.Do("verify"), 0)
 	target.run("INSERT INTO orders VALUES (1)", "INSERT INTO carts VALUES (1)")
-	says(t, c.Do("finish", "--accept", "ord*"), 1, "--accept: public.carts\n")
-	says(t, c.Do("finish", "--accept", "ord*", "--accept", "public.carts"), 0, "can take over")
+	says(t, c.Do("finish", "--accept", "rows:ord*"), 1, "--accept: rows:public.carts\n")
+	says(t, c.Do("finish", "--accept", "rows:ord*", "--accept", "rows:public.carts"), 0, "can take over")
 }

@@ -88,7 +88,7 @@ func TestFailingObjectStopsNoOther(t *testing.T) {
 	if says(t, early, 1, "function public.absolute(integer)", "--accept"); strings.Contains(early.Err, "is quiet") {
 		t.Error("finish has waited before it refused")
 	}
-	accepted := []string{"--accept", "public.absolute(integer)", "--accept", "orders"}
+	accepted := []string{"--accept", "public.absolute(integer)", "--accept", "rows:orders"}
 	says(t, c.Do("finish", accepted...), 1, "first: ", "could not create unique index")
 	says(t, c.Do("finish", append(accepted, "--accept", "*first")...), 0, "accepted: function public.absolute(integer)")
 }

@@ -19,7 +19,7 @@ import (
 type FinishOptions struct {
 	Limits
 	Timeout time.Duration // for the source to be quiet
-	Accept  []string      // patterns of the objects that may differ, and of the tables whose rows may
+	Accept  []string      // patterns of the objects that may differ; see also [rowsPrefix] and [openTransactions]
 	// Succeeded tells the user that the target can take over. Until it has returned, an interrupted cutover can be repeated.
 	Succeeded func(*verify.Report)
 }
@@ -90,14 +90,30 @@ func (f *cutover) release() {
 	}
 }
 
-// accepts reports whether the user has accepted a name, which may be qualified.
-func (f *cutover) accepts(name string) bool {
+// rowsPrefix begins a pattern of the tables and sequences whose values may differ. A pattern for a hundred views also matches tables, and
+// must not waive their verification.
+const rowsPrefix = "rows:"
+
+// accepts reports whether the user has accepted a difference of the schemas.
+func (f *cutover) accepts(name string) bool { return matchesName(f.Accept, name) }
+
+func (f *cutover) acceptsRows(name string) bool {
+	return slices.ContainsFunc(f.Accept, func(text string) bool {
+		pattern, isForRows := strings.CutPrefix(text, rowsPrefix)
+		return isForRows && matchesName([]string{pattern}, name)
+	})
+}
+
+func (f *cutover) acceptsWriters() bool { return slices.Contains(f.Accept, openTransactions) }
+
+// matchesName takes a name that may be qualified.
+func matchesName(patterns []string, name string) bool {
 	schema, rest, qualified := strings.Cut(name, ".")
 	if !qualified {
 		schema, rest = "", name
 	}
-	patterns := sqldb.Selection{Tables: f.Accept}
-	return len(f.Accept) > 0 && patterns.Includes(sqldb.Name{Schema: schema, Table: rest})
+	selection := sqldb.Selection{Tables: patterns}
+	return len(patterns) > 0 && selection.Includes(sqldb.Name{Schema: schema, Table: rest})
 }
 
 // checkEarly refuses for what no later step can change, before the user has waited for anything.
@@ -118,7 +134,7 @@ func (f *cutover) checkEarly(ctx context.Context) error {
 	if len(leftOut) > 0 {
 		f.Say("note: these tables are not part of the copy: %s", abridge(leftOut))
 	}
-	if !f.accepts(openTransactions) {
+	if !f.acceptsWriters() {
 		if err := f.checkWritersVisible(ctx); err != nil {
 			return err
 		}
@@ -205,7 +221,7 @@ func (f *cutover) settle(ctx context.Context) (err error) {
 
 // fillTables copies the tables that are not followed, and builds their indexes.
 func (f *cutover) fillTables(ctx context.Context) error {
-	if err := f.fillAside(ctx, f.accepts); err != nil || len(f.filled) == 0 {
+	if err := f.fillAside(ctx, f.acceptsRows); err != nil || len(f.filled) == 0 {
 		return err
 	}
 	_, err := f.reach(ctx, ddl.Current, ddl.Current)
@@ -253,7 +269,8 @@ func (f *cutover) verifyRows(ctx context.Context) (err error) {
 		return err
 	}
 	if unequal := f.unequal(f.report); len(unequal) > 0 {
-		return fmt.Errorf("%w. To finish with these tables as they are, give each name to --accept: %s", ErrNotEqual, strings.Join(unequal, ", "))
+		return fmt.Errorf("%w. To finish with these tables as they are, give each name to --accept: %s", ErrNotEqual,
+			rowsPrefix+strings.Join(unequal, ", "+rowsPrefix))
 	} else if f.report.Reason != "" {
 		return ErrNotEqual
 	}
@@ -263,7 +280,7 @@ func (f *cutover) verifyRows(ctx context.Context) (err error) {
 // unequal returns the tables that are neither equal nor accepted.
 func (f *cutover) unequal(report *verify.Report) (tables []string) {
 	for _, t := range report.Tables {
-		if t.Result != verify.Equal && !f.accepts(t.Table) {
+		if t.Result != verify.Equal && !f.acceptsRows(t.Table) {
 			tables = append(tables, t.Table)
 		}
 	}

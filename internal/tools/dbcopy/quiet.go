@@ -114,7 +114,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 	now.tables, now.ends = t.tables, t.ends
 	activity := append(f.activity(f.quiet, now), unfollowed...)
 	for name, last := range counters {
-		if before, known := f.counters[name]; known && last != before && !f.accepts(name) {
+		if before, known := f.counters[name]; known && last != before && !f.acceptsRows(name) {
 			activity = append(activity, "the sequence "+name+" has advanced")
 		}
 	}
@@ -127,7 +127,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 func (f *cutover) changedAside(ctx context.Context) (texts []string, err error) {
 	var tables []string
 	for _, t := range f.report.Tables {
-		if _, isFollowed := f.quiet.ends[f.Name.Topic(t.Table)]; !isFollowed && !f.accepts(t.Table) {
+		if _, isFollowed := f.quiet.ends[f.Name.Topic(t.Table)]; !isFollowed && !f.acceptsRows(t.Table) {
 			tables = append(tables, t.Table)
 		}
 	}
@@ -188,7 +188,7 @@ func (c *Copy) checkWritersVisible(ctx context.Context) error {
 // MySQL does not say which tables a transaction has written, and a session may write to any database. So all of the server count, but only
 // if they outlast some patience: one that ends has put its changes into the log.
 func (f *cutover) openWriters(ctx context.Context, patience time.Duration) (texts []string, err error) {
-	if f.accepts(openTransactions) {
+	if f.acceptsWriters() {
 		return nil, nil
 	}
 	writers, err := f.Source.Writers(ctx)

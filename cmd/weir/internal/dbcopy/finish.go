@@ -50,7 +50,7 @@ func finishCommand(c *commands) *cobra.Command {
 	}
 	f.addTo(cmd)
 	cmd.Flags().DurationVar(&o.Timeout, "timeout", time.Minute, "how long to wait for the source to be quiet")
-	cmd.Flags().StringArrayVar(&o.Accept, "accept", nil, "name of an object that the target may lack, or of a table whose rows may differ; repeatable, with the patterns of --table")
+	cmd.Flags().StringArrayVar(&o.Accept, "accept", nil, "name of an object that the target may lack, or rows:TABLE if its rows may differ; repeatable, with the patterns of --table")
 	return cmd
 }
 
