@@ -90,6 +90,9 @@ func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
 			s.differences, s.byTable[d.Table] = append(s.differences, d), append(s.byTable[d.Table], d)
 		}
 	}
+	if err := c.noteOwnTables(ctx, s.facts, comparison); err != nil {
+		return nil, err
+	}
 	if err := c.ledger().Note(ctx, s.facts, comparison.Objects...); err != nil {
 		return nil, err
 	}
@@ -212,6 +215,9 @@ func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	defer unlock()
 	s, err := c.compareSchemas(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.admit(ctx, goal); err != nil {
 		return err
 	}
 	choice := s.choose(goal)

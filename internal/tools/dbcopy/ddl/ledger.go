@@ -37,10 +37,14 @@ const (
 	provenKind    = "proven"     // it has passed all checks; the name is the copy's selection
 	suspendedKind = "suspended"  // has the statements that restore an object
 	ownKind       = "own column" // it is known to be the user's
+	ownTableKind  = "own table"  // the target had it before the source did, and it has not joined the copy
 )
 
 // OwnColumn returns the entry for a column of the target that is known to be the user's.
 func OwnColumn(column Object) Object { return Object{ownKind, column.Name} }
+
+// OwnTable returns the entry for a table of the source whose name the target's user has taken.
+func OwnTable(table Object) Object { return Object{ownTableKind, table.Name} }
 
 // HasSeen reports whether the source has had an object.
 func (f Facts) HasSeen(o Object) bool {
@@ -174,6 +178,15 @@ func (l Ledger) setUndo(ctx context.Context, o Object, step int, undo []string) 
 
 func (l Ledger) forget(ctx context.Context, o Object) error {
 	return l.each(ctx, "DELETE FROM "+sqldb.LedgerTable, o)
+}
+
+// Forget removes the entries that the facts have, from them and from the ledger.
+func (l Ledger) Forget(ctx context.Context, facts Facts, entries ...Object) error {
+	entries = slices.DeleteFunc(slices.Clone(entries), func(o Object) bool { return !facts.HasSeen(o) })
+	for _, o := range entries {
+		delete(facts, o)
+	}
+	return l.each(ctx, "DELETE FROM "+sqldb.LedgerTable, entries...)
 }
 
 // each runs an UPDATE or a DELETE on the rows of objects.
