@@ -187,6 +187,9 @@ func (c *Copy) fillAside(ctx context.Context, mayDiffer func(table string) bool)
 		return fmt.Errorf("%s is not followed, and copying it directly would bypass %s; leave it out with weir copy run --exclude-table, or have it "+
 			"followed as weir copy status says", tables[0].Name, key)
 	}
+	if tables, err = c.replaceable(ctx, d, tables, mayDiffer); err != nil {
+		return err
+	}
 	if d, err = c.fitColumns(ctx, d, tables, mayDiffer); err != nil {
 		return err
 	}
@@ -204,6 +207,47 @@ func (c *Copy) fillAside(ctx context.Context, mayDiffer func(table string) bool)
 		c.filled = append(c.filled, t.Name.String())
 	}
 	return nil
+}
+
+// replaceable returns the tables whose copies can be emptied without a loss. It fails for any other, unless that may differ.
+func (c *Copy) replaceable(ctx context.Context, d plan.Databases, tables []*sqldb.Table, mayDiffer func(string) bool) (kept []*sqldb.Table, _ error) {
+	for _, t := range tables {
+		switch loss, err := c.lossByEmptying(ctx, d, t); {
+		case err != nil:
+			return nil, err
+		case loss == "":
+			kept = append(kept, t)
+		case mayDiffer(t.Name.String()):
+			c.Say("accepted: %s is not copied: %s", t.Name, loss)
+		default:
+			return nil, fmt.Errorf("%s is set aside, and %s, or keep it as it is with --accept %s%[1]s", t.Name, loss, rowsPrefix)
+		}
+	}
+	return kept, nil
+}
+
+// lossByEmptying says which values the copy of a table has that were never the source's, or returns "".
+func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Table) (string, error) {
+	to := d.Target.Find(d.TargetName(t))
+	if to == nil {
+		return "", nil
+	}
+	var facts ddl.Facts
+	for _, theirs := range to.Columns {
+		if ours := t.Column(theirs.Name); theirs.Generated != "" || ours != nil && !c.Selection.Excludes(t, ours.Name) {
+			continue
+		}
+		hasValues, err := c.Target.HasRows(ctx, to, d.Target.Kind.Quote(theirs.Name)+" IS NOT NULL")
+		if hasValues && facts == nil {
+			facts, err = c.ledger().Read(ctx)
+		}
+		if err != nil {
+			return "", err
+		} else if hasValues && !facts.HasSeen(ddl.Object{Kind: ddl.Column, Name: t.Name.String() + "." + theirs.Name}) {
+			return "copying it anew would delete the values of the target's own column " + theirs.Name + "; save them and empty the target's table", nil
+		}
+	}
+	return "", nil
 }
 
 // unfollowedTables returns the selected tables that the source connector does not capture, once each has a copy whose rows may be replaced.
