@@ -293,6 +293,9 @@ func (c *Copy) fill(ctx context.Context, d plan.Databases, t *sqldb.Table) (rows
 	if direct := (load.Table{From: t, To: to, Columns: c.Selection.Columns(t)}); load.Supports(d.Source, d.Target, direct) {
 		return load.Whole(ctx, c.Source, c.Target, direct, "")
 	}
+	if to.PartlyRemote {
+		return 0, errors.New("the target's table has a foreign partition, so its columns need the source's types")
+	}
 	target, err := c.Target.Clone(ctx) // closing it rolls back
 	if err != nil {
 		return 0, err

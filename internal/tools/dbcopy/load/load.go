@@ -75,9 +75,9 @@ func typeOf(c *sqldb.Column) string {
 }
 
 // Whole replaces the rows of a table's copy in one transaction, and returns their number. The table needs no key. If where is not "", only
-// the rows that meet this condition are deleted and copied. It uses connections of its own.
+// the rows that meet this condition are deleted and copied. It writes on connections of its own.
 //
-// Foreign keys neither reject nor cascade, and PostgreSQL runs no triggers.
+// Foreign keys neither reject nor cascade, and PostgreSQL runs no triggers. Foreign partitions stay as they are.
 func Whole(ctx context.Context, source, target *sqldb.DB, t Table, where string) (rows int64, err error) {
 	p, err := openPipe(ctx, source, target)
 	if err != nil {
@@ -87,9 +87,15 @@ func Whole(ctx context.Context, source, target *sqldb.DB, t Table, where string)
 	if where == "" {
 		where = "1 = 1"
 	}
-	err = p.begin(ctx, t)
+	deletion, err := target.Deletion(ctx, t.To, where)
+	if t.To.PartlyRemote {
+		where = "(" + where + ") AND tableoid NOT IN (SELECT ftrelid FROM pg_foreign_table)"
+	}
 	if err == nil {
-		err = p.exec(ctx, "DELETE FROM "+target.Kind.From(t.To)+" WHERE "+where)
+		err = p.begin(ctx, t)
+	}
+	if err == nil {
+		err = p.exec(ctx, deletion)
 	}
 	if err == nil {
 		rows, err = p.copy(ctx, t, where, func() {})

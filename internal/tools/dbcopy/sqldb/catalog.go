@@ -73,6 +73,7 @@ type Table struct {
 	Uniques      [][]string // the columns of all unique indexes that are not partial
 	Rows         int64      // an estimate, or 0
 	Partitioned  bool       // in PostgreSQL
+	PartlyRemote bool       // one of its partitions is a foreign table
 	Versioned    bool       // MariaDB keeps the history of its rows
 	Comment      string     // in SQLite, its whole definition
 	HidesColumns bool       // from this user

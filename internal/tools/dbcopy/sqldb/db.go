@@ -131,7 +131,26 @@ func (db *DB) Delete(ctx context.Context, t *Table, condition string) error {
 	if err != nil {
 		return err
 	}
-	return db.Exec(ctx, setting+"DELETE FROM "+db.Kind.From(t)+" WHERE "+condition)
+	deletion, err := db.Deletion(ctx, t, condition)
+	if err != nil {
+		return err
+	}
+	return db.Exec(ctx, setting+deletion)
+}
+
+// Deletion returns what deletes the rows of a table that meet a condition. It spares foreign partitions, whose rows are those of another
+// server, and the source's too.
+func (db *DB) Deletion(ctx context.Context, t *Table, condition string) (string, error) {
+	if !t.PartlyRemote {
+		return "DELETE FROM " + db.Kind.From(t) + " WHERE " + condition, nil
+	}
+	leaves, err := db.Rows(ctx, "SELECT relnamespace::regnamespace, quote_ident(relname) FROM pg_partition_tree("+db.Kind.Text(db.Kind.Qualified(t.Name))+
+		") JOIN pg_class ON oid = relid WHERE relkind = 'r'")
+	statements := ""
+	for _, leaf := range leaves {
+		statements += "DELETE FROM " + leaf[0] + "." + leaf[1] + " WHERE " + condition + "; "
+	}
+	return statements, err
 }
 
 // HasRows reports whether a table has a row that meets a condition.

@@ -85,10 +85,10 @@ func (s *postgresSession) close(ctx context.Context) error {
 // logging and identities have a statement for each table or partition that is unlogged, or would refuse updates if it were published.
 const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', part.logging, obj_description(c.oid, 'pg_class'), part.rows, part.identities,
 	pg_get_userbyid(c.relowner), NOT has_schema_privilege(n.oid, 'USAGE') OR EXISTS (
-		SELECT FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) p WHERE NOT has_table_privilege(c.oid, p)), pg_table_is_visible(c.oid)
+		SELECT FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) p WHERE NOT has_table_privilege(c.oid, p)), pg_table_is_visible(c.oid), part.remote
 	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 		WITH RECURSIVE tree(id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
-		SELECT sum(greatest(p.reltuples, 0))::bigint AS rows,
+		SELECT sum(greatest(p.reltuples, 0))::bigint AS rows, bool_or(p.relkind = 'f') AS remote,
 			string_agg('ALTER TABLE ' || p.oid::regclass || ' SET LOGGED', '; ' ORDER BY p.oid) FILTER (WHERE p.relpersistence = 'u') AS logging,
 			string_agg('ALTER TABLE ' || p.oid::regclass || ' REPLICA IDENTITY FULL', '; ' ORDER BY p.oid) FILTER (WHERE ` + lacksIdentity + `) AS identities
 		FROM tree JOIN pg_class p ON p.oid = id WHERE p.relkind <> 'p') part
@@ -120,7 +120,7 @@ func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 	tables := map[string]*Table{}
 	for _, row := range rows {
 		t := &Table{Name: Name{row[1], row[2]}, Partitioned: row[3] == "t", Comment: row[5], Rows: int64(number(row[6])), isOnPath: row[10] == "t"}
-		if t.Owner = row[8]; row[9] == "t" {
+		if t.Owner, t.PartlyRemote = row[8], row[11] == "t"; row[9] == "t" {
 			t.MissingGrant = fmt.Sprintf("GRANT USAGE ON SCHEMA %[1]s TO %[2]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA %[1]s TO %[2]s",
 				PostgreSQL.Quote(t.Name.Schema), PostgreSQL.Quote(db.User))
 		}
