@@ -296,11 +296,15 @@ func (f *cutover) commit(ctx context.Context) (err error) {
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Minute)
 		defer cancel()
-		if failure := f.takeBack(ctx); failure != nil {
+		failure := f.begin(ctx) // without the lock, another process may have taken back only the first steps
+		if failure == nil {
+			failure = f.takeBack(ctx)
+		}
+		if failure != nil {
 			err = fmt.Errorf("%w\nthe target is not written until weir copy run or weir copy finish has taken back the cutover: %w", err, failure)
 		}
 	}()
-	if err := f.ledger().BeginCutover(ctx); err != nil {
+	if err := f.begin(ctx); err != nil {
 		return err
 	}
 	if err := f.stop(ctx, f.Name.Sink()); err != nil {
@@ -311,7 +315,24 @@ func (f *cutover) commit(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return f.ledger().SetProven(ctx, f.Selection)
+	if err := f.ledger().SetProven(ctx, f.Selection); err != nil {
+		return err
+	}
+	if f.hasLostLock(ctx) {
+		return errors.New("the cutover has lost its lock, because the target has ended an idle session, so the copy goes on; finish again")
+	}
+	return nil
+}
+
+// begin marks the cutover under the lock, whose session may not have outlived a long verification.
+func (f *cutover) begin(ctx context.Context) (err error) {
+	if f.hasLostLock(ctx) {
+		f.release()
+		if f.unlock, err = f.lockTarget(ctx); err != nil {
+			return err
+		}
+	}
+	return f.ledger().BeginCutover(ctx)
 }
 
 // completeSchema resolves all that is left. Its last comparison is the proof of the catalog.

@@ -286,7 +286,11 @@ func (c *Copy) load(ctx context.Context, l *loads) error {
 }
 
 func (c *Copy) tryLockLoads(ctx context.Context) (unlock func(), err error) {
-	return c.Target.TryLock(ctx, c.Name.Prefix()+" load")
+	lock, err := c.Target.TryLock(ctx, c.Name.Prefix()+" load")
+	if lock == nil {
+		return nil, err
+	}
+	return lock.Release, nil
 }
 
 // whileListed returns a context that ends when one of some tables leaves the source connector, or the copy ends.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 // targetLock lets one process at a time alter the target: weir copy run, or the command that ends the copy. The goroutines of a process
@@ -13,7 +14,7 @@ import (
 type targetLock struct {
 	mu      sync.Mutex
 	holders int
-	release func()
+	lock    *sqldb.Lock
 }
 
 func (c *Copy) sharedLock() *targetLock {
@@ -27,9 +28,9 @@ func (c *Copy) tryLockTarget(ctx context.Context) (unlock func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.holders == 0 {
-		if l.release, err = c.Target.TryLock(ctx, c.Name.Prefix()); err != nil {
+		if l.lock, err = c.Target.TryLock(ctx, c.Name.Prefix()); err != nil {
 			return nil, fmt.Errorf("lock %s: %w", c.TargetURL, err)
-		} else if l.release == nil {
+		} else if l.lock == nil {
 			return nil, nil
 		}
 	}
@@ -38,9 +39,17 @@ func (c *Copy) tryLockTarget(ctx context.Context) (unlock func(), err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.holders--; l.holders == 0 {
-			l.release()
+			l.lock.Release()
 		}
 	}, nil
+}
+
+// hasLostLock reports whether another process may have had the lock since this one took it, as after a server has ended idle sessions.
+func (c *Copy) hasLostLock(ctx context.Context) bool {
+	l := c.sharedLock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.holders == 0 || !l.lock.IsHeld(ctx)
 }
 
 func (c *Copy) lockTarget(ctx context.Context) (unlock func(), err error) {
