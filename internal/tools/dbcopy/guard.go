@@ -17,6 +17,7 @@ import (
 const guardInterval = 500 * time.Millisecond
 
 // guard takes the tables that lose their replica identity out of the publication, because PostgreSQL refuses their updates until then.
+// For the same reason it publishes the generated columns once an identity has one.
 //
 // It has a goroutine and a connection of its own, so that it waits neither for the brokers nor for the target. The supervisor sets such a
 // table aside later. If the table has an identity again by then, the source connector publishes it again, and closes the gap.
@@ -43,14 +44,20 @@ func (g *guard) run(ctx context.Context, source *sqldb.DB, publication string, c
 		}
 		began := clock.Now()
 		tables, _ := db.BlockedTables(ctx, publication) // likewise
+		withholds, _ := db.WithholdsIdentity(ctx, publication)
 		pause = min(max(guardInterval, 10*clock.Now().Sub(began)), 4*guardInterval)
 		var err error
-		for _, name := range tables {
-			statement := "ALTER PUBLICATION " + publication + " DROP TABLE ONLY " + sqldb.PostgreSQL.Qualified(name)
+		alter := func(action, victim string) {
+			statement := "ALTER PUBLICATION " + publication + " " + action
 			if failed := db.Exec(ctx, "SET TRANSACTION READ WRITE; SET LOCAL lock_timeout = '1s'; "+statement); failed != nil {
-				err = errors.Join(err, fmt.Errorf("the source refuses updates in %s, which is published and has no replica identity: %w. Run there: %s",
-					name, errors.Unwrap(failed), statement))
+				err = errors.Join(err, fmt.Errorf("the source refuses updates in %s: %w. Run there: %s", victim, errors.Unwrap(failed), statement))
 			}
+		}
+		for _, name := range tables {
+			alter("DROP TABLE ONLY "+sqldb.PostgreSQL.Qualified(name), name.String()+", which is published and has no replica identity")
+		}
+		if withholds {
+			alter("SET (publish_generated_columns = stored)", "a table whose replica identity has a generated column")
 		}
 		g.failure.Store(&err)
 	}

@@ -6,8 +6,28 @@ import (
 )
 
 // lacksIdentity is the condition that PostgreSQL refuses updates and deletes in table p while it is published.
-const lacksIdentity = `p.relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND indimmediate AND indisvalid
-	AND (indisreplident AND p.relreplident = 'i' OR indisprimary AND p.relreplident = 'd'))`
+const lacksIdentity = `CASE p.relreplident WHEN 'f' THEN ` + hasVirtualColumn + ` ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid
+	AND indimmediate AND indisvalid AND (indisreplident AND p.relreplident = 'i' OR indisprimary AND p.relreplident = 'd')) END`
+
+// Such a column cannot be published, so the whole row is no identity.
+const hasVirtualColumn = `EXISTS (SELECT FROM pg_attribute WHERE attrelid = p.oid AND attgenerated = 'v' AND NOT attisdropped)`
+
+// identityRemedy is the statement that gives table p an identity.
+const identityRemedy = `'ALTER TABLE ' || p.oid::regclass || CASE WHEN NOT ` + hasVirtualColumn + ` THEN ' REPLICA IDENTITY FULL'
+	WHEN EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND indisprimary) THEN ' REPLICA IDENTITY DEFAULT'
+	ELSE ' ADD PRIMARY KEY (COLUMNS), REPLICA IDENTITY DEFAULT' END`
+
+// withholdsIdentity takes the name of a publication. Only PostgreSQL 18 and later have the option, and check it.
+const withholdsIdentity = `SELECT 1 FROM pg_publication pub WHERE pubname = %s AND to_jsonb(pub) ->> 'pubgencols' <> 's' AND EXISTS (
+	SELECT FROM pg_class p JOIN pg_publication_rel ON prrelid = coalesce(pg_partition_root(p.oid)::oid, p.oid) JOIN pg_attribute ON attrelid = p.oid
+	WHERE prpubid = pub.oid AND p.relkind = 'r' AND p.relreplident = 'f' AND attgenerated = 's' AND NOT attisdropped)`
+
+// WithholdsIdentity reports whether a table of a publication refuses updates until that sends stored generated columns, since its replica
+// identity is the whole row.
+func (db *DB) WithholdsIdentity(ctx context.Context, publication string) (bool, error) {
+	found, err := db.Value(ctx, fmt.Sprintf(withholdsIdentity, PostgreSQL.Text(publication)))
+	return found != "", err
+}
 
 // blockedTables takes the name of a publication. It starts from the tables without an identity, of which there are few.
 const blockedTables = `SELECT DISTINCT n.nspname, c.relname FROM pg_class p JOIN pg_class c ON c.oid = coalesce(pg_partition_root(p.oid)::oid, p.oid)
@@ -27,6 +47,7 @@ func (db *DB) BlockedTables(ctx context.Context, publication string) (names []Na
 const (
 	postgresKeysDigest = `SELECT count(*), sum(hashtext(concat_ws(' ', c.oid, relnamespace, relname, relpersistence, relreplident, relispartition,
 		indexrelid, indisprimary, indisreplident, indisvalid, indkey,
+		relreplident = 'f' AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated = 'v' AND NOT attisdropped),
 		(SELECT bool_and(attnotnull) FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY (indkey) AND NOT indisprimary))))
 		FROM pg_class c LEFT JOIN pg_index ON indrelid = c.oid AND indisunique WHERE relkind IN ('r', 'p') AND relpersistence <> 't'`
 

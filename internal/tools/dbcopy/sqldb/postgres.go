@@ -90,7 +90,7 @@ const postgresTables = `SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', par
 		WITH RECURSIVE tree(id) AS (SELECT c.oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
 		SELECT sum(greatest(p.reltuples, 0))::bigint AS rows, bool_or(p.relkind = 'f') AS remote,
 			string_agg('ALTER TABLE ' || p.oid::regclass || ' SET LOGGED', '; ' ORDER BY p.oid) FILTER (WHERE p.relpersistence = 'u') AS logging,
-			string_agg('ALTER TABLE ' || p.oid::regclass || ' REPLICA IDENTITY FULL', '; ' ORDER BY p.oid) FILTER (WHERE ` + lacksIdentity + `) AS identities
+			string_agg(` + identityRemedy + `, '; ' ORDER BY p.oid) FILTER (WHERE ` + lacksIdentity + `) AS identities
 		FROM tree JOIN pg_class p ON p.oid = id WHERE p.relkind <> 'p') part
 	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')`
