@@ -16,7 +16,7 @@ import (
 // With row_security off, a policy that would hide a row causes an error. A source is often made read-only to stop its writers, and
 // the cutover has yet to drop its publication.
 const postgresSettings = `SET client_encoding = UTF8; SET datestyle = 'ISO, YMD'; SET intervalstyle = iso_8601; SET timezone = UTC;
-	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off;
+	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off; SET standard_conforming_strings = on;
 	SET statement_timeout = 0; SET lock_timeout = '60s'; SET default_transaction_read_only = off`
 
 type postgresSession struct {

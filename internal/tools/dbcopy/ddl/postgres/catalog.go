@@ -164,6 +164,8 @@ type catalog struct {
 	Roles      []string
 	Extensions []string // that the server can create
 	Collation  string
+	Ctype      string // the locale that knows the letters
+	Escapes    bool   // its sessions begin without standard_conforming_strings
 
 	digest    string
 	objects   []*object
@@ -182,7 +184,9 @@ type alias struct {
 const aboutQuery = `SELECT json_build_object('version', current_setting('server_version_num')::int / 10000,
 	'superuser', current_setting('is_superuser')::bool, 'roles', ARRAY(SELECT rolname FROM pg_roles),
 	'extensions', ARRAY(SELECT name FROM pg_available_extensions),
-	'collation', coalesce(CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c' THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END, datcollate))
+	'collation', coalesce(CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c' THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END, datcollate),
+	'ctype', coalesce(CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c' THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END, datctype),
+	'escapes', (SELECT reset_val = 'off' FROM pg_settings WHERE name = 'standard_conforming_strings'))
 	FROM pg_database d WHERE datname = current_database()`
 
 // A sequence that a column owns does not need that column, which usually needs the sequence.

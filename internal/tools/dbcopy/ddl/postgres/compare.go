@@ -290,7 +290,7 @@ func (x *comparison) suspend(ctx context.Context, o *object) {
 	}
 }
 
-// compareCollations reports a target that sorts text differently.
+// compareCollations reports a target that sorts text differently, or that differs in knowing letters beyond ASCII.
 func (x *comparison) compareCollations() {
 	language := func(locale string) string {
 		name, _, _ := strings.Cut(strings.ToLower(locale), ".")
@@ -300,6 +300,13 @@ func (x *comparison) compareCollations() {
 		x.differences = append(x.differences, ddl.Difference{
 			Object: ddl.Object{Kind: "database collation", Name: ours}, Phase: ddl.Cutover,
 			Obstacle: fmt.Sprintf("the target sorts text by %s; to get the source's order, copy into a database that was created with that locale", theirs),
+		})
+	}
+	isASCII := func(locale string) bool { return locale == "C" || locale == "POSIX" }
+	if ours, theirs := x.want.Ctype, x.have.Ctype; isASCII(ours) != isASCII(theirs) {
+		x.differences = append(x.differences, ddl.Difference{
+			Object: ddl.Object{Kind: "database character type", Name: ours}, Phase: ddl.Cutover,
+			Obstacle: fmt.Sprintf("the target has %s, so lower and ILIKE treat letters beyond ASCII differently; copy into a database that was created with that locale", theirs),
 		})
 	}
 }

@@ -268,6 +268,15 @@ FROM (SELECT tableoid, oid, 'trigger', tgrelid, tgname, pg_get_triggerdef(oid), 
 CROSS JOIN LATERAL coalesce(format('; ALTER TABLE %s ', quoted) || ('{"D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}'::jsonb ->> enabled::text)
 	|| format(' %s %I', upper(kind), o.own), '') state ORDER BY id
 
+-- The trigger of a partition comes from that of its parent, but can be switched by itself.
+SELECT '2620/' || t.oid AS address, address AS owner, 'trigger state' AS kind, name || '.' || t.tgname AS name, 3 AS phase, true AS implied,
+	ARRAY(SELECT '2620/' || oid FROM pg_trigger WHERE tgname = t.tgname AND tgrelid IN (SELECT pg_partition_ancestors(p.tgrelid))) AS needs,
+	t.tgenabled AS definition, format('ALTER TABLE %s %s TRIGGER %I', quoted, states ->> t.tgenabled::text, t.tgname) AS create,
+	format('ALTER TABLE %s %s TRIGGER %I', quoted, states ->> p.tgenabled::text, t.tgname) AS drop
+FROM pg_trigger t JOIN pg_trigger p ON p.oid = t.tgparentid JOIN rels r ON r.oid = t.tgrelid
+CROSS JOIN CAST('{"O": "ENABLE", "D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}' AS jsonb) states
+WHERE t.tgenabled <> p.tgenabled AND t.tgconstrrelid = 0 ORDER BY t.oid
+
 -- These settings change what a statement does. The others belong to the server.
 SELECT 'database setting' AS kind, option_name AS name, option_value AS definition, 3 AS phase, 3 AS dropphase, true AS overwrites, true AS secret,
 	format('SELECT set_config(%L, %L, true); DO %L', option_name, option_value,
@@ -275,7 +284,9 @@ SELECT 'database setting' AS kind, option_name AS name, option_value AS definiti
 	format('DO %L', format('BEGIN EXECUTE format(%L, current_database()); END', format('ALTER DATABASE %%I RESET %I', option_name))) AS drop
 FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase CROSS JOIN pg_options_to_table(setconfig)
 WHERE datname = current_database() AND setrole = 0 AND (option_name LIKE '%.%' OR lower(option_name) IN ('search_path', 'timezone', 'datestyle',
-	'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config', 'default_transaction_isolation', 'transform_null_equals'))
+	'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config', 'default_transaction_isolation', 'transform_null_equals',
+	'standard_conforming_strings', 'backslash_quote', 'array_nulls', 'xmloption', 'xmlbinary', 'timezone_abbreviations',
+	'lc_monetary', 'lc_numeric', 'lc_time'))
 
 SELECT tableoid || '/' || oid AS address, 'event trigger' AS kind, evtname AS name, 3 AS phase, true AS privileged,
 	concat_ws(' ', evtevent, evtfoid::regproc, evtenabled, evttags) AS definition, format('DROP EVENT TRIGGER IF EXISTS %I', evtname) AS drop,

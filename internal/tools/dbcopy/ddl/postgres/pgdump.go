@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -61,8 +62,13 @@ func findDumpers(ctx context.Context, patterns []string, server int) (found []du
 }
 
 // dump returns the schema of a database. The password is in the environment, which other users cannot read.
-func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, options []string) (archive, error) {
+func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, escapes bool, options []string) (archive, error) {
 	address, parameters, _ := strings.Cut(e.URL(), "?")
+	if escapes { // it would double the backslashes. A pooler may refuse options, so the others get none.
+		values, _ := url.ParseQuery(parameters)
+		values.Set("options", cmp.Or(values.Get("options"), os.Getenv("PGOPTIONS"))+" -c standard_conforming_strings=on")
+		parameters = values.Encode()
+	}
 	if parameters != "" { // libpq does not take a plus for a space
 		address += "?" + strings.ReplaceAll(parameters, "+", "%20")
 	}
@@ -107,7 +113,7 @@ func (c *Comparer) dumpSource(ctx context.Context, source *catalog, quotesAll bo
 	const orLoad = ", or load pg_dump --schema-only of the source into the target"
 	d := &dump{digest: source.digest, problem: fmt.Sprintf("there is no pg_dump of version %d or later; put one on the PATH%s", source.Version, orLoad)}
 	for _, program := range findDumpers(ctx, c.installDirs, source.Version) {
-		entries, err := program.dump(ctx, c.source.Endpoint, options)
+		entries, err := program.dump(ctx, c.source.Endpoint, source.Escapes, options)
 		if err == nil {
 			d.entries, d.version, d.problem = entries, program.version, ""
 			break
