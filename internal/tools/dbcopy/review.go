@@ -53,10 +53,16 @@ type standing struct {
 // next returns the move for a table. A crash can interrupt any move, after which this returns one that completes it.
 func (s standing) next() move {
 	switch {
-	case !s.selected && s.recorded:
+	case s.selected:
+		return s.nextOfSelected()
+	case s.recorded:
 		return forget
-	case !s.selected:
-		return stay
+	}
+	return stay
+}
+
+func (s standing) nextOfSelected() move {
+	switch {
 	case s.captured && (!s.followable || s.stopped && !s.written):
 		return unfollow
 	case s.captured && s.recorded && !s.stopped:

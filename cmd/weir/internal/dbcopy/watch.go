@@ -98,13 +98,7 @@ func (w *watcher) show(s copystate.Status) {
 	if w.JSON() {
 		_ = w.Print(copystate.Copy{Name: string(w.copy.Name), Status: s}, nil, nil) // the copy goes on without a reader
 	}
-	said := map[string]string{}
-	for _, a := range s.Aside {
-		if said[a.Table] = a.Reason; w.said[a.Table] != a.Reason {
-			w.say("%s", asideText(a))
-		}
-	}
-	w.said = said
+	w.showAside(s.Aside)
 	for _, p := range s.Problems {
 		if !slices.Contains(w.last.Problems, p) {
 			w.say("%s", problemText(p))
@@ -125,6 +119,17 @@ func (w *watcher) show(s copystate.Status) {
 		w.say("a connector is paused")
 	}
 	w.last = s
+}
+
+// showAside names each table once, and again if its reason changes.
+func (w *watcher) showAside(tables []copystate.Aside) {
+	said := map[string]string{}
+	for _, a := range tables {
+		if said[a.Table] = a.Reason; w.said[a.Table] != a.Reason {
+			w.say("%s", asideText(a))
+		}
+	}
+	w.said = said
 }
 
 // asideText leaves the reason of a table that has stopped to its problem.

@@ -171,6 +171,12 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 		found.fail("the target's table %s needs a primary key or a unique index of NOT NULL columns on (%s), as the source has",
 			existing.Name, strings.Join(t.Key(), ", "))
 	}
+	found.Add(d.checkColumns(t, existing))
+	found.Warnings = append(found.Warnings, CollationWarnings(t, existing)...)
+	return found
+}
+
+func (d Databases) checkColumns(t, existing *sqldb.Table) (found Findings) {
 	for _, c := range d.Selection.Columns(t) {
 		switch theirs := existing.Column(c.Name); {
 		case theirs == nil:
@@ -183,7 +189,6 @@ func (d Databases) CheckExisting(t, existing *sqldb.Table) (found Findings) {
 			found.warn("%s.%s: its times lose their offsets in the target's %s, which the verification takes for a difference", t.Name, c.Name, theirs.Declared)
 		}
 	}
-	found.Warnings = append(found.Warnings, CollationWarnings(t, existing)...)
 	return found
 }
 
