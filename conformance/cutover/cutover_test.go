@@ -163,5 +163,7 @@ func (u *user) finish() {
 	if attempt.Kill(); attempt.Printed("can take over") == 0 {
 		u.note("kill during finish")
 		u.command.Must("finish", accepted...)
+	} else {
+		u.command.Do("remove") // it fails if the kill has left no trace, and the judge sees any that stays
 	}
 }
