@@ -146,7 +146,15 @@ type Column struct {
 func (c *Column) Padded() bool { return c.Type == "bpchar" && c.Length > 0 }
 
 // Catalog reads the catalog.
-func (db *DB) Catalog(ctx context.Context) (*Catalog, error) {
+func (db *DB) Catalog(ctx context.Context) (c *Catalog, err error) {
+	err = db.Yielding(ctx, func() (err error) {
+		c, err = db.readCatalog(ctx)
+		return err
+	})
+	return c, err
+}
+
+func (db *DB) readCatalog(ctx context.Context) (*Catalog, error) {
 	c := &Catalog{Kind: db.Kind, MoneyScale: 2, Lacking: map[Sequence][]string{}, Schemas: map[string]bool{}, Types: map[string]bool{}, Collations: map[string]bool{}}
 	read := [...]func(context.Context, *DB, *Catalog) error{readPostgres, readMySQL, readSQLite}[db.Kind]
 	if err := read(ctx, db, c); err != nil {

@@ -194,8 +194,18 @@ const dependenciesQuery = `SELECT concat_ws('/', classid::bigint, objid, nullif(
 	concat_ws('/', refclassid::bigint, refobjid, nullif(refobjsubid, 0)), deptype FROM pg_depend
 	WHERE objid >= 16384 AND NOT (classid = 1259 AND deptype = 'a' AND objid IN (SELECT seqrelid FROM pg_sequence))`
 
-// readCatalog reads a database in one snapshot. After an error, its transaction is still open.
-func readCatalog(ctx context.Context, db *sqldb.DB, settings string, selection sqldb.Selection) (_ *catalog, err error) {
+func readCatalog(ctx context.Context, db *sqldb.DB, settings string, selection sqldb.Selection) (c *catalog, err error) {
+	err = db.Yielding(ctx, func() (err error) {
+		if c, err = readSnapshot(ctx, db, "SET LOCAL lock_timeout = '200ms'; "+settings, selection); err != nil {
+			_ = db.Exec(ctx, "ROLLBACK") // a broken connection has none open
+		}
+		return err
+	})
+	return c, err
+}
+
+// readSnapshot reads a database in one snapshot. After an error, its transaction is still open.
+func readSnapshot(ctx context.Context, db *sqldb.DB, settings string, selection sqldb.Selection) (_ *catalog, err error) {
 	// The planner's estimates are far too low after many tables were created, and its nested loops then take minutes.
 	if err := db.Exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL enable_nestloop = off; "+settings); err != nil {
 		return nil, err

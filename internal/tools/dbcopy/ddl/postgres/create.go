@@ -129,7 +129,10 @@ func (x *comparison) setStatements(o *object, d *ddl.Difference, statements ...s
 
 func (x *comparison) archive(ctx context.Context) archive {
 	if x.dump == nil {
-		x.dump = x.dumpSource(ctx, x.want, x.quotesAll)
+		_ = x.from.Yielding(ctx, func() error { // the dump describes its last failure
+			x.dump = x.dumpSource(ctx, x.want, x.quotesAll)
+			return x.dump.err
+		})
 	}
 	return x.dump.entries
 }

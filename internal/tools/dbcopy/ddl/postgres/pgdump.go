@@ -74,7 +74,7 @@ func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, escapes bool, option
 	}
 	cmd := exec.CommandContext(ctx, d.path, append([]string{ //nolint:gosec // no shell is involved
 		"--format=custom", "--schema-only", "--no-owner", "--no-privileges", "--no-publications", "--no-subscriptions", "--no-comments",
-		"--no-security-labels", "--no-tablespaces", "--encoding=UTF8", "--lock-wait-timeout=60s", "--no-password", "--dbname=" + address,
+		"--no-security-labels", "--no-tablespaces", "--encoding=UTF8", "--lock-wait-timeout=800", "--no-password", "--dbname=" + address,
 	}, options...)...)
 	var complaints bytes.Buffer
 	cmd.Env, cmd.Stderr = append(os.Environ(), "PGAPPNAME=weir copy"), &complaints
@@ -83,6 +83,9 @@ func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, escapes bool, option
 	}
 	out, err := cmd.Output()
 	if err != nil {
+		if strings.Contains(complaints.String(), "LOCK TABLE ") { // it quotes the statement, in any language
+			err = sqldb.ErrLocked
+		}
 		return nil, fmt.Errorf("%w: %.400s", err, strings.Join(strings.Fields(complaints.String()), " "))
 	}
 	return readArchive(out)
@@ -94,6 +97,7 @@ type dump struct {
 	entries archive
 	version int // of pg_dump
 	problem string
+	err     error // of the last program
 }
 
 // dumpSource runs pg_dump, unless the source's catalog is that of the last run.
@@ -115,10 +119,10 @@ func (c *Comparer) dumpSource(ctx context.Context, source *catalog, quotesAll bo
 	for _, program := range findDumpers(ctx, c.installDirs, source.Version) {
 		entries, err := program.dump(ctx, c.source.Endpoint, source.Escapes, options)
 		if err == nil {
-			d.entries, d.version, d.problem = entries, program.version, ""
+			d.entries, d.version, d.problem, d.err = entries, program.version, "", nil
 			break
 		}
-		d.problem = fmt.Sprintf("%s has failed (%v); correct that%s", program.path, err, orLoad)
+		d.problem, d.err = fmt.Sprintf("%s has failed (%v); correct that%s", program.path, err, orLoad), err
 	}
 	c.lastDump = d
 	return d
