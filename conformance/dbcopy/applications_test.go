@@ -1,6 +1,9 @@
 package dbcopy
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // A comparison locks the tables one by one, and so does a migration, in another order. The server must abort neither of them.
 func TestComparisonYieldsToAMigration(t *testing.T) {
@@ -33,5 +36,18 @@ func TestComparisonYieldsToAMigration(t *testing.T) {
 				t.Error(obstacles)
 			}
 		})
+	}
+}
+
+func TestFinishDoesNotNoteATableThatItDrops(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run("CREATE TABLE t (id int PRIMARY KEY)", "CREATE TABLE former (id int PRIMARY KEY)")
+	target.run("CREATE TABLE own (id int PRIMARY KEY)")
+	c.Run()
+	source.run("DROP TABLE former")
+	r := c.Do("finish")
+	if says(t, r, 0, "only it has: table public.own"); strings.Contains(r.Out, "has public.former") {
+		t.Error(r.Out)
 	}
 }

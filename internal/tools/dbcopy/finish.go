@@ -343,7 +343,7 @@ func (f *cutover) completeSchema(ctx context.Context) error {
 	} else if r.emptied {
 		return errors.New("a table of the target had to be created again after the verification, so the copy goes on; finish again")
 	}
-	if len(r.Foreign) > 0 {
+	if f.report.ForgetSurplus(); len(r.Foreign) > 0 {
 		f.Say("note: the target keeps what only it has: %s", abridge(objectNames(r.Foreign)))
 	}
 	return f.conclude(r)

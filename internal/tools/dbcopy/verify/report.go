@@ -31,6 +31,13 @@ type Report struct {
 	Tables []*TableReport `json:"tables"`
 	Reason string         `json:"reason,omitempty"` // why it is undecided whatever its tables are
 	Notes  []string       `json:"notes,omitempty"`
+
+	surplus string // the note about the tables that only the target has
+}
+
+// ForgetSurplus removes the note about the tables that only the target has. It is for a caller that has dropped some.
+func (r *Report) ForgetSurplus() {
+	r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == r.surplus })
 }
 
 // TableReport is the outcome for one table.

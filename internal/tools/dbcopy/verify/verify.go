@@ -89,7 +89,7 @@ func Run(ctx context.Context, from, to *sqldb.DB, o Options) (*Report, error) {
 	if len(v.tables) == 0 && o.Only == nil {
 		return nil, fmt.Errorf("%s has no table to compare; check the patterns, and the privileges of the user", from.Endpoint)
 	}
-	report.Notes = v.notes()
+	v.addNotes(report)
 	for _, t := range v.tables {
 		if err := v.compare(ctx, t); err != nil {
 			return nil, err
@@ -121,9 +121,9 @@ func (v *verifier) readCatalogs(ctx context.Context) error {
 	return nil
 }
 
-func (v *verifier) notes() (notes []string) {
+func (v *verifier) addNotes(r *Report) {
 	for _, pattern := range v.Selection.Unmatched(v.catalogs[source]) {
-		notes = append(notes, "the pattern "+pattern+" matches nothing")
+		r.Notes = append(r.Notes, "the pattern "+pattern+" matches nothing")
 	}
 	copies := map[*sqldb.Table]bool{}
 	for _, t := range v.catalogs[source].Tables {
@@ -136,9 +136,9 @@ func (v *verifier) notes() (notes []string) {
 		}
 	}
 	if len(others) > 0 {
-		notes = append(notes, "only the target has "+strings.Join(others, ", "))
+		r.surplus = "only the target has " + strings.Join(others, ", ")
+		r.Notes = append(r.Notes, r.surplus)
 	}
-	return notes
 }
 
 // compare starts the verification of a table, or starts it over.
