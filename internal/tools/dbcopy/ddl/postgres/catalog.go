@@ -196,7 +196,7 @@ const dependenciesQuery = `SELECT concat_ws('/', classid::bigint, objid, nullif(
 
 func readCatalog(ctx context.Context, db *sqldb.DB, settings string, selection sqldb.Selection) (c *catalog, err error) {
 	err = db.Yielding(ctx, func() (err error) {
-		if c, err = readSnapshot(ctx, db, "SET LOCAL lock_timeout = '200ms'; "+settings, selection); err != nil {
+		if c, err = readSnapshot(ctx, db, "SET LOCAL lock_timeout = '50ms'; "+settings, selection); err != nil {
 			_ = db.Exec(ctx, "ROLLBACK") // a broken connection has none open
 		}
 		return err

@@ -129,10 +129,7 @@ func (x *comparison) setStatements(o *object, d *ddl.Difference, statements ...s
 
 func (x *comparison) archive(ctx context.Context) archive {
 	if x.dump == nil {
-		_ = x.from.Yielding(ctx, func() error { // the dump describes its last failure
-			x.dump = x.dumpSource(ctx, x.want, x.quotesAll)
-			return x.dump.err
-		})
+		x.dump = x.dumpSource(ctx, x.from, x.want, x.quotesAll)
 	}
 	return x.dump.entries
 }

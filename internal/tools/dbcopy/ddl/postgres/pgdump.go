@@ -62,7 +62,7 @@ func findDumpers(ctx context.Context, patterns []string, server int) (found []du
 }
 
 // dump returns the schema of a database. The password is in the environment, which other users cannot read.
-func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, escapes bool, options []string) (archive, error) {
+func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, application string, escapes bool, options []string) (archive, error) {
 	address, parameters, _ := strings.Cut(e.URL(), "?")
 	if escapes { // it would double the backslashes. A pooler may refuse options, so the others get none.
 		values, _ := url.ParseQuery(parameters)
@@ -74,18 +74,15 @@ func (d dumper) dump(ctx context.Context, e sqldb.Endpoint, escapes bool, option
 	}
 	cmd := exec.CommandContext(ctx, d.path, append([]string{ //nolint:gosec // no shell is involved
 		"--format=custom", "--schema-only", "--no-owner", "--no-privileges", "--no-publications", "--no-subscriptions", "--no-comments",
-		"--no-security-labels", "--no-tablespaces", "--encoding=UTF8", "--lock-wait-timeout=800", "--no-password", "--dbname=" + address,
+		"--no-security-labels", "--no-tablespaces", "--encoding=UTF8", "--lock-wait-timeout=60s", "--no-password", "--dbname=" + address,
 	}, options...)...)
 	var complaints bytes.Buffer
-	cmd.Env, cmd.Stderr = append(os.Environ(), "PGAPPNAME=weir copy"), &complaints
+	cmd.Env, cmd.Stderr = append(os.Environ(), "PGAPPNAME="+application), &complaints
 	if e.Password != "" {
 		cmd.Env = append(cmd.Env, "PGPASSWORD="+e.Password)
 	}
 	out, err := cmd.Output()
 	if err != nil {
-		if strings.Contains(complaints.String(), "LOCK TABLE ") { // it quotes the statement, in any language
-			err = sqldb.ErrLocked
-		}
 		return nil, fmt.Errorf("%w: %.400s", err, strings.Join(strings.Fields(complaints.String()), " "))
 	}
 	return readArchive(out)
@@ -97,11 +94,10 @@ type dump struct {
 	entries archive
 	version int // of pg_dump
 	problem string
-	err     error // of the last program
 }
 
 // dumpSource runs pg_dump, unless the source's catalog is that of the last run.
-func (c *Comparer) dumpSource(ctx context.Context, source *catalog, quotesAll bool) *dump {
+func (c *Comparer) dumpSource(ctx context.Context, from *sqldb.DB, source *catalog, quotesAll bool) *dump {
 	if last := c.lastDump; last != nil && last.digest == source.digest && last.problem == "" {
 		return last
 	}
@@ -117,12 +113,16 @@ func (c *Comparer) dumpSource(ctx context.Context, source *catalog, quotesAll bo
 	const orLoad = ", or load pg_dump --schema-only of the source into the target"
 	d := &dump{digest: source.digest, problem: fmt.Sprintf("there is no pg_dump of version %d or later; put one on the PATH%s", source.Version, orLoad)}
 	for _, program := range findDumpers(ctx, c.installDirs, source.Version) {
-		entries, err := program.dump(ctx, c.source.Endpoint, source.Escapes, options)
+		var entries archive
+		err := from.YieldingProgram(ctx, func(application string) (err error) {
+			entries, err = program.dump(ctx, c.source.Endpoint, application, source.Escapes, options)
+			return err
+		})
 		if err == nil {
-			d.entries, d.version, d.problem, d.err = entries, program.version, "", nil
+			d.entries, d.version, d.problem = entries, program.version, ""
 			break
 		}
-		d.problem, d.err = fmt.Sprintf("%s has failed (%v); correct that%s", program.path, err, orLoad), err
+		d.problem = fmt.Sprintf("%s has failed (%v); correct that%s", program.path, err, orLoad)
 	}
 	c.lastDump = d
 	return d
