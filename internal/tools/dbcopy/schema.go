@@ -220,6 +220,7 @@ func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	if err := s.admit(ctx, goal); err != nil {
 		return err
 	}
+	goal.Joins = true
 	choice := s.choose(goal)
 	outcome, err := s.apply(ctx, choice.Due)
 	if err != nil {

@@ -9,6 +9,8 @@ type Goal struct {
 	// MayDrop reports that the source is known to continue the history that the target has. After a restore it does not, and the target
 	// may hold the only copy of a table or a column that the source lacks.
 	MayDrop bool
+	// Joins reports that the tables have no rows of the source yet, so that their columns may be converted all the same.
+	Joins bool
 }
 
 // Everything returns the goal with one phase for all.
@@ -38,7 +40,7 @@ func Choose(differences []Difference, facts Facts, goal Goal) (c Choice) {
 		case isOwn:
 		case d.Obstacle != "":
 			c.Blocked, absent[d.Table] = append(c.Blocked, d), d.CreatesTable()
-		case d.deletesValues() && !goal.MayDrop:
+		case !goal.allows(d):
 			c.Held = append(c.Held, d)
 		default:
 			c.Due = append(c.Due, d)
@@ -52,8 +54,9 @@ func (d *Difference) CreatesTable() bool {
 	return d.Missing && d.Object == TableObject(d.Table)
 }
 
-func (d *Difference) deletesValues() bool {
-	return d.Empties || d.Surplus && (d.Kind == Table || d.Kind == Column)
+func (g Goal) allows(d Difference) bool {
+	deletesValues := d.Empties || d.Surplus && (d.Kind == Table || d.Kind == Column) || d.Converts && !g.Joins
+	return g.MayDrop || !deletesValues
 }
 
 // TableObject returns a table of the source as an object.

@@ -82,6 +82,8 @@ type Difference struct {
 	// Suspends reports that the statements remove what the source has too, but what would disturb the sink. It is no difference in a
 	// cutover, which finds the object missing. If the copy is removed instead, Undo restores it.
 	Suspends bool `json:"-"`
+	// Converts reports that the statements may round, cut or replace the values of a column.
+	Converts bool `json:"-"`
 	// Empties reports that the statements create an existing table again, so that its rows have to be copied again.
 	Empties bool `json:"-"`
 

@@ -28,6 +28,8 @@ type column struct {
 	waits bool
 	// phase is that of its last difference. MySQL repeats the whole definition in each statement, so a later one must not come earlier.
 	phase ddl.Phase
+	// converts reports that one of its differences may change its values, and so for the same reason may all later ones.
+	converts bool
 }
 
 // definition is a column of the target.
@@ -243,7 +245,7 @@ func (c *comparison) alter(t *table, col *column, ch change) {
 		clauses = append(slices.Clone(ch.mysql), "MODIFY "+c.columnSQL(col.def))
 	}
 	col.phase = max(col.phase, ch.phase)
-	t.add(ddl.Difference{Object: ch.object, Phase: col.phase, Statements: []string{c.alterTable(t, clauses...)}})
+	t.add(ddl.Difference{Object: ch.object, Phase: col.phase, Converts: col.converts, Statements: []string{c.alterTable(t, clauses...)}})
 }
 
 func (c *comparison) alterClause(col *column, action string) string {

@@ -269,6 +269,7 @@ func (c *comparison) retype(t *table, col *column, phase ddl.Phase, using string
 	want := c.shapeOf(col.want.Declared)
 	ch := change{object: t.object("type", col.Name), phase: phase, reshapes: true, postgres: []string{c.alterClause(col, "TYPE "+col.want.Declared+using)}}
 	dropsDefault := want.family != c.shapeOf(col.def.declared).family && col.def.value.kind != counter
+	col.converts = phase == ddl.Current && want.family != texts
 	if dropsDefault {
 		ch.postgres = slices.Insert(ch.postgres, 0, c.alterClause(col, "DROP DEFAULT"))
 	}

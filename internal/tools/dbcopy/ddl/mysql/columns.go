@@ -70,10 +70,12 @@ func (t *tableComparison) dropColumns() {
 }
 
 func (t *tableComparison) modifyColumn(c, theirs *column, place string, phase ddl.Phase) {
+	d := t.difference(ddl.Column, c.name, phase, "CHANGE "+quote(theirs.name)+" "+c.definition()+place)
 	if p := c.asPrinted(); p.typ != theirs.typ || p.collation != theirs.collation {
 		t.retyped[columnKey(t.have.name, c.name)] = true
+		d.Converts = !t.isEmpty && p.typ != theirs.typ && !isWider(p.typ, theirs.typ)
 	}
-	t.changes = append(t.changes, t.difference(ddl.Column, c.name, phase, "CHANGE "+quote(theirs.name)+" "+c.definition()+place))
+	t.changes = append(t.changes, d)
 }
 
 func columnKey(table, column string) [2]string {

@@ -40,6 +40,7 @@ func (x *comparison) changeColumn(ctx context.Context, o *object) {
 		x.submit(o, x.planAfter(o, ddl.Open, nil), difference(o, ddl.Open, "ALTER TABLE "+o.From+" ALTER "+o.Ident+" DROP EXPRESSION"))
 	case !x.isEqual(ctx, o), o.isGenerated() && o.Type != theirs.Type:
 		d := difference(o, ddl.Open)
+		d.Converts = theirs.holdsValues()
 		x.setStatements(o, &d, x.drop(ctx, theirs), addColumn(o))
 		x.submit(o, x.planAfter(o, ddl.Open, o.needs), d)
 	case o.Type != theirs.Type:
@@ -64,7 +65,9 @@ func (x *comparison) retype(ctx context.Context, o *object) {
 	}
 	keepsOperators := widens && (o.Base == theirs.Base || isInteger(o.Base))
 	inTheWay := x.inTheWay(ctx, []*object{theirs}, func(other *object) bool { return survivesRetype(other, keepsOperators) })
-	x.submit(o, x.planAfter(o, phase, o.needs), difference(o, phase, append(drops(inTheWay), statement)...))
+	d := difference(o, phase, append(drops(inTheWay), statement)...)
+	d.Converts = !holds(o, theirs)
+	x.submit(o, x.planAfter(o, phase, o.needs), d)
 }
 
 // survivesRetype reports whether ALTER TABLE can carry an object over to a column's new type.
