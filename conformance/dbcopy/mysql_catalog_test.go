@@ -208,7 +208,16 @@ func TestMySQLSelectionLeavesOutWhatDependsOnIt(t *testing.T) {
 	t.Parallel()
 	source, target := create(t, mysql), create(t, mysql)
 	loadMySQLSchema(source)
-	compareMySQL(t, source.URL, target.URL, sqldb.Selection{ExcludeTables: []string{"audit", "lines_of"}, ExcludeColumns: []string{"users.nick"}}).complete()
+	lacksTriggers := func(selection sqldb.Selection) {
+		c := compareMySQL(t, source.URL, target.URL, selection)
+		for phase := ddl.Open; phase <= ddl.Cutover; phase++ {
+			obstacles := c.reach(phase)
+			if want := map[ddl.Phase]int{ddl.Cutover: 4}[phase]; len(obstacles) != want || strings.Count(strings.Join(obstacles, ""), "excluded or renamed") != want {
+				t.Fatal(obstacles)
+			}
+		}
+	}
+	lacksTriggers(sqldb.Selection{ExcludeTables: []string{"audit", "lines_of"}, ExcludeColumns: []string{"users.nick"}})
 	target.has("SELECT count(*) FROM ("+indexesOfUsers+") x", "4")
 	target.has("SELECT routine_name FROM information_schema.routines WHERE routine_schema = database() ORDER BY 1", "early,half")
 	target.has("SELECT count(*) FROM information_schema.views WHERE table_schema = database()", "0")
@@ -216,7 +225,7 @@ func TestMySQLSelectionLeavesOutWhatDependsOnIt(t *testing.T) {
 	target.run("INSERT INTO users (email, shout) VALUES ('a', 'B')")
 
 	for _, prefix := range []string{"a_", "b_"} { // beside those
-		compareMySQL(t, source.URL, target.URL, sqldb.Selection{Tables: []string{"users", "pages", "desks"}, TargetName: prefix + "${table}"}).complete()
+		lacksTriggers(sqldb.Selection{Tables: []string{"users", "pages", "desks"}, TargetName: prefix + "${table}"})
 	}
 	target.has("SELECT concat(table_name, ' ', referenced_table_name) FROM information_schema.referential_constraints "+
 		"WHERE constraint_schema = database() ORDER BY 1", "a_pages a_users,b_pages b_users,pages users")

@@ -43,8 +43,21 @@ func (x *comparison) comparePrograms(ctx context.Context) error {
 			})
 		}
 	}
-	x.programs = append(x.programs, x.hiddenKinds()...)
+	x.programs = slices.Concat(x.programs, x.lostTriggers(), x.hiddenKinds())
 	return nil
+}
+
+// lostTriggers returns an obstacle for each trigger that is left out although its table is not. Unlike a missing view, that causes no error.
+func (x *comparison) lostTriggers() (found []ddl.Difference) {
+	for _, p := range x.from.programs {
+		if o := x.object(p.kind, p.name); p.kind == kindTrigger && x.leftOut[o] && x.isSelected(p.table) {
+			found = append(found, ddl.Difference{
+				Object: o, Table: x.name(p.table), Phase: ddl.Cutover,
+				Obstacle: "it uses a table or a column that is excluded or renamed, so it is not copied; accept that, and give the target what it needs of it",
+			})
+		}
+	}
+	return found
 }
 
 // hasProgram reports whether the target's program, which may be nil, is the one that it should have.
