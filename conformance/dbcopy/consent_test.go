@@ -2,10 +2,13 @@ package dbcopy
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/copycmd"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 func TestPatternForObjectsAcceptsNoRows(t *testing.T) {
@@ -127,4 +130,66 @@ func TestGeneratedColumnsNeverBlockTheSource(t *testing.T) {
 	source.run(awaitAside(t, c, "early", "late")["early"])
 	target.await("SELECT early.twice + stored.twice + plain.twice FROM early, stored, plain", "12")
 	says(t, c.Do("finish"), 0, "4 rows in 4 tables")
+}
+
+func TestRestoredSourceNarrowsNothingUnasked(t *testing.T) {
+	t.Parallel()
+	for name, to := range map[string]*rig.Server{"postgres": postgres, "mysql": mysql} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, to)
+			source.run("CREATE TABLE orders (id int PRIMARY KEY, rate numeric(9,4), at timestamp(0))", "INSERT INTO orders VALUES (1, 1.2345, '2020-01-02 03:04:05')")
+			run := c.Run()
+			says(t, c.Do("verify"), 0)
+			run.Stop()
+			const slots = " FROM pg_replication_slots WHERE database = current_database()"
+			source.await("SELECT count(*)"+slots+" AND active", "0")
+			source.run("SELECT pg_drop_replication_slot(slot_name)"+slots, "UPDATE orders SET id = 2", "ALTER TABLE orders ALTER rate TYPE numeric(5,2), ALTER at TYPE date")
+			c.Run()
+			target.await("SELECT count(*) FROM orders", "2")
+			says(t, c.Do("finish"), 1)
+			target.has("SELECT concat(rate, ' ', at) FROM orders WHERE id = 1", "1.2345 2020-01-02 03:04:05")
+			says(t, c.Do("verify", "--repair", "--yes"), 0)
+			says(t, c.Do("finish"), 0)
+		})
+	}
+}
+
+func TestMySQLHoldsANarrowerTypeAfterARestore(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, mysql), create(t, mysql)
+	source.run("CREATE TABLE orders (id int PRIMARY KEY, rate decimal(5,2), n bigint)")
+	target.run("CREATE TABLE orders (id int PRIMARY KEY, rate decimal(9,4), n int)", "INSERT INTO orders VALUES (1, 1.2345, 1)")
+	found, err := compareMySQL(t, source.URL, target.URL, sqldb.Selection{}).Compare(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if choice := ddl.Choose(found.Differences, ddl.Facts{}, ddl.Everything(ddl.Current, false)); len(choice.Held) != 1 || len(choice.Due) != 1 {
+		t.Errorf("%v are held, and %v due", choice.Held, choice.Due)
+	}
+}
+
+func TestMySQLTriggerThatCannotBeCopiedIsAnObstacle(t *testing.T) {
+	t.Parallel()
+	source := create(t, mysql)
+	source.run(plainOrders, "CREATE TABLE audit (id int PRIMARY KEY)", "CREATE TRIGGER unneeded BEFORE INSERT ON audit FOR EACH ROW SET NEW.id = 1",
+		"CREATE TRIGGER stamp BEFORE INSERT ON orders FOR EACH ROW BEGIN SET NEW.id = NEW.id + 1; INSERT INTO audit VALUES (NEW.id); END")
+	for _, selection := range []sqldb.Selection{{ExcludeTables: []string{"audit"}}, {Tables: []string{"orders"}, TargetName: "old_${table}"}} {
+		obstacles := compareMySQL(t, source.URL, create(t, mysql).URL, selection).reach(ddl.Cutover)
+		if len(obstacles) != 1 || !strings.Contains(obstacles[0], ".stamp: ") {
+			t.Errorf("%+v: the obstacles are %q", selection, obstacles)
+		}
+	}
+}
+
+func TestWhatMySQLHidesIsListedForAnotherKind(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, nil)
+	user := r.source.name() + "_reader"
+	r.source.run(plainOrders, "CREATE PROCEDURE tidy() DELETE FROM orders", "CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY DISABLE DO CALL tidy()",
+		"CREATE USER "+user, "GRANT SELECT, TRIGGER ON "+r.source.name()+".* TO "+user)
+	r.sourceURL = strings.Replace(r.sourceURL, mysql.Admin+"@", user+"@", 1)
+	r.lacks("events of db", "routines of db")
+	r.source.run("GRANT SELECT ON *.* TO "+user, "GRANT EVENT ON "+r.source.name()+".* TO "+user)
+	r.lacks("event nightly", "procedure tidy")
 }

@@ -22,8 +22,9 @@ type Catalog struct {
 	Internal  []*Table // Weir's own tables
 	Sequences []Sequence
 
-	// MySQL shows a user only the tables and the triggers for which it has privileges.
+	// MySQL shows a user only the objects for which it has privileges.
 	MayHideTables, MayHideTriggers bool
+	MayHideRoutines, MayHideEvents bool
 	HasLargeObjects                bool // in PostgreSQL
 	// MoneyScale is the number of decimals of PostgreSQL's money, which a session reads as if it were 2. It is 2 in the other databases.
 	MoneyScale int

@@ -25,6 +25,13 @@ func (db *DB) Grants(ctx context.Context, database string) (Grants, error) {
 	return parseGrants(account, database, slices.Concat(rows...)), err
 }
 
+// ListsRoutines reports whether the session sees all routines of its database, if not their bodies.
+func (db *DB) ListsRoutines(ctx context.Context, g Grants) bool {
+	_, hidden := db.Rows(ctx, "SELECT 1 FROM mysql.proc LIMIT 0")
+	return hidden == nil || g.HasGlobal("SELECT", "SHOW_ROUTINE") ||
+		slices.ContainsFunc([]string{"EXECUTE", "ALTER ROUTINE", "SHOW CREATE ROUTINE"}, func(p string) bool { return g.Has(p, "") })
+}
+
 func parseGrants(account, database string, statements []string) Grants {
 	const name = "(\\*|`(?:[^`]|``)*`)"
 	at := max(strings.LastIndexByte(account, '@'), 0)

@@ -129,7 +129,7 @@ func readMySQLPrivileges(ctx context.Context, db *DB, c *Catalog) error {
 	if missing := slices.DeleteFunc(strings.Fields("SELECT INSERT UPDATE DELETE CREATE ALTER DROP"), isHeld); len(missing) > 0 {
 		c.MissingGrants = []string{"GRANT " + strings.Join(missing, ", ") + " ON " + MySQL.Quote(c.Namespace) + ".* TO " + grants.Account}
 	}
-	c.MayHideTriggers = !isHeld("TRIGGER")
+	c.MayHideTriggers, c.MayHideEvents, c.MayHideRoutines = !isHeld("TRIGGER"), !isHeld("EVENT"), !db.ListsRoutines(ctx, grants)
 	return err
 }
 

@@ -82,8 +82,14 @@ func (c *comparison) compareOthers() {
 			c.lack(o, notTranslated)
 		}
 	}
-	if c.Source.MayHideTriggers {
-		c.lack(ddl.Object{Kind: "triggers of", Name: c.Source.Namespace}, "MySQL hides them from the source's user, so there may be some; grant it TRIGGER on the database")
+	c.lackIfHidden(c.Source.MayHideTriggers, "triggers", "TRIGGER on the database")
+	c.lackIfHidden(c.Source.MayHideEvents, "events", "EVENT on the database")
+	c.lackIfHidden(c.Source.MayHideRoutines, "routines", "SELECT on *.*")
+}
+
+func (c *comparison) lackIfHidden(isHidden bool, kinds, privilege string) {
+	if isHidden {
+		c.lack(ddl.Object{Kind: kinds + " of", Name: c.Source.Namespace}, "MySQL hides them from the source's user, so there may be some; grant it "+privilege)
 	}
 }
 

@@ -123,9 +123,7 @@ func (c *catalog) readServer(ctx context.Context) (err error) {
 	if c.grants, err = c.db.Grants(ctx, c.name); err != nil {
 		return err
 	}
-	_, hidden := c.db.Rows(ctx, "SELECT 1 FROM mysql.proc LIMIT 0")
-	c.listsRoutines = hidden == nil || c.grants.HasGlobal("SELECT", "SHOW_ROUTINE") ||
-		slices.ContainsFunc([]string{"EXECUTE", "ALTER ROUTINE", "SHOW CREATE ROUTINE"}, func(p string) bool { return c.grants.Has(p, "") })
+	c.listsRoutines = c.db.ListsRoutines(ctx, c.grants)
 	return nil
 }
 
