@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/copycmd"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/across"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -134,24 +135,32 @@ func TestGeneratedColumnsNeverBlockTheSource(t *testing.T) {
 
 func TestRestoredSourceNarrowsNothingUnasked(t *testing.T) {
 	t.Parallel()
-	for name, to := range map[string]*rig.Server{"postgres": postgres, "mysql": mysql} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			source, target, c := pair(t, postgres, to)
-			source.run("CREATE TABLE orders (id int PRIMARY KEY, rate numeric(9,4), at timestamp(0))", "INSERT INTO orders VALUES (1, 1.2345, '2020-01-02 03:04:05')")
-			run := c.Run()
-			says(t, c.Do("verify"), 0)
-			run.Stop()
-			const slots = " FROM pg_replication_slots WHERE database = current_database()"
-			source.await("SELECT count(*)"+slots+" AND active", "0")
-			source.run("SELECT pg_drop_replication_slot(slot_name)"+slots, "UPDATE orders SET id = 2", "ALTER TABLE orders ALTER rate TYPE numeric(5,2), ALTER at TYPE date")
-			c.Run()
-			target.await("SELECT count(*) FROM orders", "2")
-			says(t, c.Do("finish"), 1)
-			target.has("SELECT concat(rate, ' ', at) FROM orders WHERE id = 1", "1.2345 2020-01-02 03:04:05")
-			says(t, c.Do("verify", "--repair", "--yes"), 0)
-			says(t, c.Do("finish"), 0)
-		})
+	source, target, c := pair(t, postgres, postgres)
+	source.run("CREATE TABLE orders (id int PRIMARY KEY, rate numeric(9,4))", "INSERT INTO orders VALUES (1, 1.2345)")
+	run := c.Run()
+	says(t, c.Do("verify"), 0)
+	run.Stop()
+	const slots = " FROM pg_replication_slots WHERE database = current_database()"
+	source.await("SELECT count(*)"+slots+" AND active", "0")
+	source.run("SELECT pg_drop_replication_slot(slot_name)"+slots, "UPDATE orders SET id = 2", "ALTER TABLE orders ALTER rate TYPE numeric(5,2)")
+	c.Run()
+	target.await("SELECT count(*) FROM orders", "2")
+	says(t, c.Do("finish"), 1, "column public.orders.rate", "as after a restore")
+	target.has("SELECT rate FROM orders WHERE id = 1", "1.2345")
+	says(t, c.Do("verify", "--repair", "--yes"), 0)
+	says(t, c.Do("finish"), 0)
+}
+
+func TestTranslationHoldsANarrowerTypeAfterARestore(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, postgres)
+	r.source.run("CREATE TABLE orders (id int PRIMARY KEY, at datetime)")
+	r.converge(ddl.Current)
+	r.source.run("ALTER TABLE orders MODIFY at date")
+	found, err := across.New(r.open(r.sourceURL, sqldb.Read), r.ledger.DB, r.selection, r).Compare(t.Context())
+	r.must(err)
+	if choice := ddl.Choose(found.Differences, ddl.Facts{}, ddl.Everything(ddl.Current, false)); r.names(choice.Held) != "type orders.at" {
+		t.Errorf("%v are held, and %v due", choice.Held, choice.Due)
 	}
 }
 
