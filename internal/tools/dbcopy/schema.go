@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -90,13 +91,20 @@ func (c *Copy) compareSchemas(ctx context.Context) (*schemaChanges, error) {
 			s.differences, s.byTable[d.Table] = append(s.differences, d), append(s.byTable[d.Table], d)
 		}
 	}
-	if err := c.noteOwnTables(ctx, s.facts, comparison); err != nil {
+	if err := c.ledger().NoteOwnTables(ctx, s.facts, comparison, c.joinedTables); err != nil {
 		return nil, err
 	}
 	if err := c.ledger().Note(ctx, s.facts, comparison.Objects...); err != nil {
 		return nil, err
 	}
 	return s, c.noteSentColumns(ctx, s)
+}
+
+// joinedTables returns the tables that are followed or set aside.
+func (c *Copy) joinedTables(ctx context.Context) (map[string]bool, error) {
+	stored, err := c.Stored(ctx)
+	aside, failure := c.readAside(ctx)
+	return setOf(slices.AppendSeq(plan.Tables(stored.Source), maps.Keys(aside))), errors.Join(err, failure)
 }
 
 // adoptTables enters the tables that an earlier release has created, and marked with a comment.
@@ -217,7 +225,7 @@ func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	if err != nil {
 		return err
 	}
-	if err := s.admit(ctx, goal); err != nil {
+	if err := c.ledger().Admit(ctx, s.facts, s.differences, goal); err != nil {
 		return err
 	}
 	goal.Joins = true

@@ -33,7 +33,7 @@ func Choose(differences []Difference, facts Facts, goal Goal) (c Choice) {
 		if d.Empties && d.Obstacle == "" && !facts.HasCreated(d.Table) {
 			d.Obstacle = "the table would have to be created again, and it is not one that the copy has created; alter it or drop it"
 		}
-		switch isOwn := facts.HasSeen(OwnTable(TableObject(d.Table))); {
+		switch isOwn := facts.HasSeen(ownTable(TableObject(d.Table))); {
 		case d.Phase > goal.Phase(d.Table), absent[d.Table], d.Suspends && goal.Phase(d.Table) == Cutover:
 		case d.Surplus && (isOwn || !facts.HasSeen(d.Object)):
 			c.Foreign = append(c.Foreign, d)

@@ -43,8 +43,8 @@ const (
 // OwnColumn returns the entry for a column of the target that is known to be the user's.
 func OwnColumn(column Object) Object { return Object{ownKind, column.Name} }
 
-// OwnTable returns the entry for a table of the source whose name the target's user has taken.
-func OwnTable(table Object) Object { return Object{ownTableKind, table.Name} }
+// ownTable returns the entry for a table of the source whose name the target's user has taken.
+func ownTable(table Object) Object { return Object{ownTableKind, table.Name} }
 
 // HasSeen reports whether the source has had an object.
 func (f Facts) HasSeen(o Object) bool {
@@ -180,8 +180,8 @@ func (l Ledger) forget(ctx context.Context, o Object) error {
 	return l.each(ctx, "DELETE FROM "+sqldb.LedgerTable, o)
 }
 
-// Forget removes the entries that the facts have, from them and from the ledger.
-func (l Ledger) Forget(ctx context.Context, facts Facts, entries ...Object) error {
+// forgetAll removes the entries that the facts have, from them and from the ledger.
+func (l Ledger) forgetAll(ctx context.Context, facts Facts, entries ...Object) error {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(o Object) bool { return !facts.HasSeen(o) })
 	for _, o := range entries {
 		delete(facts, o)
