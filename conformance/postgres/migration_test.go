@@ -447,3 +447,32 @@ func TestCheckWithinAChunk(t *testing.T) {
 		t.Error(log)
 	}
 }
+
+// TestCheckWithinAChunkYields has a migration hold the table that the check samples, and then ask for that of the chunk.
+func TestCheckWithinAChunkYields(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO a SELECT generate_series(1, 5)")
+	x := db.watching(config{"incremental.snapshot.chunk.size": 1, "max.batch.size": 1, "status.update.interval.ms": 10000})
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.Next(1)
+	db.run("ALTER TABLE a ADD note text", "VACUUM FULL b")
+	step, err := db.BeginTx(t.Context(), nil)
+	if err == nil { // the server aborts the first that looks for the deadlock
+		_, err = step.ExecContext(t.Context(), "SET LOCAL deadlock_timeout = '800ms'; LOCK TABLE b")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	migrated := make(chan error, 1)
+	go func() {
+		_, err := step.ExecContext(t.Context(), `DO $$ BEGIN FOR i IN 1..1000 LOOP
+			EXIT WHEN EXISTS (SELECT FROM pg_locks WHERE relation = 'b'::regclass AND NOT granted); PERFORM pg_sleep(0.01); END LOOP; LOCK TABLE a; END $$`)
+		_ = step.Rollback()
+		migrated <- err
+	}()
+	x.Next(4)
+	if err := <-migrated; err != nil {
+		t.Error(err)
+	}
+}

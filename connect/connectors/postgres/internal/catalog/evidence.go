@@ -18,7 +18,11 @@ func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.
 		return rows, err
 	}
 	begin, end := c.localScope()
-	_, err = c.DB.Exec(ctx, begin+"; SET LOCAL lock_timeout = '2s'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
+	patience := "2s"
+	if c.DB.PgConn().TxStatus() != 'I' { // it holds locks, so a wait beyond deadlock_timeout could make the server abort a migration
+		patience = "100ms"
+	}
+	_, err = c.DB.Exec(ctx, begin+"; SET LOCAL lock_timeout = '"+patience+"'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
 	if err == nil { // the age of a very old row has wrapped around
 		query := fmt.Sprintf(`SELECT CASE bool_or(age(xmin) NOT BETWEEN 0 AND age('%d'::xid)) WHEN true THEN %d WHEN false THEN %d ELSE %d END
 			FROM (SELECT xmin FROM ONLY %s LIMIT 10000) sample`, before, continuity.OlderRows, continuity.NewerRows, continuity.NoRows, name)
