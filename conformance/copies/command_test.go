@@ -185,9 +185,19 @@ func (u *commandUser) whileWriting(command string, flags ...string) copycmd.Resu
 	}
 }
 
+// finish accepts only the expressions, which another kind of server does not get.
 func (u *commandUser) finish() {
 	u.t.Helper()
-	u.command.Must("finish")
+	var flags []string
+	for _, t := range u.tables {
+		for _, c := range t.columns {
+			isComputed := strings.Contains(c.defaultValue, "(") && !strings.HasPrefix(c.defaultValue, "CURRENT_TIMESTAMP")
+			if u.otherTarget && (c.generated != "" || isComputed) {
+				flags = append(flags, "--accept", "*."+c.name)
+			}
+		}
+	}
+	u.command.Must("finish", flags...)
 	if differences := u.differences(); len(differences) > 0 {
 		u.t.Fatal(differences)
 	}

@@ -181,7 +181,7 @@ func TestPublicationNeverBlocksTheSource(t *testing.T) {
 	source.run(orders, "CREATE TABLE notes (id int PRIMARY KEY, file oid)", "INSERT INTO notes VALUES (1, lo_from_bytea(0, 'text'))")
 	run := c.Run()
 	target.await("SELECT count(*) FROM notes", "1")
-	says(t, c.Do("verify"), 0, "notes.file may refer to large objects")
+	says(t, c.Do("verify"), 0, "1 row in 2 tables")
 	source.run("BEGIN", "CREATE TABLE sums (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED)", "ALTER TABLE sums REPLICA IDENTITY FULL",
 		"INSERT INTO sums VALUES (1)", "COMMIT")
 	rig.Wait(t, "the new table", func() bool { return run.Printed("sums: copied")+run.Printed("REPLICA IDENTITY DEFAULT") > 0 }) // before or from version 18

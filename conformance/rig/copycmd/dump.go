@@ -22,7 +22,7 @@ func dumpSchema(t *testing.T, address string) []string {
 		t.Fatal(err)
 	}
 	name := u.Path[1:]
-	args := []string{rig.PostgresBin() + "pg_dump", "--schema-only", "--no-owner", "--no-privileges", address}
+	args := []string{rig.PostgresBin() + "pg_dump", "--schema-only", "--no-owner", "--no-privileges", "--encoding=UTF8", address}
 	if u.Scheme == "mysql" {
 		args = []string{"mariadb-dump", "--no-defaults", "--no-data", "--routines", "--events", "-h", u.Hostname(), "-P", u.Port(), "-u", u.User.Username(), name}
 	}
