@@ -208,12 +208,15 @@ func CollationWarnings(t, existing *sqldb.Table) (warnings []string) {
 	return warnings
 }
 
-// KeepsCollations reports whether the keys of the copies compare their texts as those of the source do.
+// KeepsCollations reports whether the keys of the copies compare their texts as those of the source do. A table of the copy's own may
+// be behind a migration, which gives it each collation that its server has.
 func (d Databases) KeepsCollations() bool {
 	return d.Source.Kind == sqldb.MySQL && !slices.ContainsFunc(d.Selection.Of(d.Source), func(t *sqldb.Table) bool {
 		existing := d.Target.Find(d.TargetName(t))
 		return existing != nil && slices.ContainsFunc(t.Key(), func(name string) bool {
-			return existing.Column(name) != nil && existing.Column(name).Collation != t.Column(name).Collation
+			collation := t.Column(name).Collation
+			willFollow := existing.Created && d.Target.Collations[collation]
+			return existing.Column(name) != nil && existing.Column(name).Collation != collation && !willFollow
 		})
 	})
 }
