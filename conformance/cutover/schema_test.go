@@ -97,11 +97,13 @@ var features = []feature{
 	},
 	{
 		name: "trigger",
-		add: text{`CREATE TABLE audit (id serial PRIMARY KEY, email text);
+		add: text{
+			`CREATE TABLE audit (id serial PRIMARY KEY, email text);
 			CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit (email) VALUES (NEW.email); RETURN NEW; END';
 			CREATE TRIGGER logged AFTER INSERT ON customers FOR EACH ROW EXECUTE FUNCTION log()`,
 			`CREATE TABLE audit (id int AUTO_INCREMENT PRIMARY KEY, email text);
-			CREATE TRIGGER logged AFTER INSERT ON customers FOR EACH ROW INSERT INTO audit (email) VALUES (NEW.email)`},
+			CREATE TRIGGER logged AFTER INSERT ON customers FOR EACH ROW INSERT INTO audit (email) VALUES (NEW.email)`,
+		},
 		remove: text{`DROP FUNCTION log() CASCADE;
 			DROP TABLE audit`, `DROP TRIGGER logged;
 			DROP TABLE audit`},
@@ -109,8 +111,10 @@ var features = []feature{
 	},
 	{
 		name: "function",
-		add: text{"CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'",
-			"CREATE FUNCTION twice(n int) RETURNS int DETERMINISTIC RETURN 2 * n"},
+		add: text{
+			"CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n'",
+			"CREATE FUNCTION twice(n int) RETURNS int DETERMINISTIC RETURN 2 * n",
+		},
 		remove: both("DROP FUNCTION twice"),
 		uses:   []string{"UPDATE orders SET quantity = twice($n) WHERE id = $some"},
 	},
@@ -121,22 +125,26 @@ var features = []feature{
 	},
 	{
 		name: "particular-types",
-		add: text{`CREATE TYPE mood AS ENUM ('ok');
+		add: text{
+			`CREATE TYPE mood AS ENUM ('ok');
 			ALTER TYPE mood ADD VALUE 'sad';
 			ALTER TABLE orders ADD mood mood DEFAULT 'sad', ADD doc jsonb DEFAULT '{"a": 1.50}', ADD price numeric DEFAULT 19.90,
 				ADD opens timetz DEFAULT '09:00+02', ADD host inet DEFAULT '10.0.0.1/8'`,
 			`ALTER TABLE orders ADD mood enum('ok', 'sad') DEFAULT 'sad' AFTER id, ADD doc json, ADD day date NOT NULL DEFAULT '0000-00-00',
-				ADD price bigint unsigned DEFAULT 18446744073709551615`},
+				ADD price bigint unsigned DEFAULT 18446744073709551615`,
+		},
 		remove: text{`ALTER TABLE orders DROP mood, DROP doc, DROP price, DROP opens, DROP host;
 			DROP TYPE mood`, "ALTER TABLE orders DROP mood, DROP doc, DROP day, DROP price"},
 		uses: []string{"UPDATE orders SET mood = '$word' WHERE id = $some", `UPDATE orders SET mood = 'ok', doc = '[$n.10]' WHERE customer = $some`},
 	},
 	{
 		name: "partitions",
-		add: text{`CREATE TABLE readings (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
+		add: text{
+			`CREATE TABLE readings (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
 			CREATE TABLE readings_low PARTITION OF readings FOR VALUES FROM (0) TO (20);
 			CREATE INDEX ON readings (n)`,
-			"CREATE TABLE readings (id int PRIMARY KEY, n int, KEY (n)) PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (20))"},
+			"CREATE TABLE readings (id int PRIMARY KEY, n int, KEY (n)) PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (20))",
+		},
 		remove: both("DROP TABLE readings"),
 		uses:   []string{"INSERT INTO readings VALUES ($some, $n)"}, shows: []string{"readings"},
 	},

@@ -38,7 +38,7 @@ func TestTargetOfAnotherKindTakesOver(t *testing.T) {
 			target.run("PRAGMA foreign_keys = ON")
 		}
 		agree(source, target, "INSERT INTO users (email, rate, code) VALUES ('d', 1.2345, 'longer code')", "SELECT id FROM users ORDER BY id", "SELECT role FROM users",
-			"SELECT verified FROM users ORDER BY id", counted("users", "rate = 1.2345"), "INSERT INTO users (email) VALUES ('a')", "UPDATE users SET verified = NULL",
+			"SELECT verified FROM users ORDER BY id", usersWith("rate = 1.2345"), "INSERT INTO users (email) VALUES ('a')", "UPDATE users SET verified = NULL",
 			"INSERT INTO posts (id, author) VALUES (3, 77)", "INSERT INTO posts (id, author) VALUES (3, 2)", "DELETE FROM users WHERE id = 1",
 			"SELECT verified FROM posts ORDER BY id", "INSERT INTO vacant (id) VALUES (1)", "SELECT verified FROM vacant", "INSERT INTO visits (n) VALUES (2)", "SELECT page FROM visits")
 	})

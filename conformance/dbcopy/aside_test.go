@@ -6,9 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/copycmd"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // awaitAside waits until exactly some tables are set aside, and returns the remedy for each.
@@ -137,9 +138,19 @@ func TestWhateverADumpCopiesArrives(t *testing.T) {
 	source, target, c := pair(t, postgres, postgres)
 	const stopping = 4 // of these, the first may stop their tables
 	values := [][2]string{
-		{"numeric", "'NaN'"}, {"int[]", "'{{1,2},{3,4}}'"}, {"timestamp", "'294276-12-31 23:59:59'"}, {"text", fmt.Sprintf("repeat('\"', %d)", 80<<20)},
-		{"numeric", "19.90"}, {"numeric[]", "'{100.00,1}'"}, {"timetz", "'09:00+02'"}, {"timetz[]", "'{09:00+02}'"}, {"int[]", "'[0:1]={7,8}'"},
-		{"box[]", "'{(1,1),(0,0);(3,3),(2,2)}'"}, {"text", "'__debezium_unavailable_value'"}, {"float8", "'-0'"}, {"jsonb", `'{"a": 1.50}'`},
+		{"numeric", "'NaN'"},
+		{"int[]", "'{{1,2},{3,4}}'"},
+		{"timestamp", "'294276-12-31 23:59:59'"},
+		{"text", fmt.Sprintf("repeat('\"', %d)", 80<<20)},
+		{"numeric", "19.90"},
+		{"numeric[]", "'{100.00,1}'"},
+		{"timetz", "'09:00+02'"},
+		{"timetz[]", "'{09:00+02}'"},
+		{"int[]", "'[0:1]={7,8}'"},
+		{"box[]", "'{(1,1),(0,0);(3,3),(2,2)}'"},
+		{"text", "'__debezium_unavailable_value'"},
+		{"float8", "'-0'"},
+		{"jsonb", `'{"a": 1.50}'`},
 	}
 	for i, v := range values {
 		source.run(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, v %s)", i, v[0]), fmt.Sprintf("INSERT INTO t%d VALUES (1), (2)", i))

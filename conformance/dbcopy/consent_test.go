@@ -5,11 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/copycmd"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/across"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 func TestPatternForObjectsAcceptsNoRows(t *testing.T) {

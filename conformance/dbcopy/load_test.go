@@ -104,11 +104,22 @@ func TestLoadKeepsTheValuesOfPostgreSQL(t *testing.T) {
 func TestLoadKeepsTheValuesOfMySQL(t *testing.T) {
 	t.Parallel()
 	columns := [][2]string{
-		{"float", "0.1234567e0 | 3.402823e38 | 1e-38"}, {"double", "0.1e0 + 0.2e0 | 5e-324 | -1.7976931348623157e308"}, {"decimal(30,10) zerofill", "1.50"},
-		{"bigint unsigned", "18446744073709551615"}, {"date", "'0000-00-00' | '2020-00-07' | '2021-02-31'"}, {"timestamp(6) NULL", "0 | '2038-01-18 01:00:00.5'"},
-		{"time(3)", "'-838:59:59'"}, {"year", "0 | 2155"}, {"enum('2', '1', '')", "'1' | '' | 'invalid'"}, {"set('1', 'a', 'b')", "'1,b' | ''"}, {"bit(64)", "~0 | 39"},
-		{"blob", `X'00275CFFE227' | ''`}, {"varchar(9) CHARACTER SET cp932", "_cp932 X'ED40' | _cp932 X'955C'"}, {"text CHARACTER SET utf16", `'😀''\\'`},
-		{"char(4) CHARACTER SET latin1", "_latin1 X'81E9'"}, {"geometry", "ST_GeomFromText('POINT(1 2)', 3857)"},
+		{"float", "0.1234567e0 | 3.402823e38 | 1e-38"},
+		{"double", "0.1e0 + 0.2e0 | 5e-324 | -1.7976931348623157e308"},
+		{"decimal(30,10) zerofill", "1.50"},
+		{"bigint unsigned", "18446744073709551615"},
+		{"date", "'0000-00-00' | '2020-00-07' | '2021-02-31'"},
+		{"timestamp(6) NULL", "0 | '2038-01-18 01:00:00.5'"},
+		{"time(3)", "'-838:59:59'"},
+		{"year", "0 | 2155"},
+		{"enum('2', '1', '')", "'1' | '' | 'invalid'"},
+		{"set('1', 'a', 'b')", "'1,b' | ''"},
+		{"bit(64)", "~0 | 39"},
+		{"blob", `X'00275CFFE227' | ''`},
+		{"varchar(9) CHARACTER SET cp932", "_cp932 X'ED40' | _cp932 X'955C'"},
+		{"text CHARACTER SET utf16", `'😀''\\'`},
+		{"char(4) CHARACTER SET latin1", "_latin1 X'81E9'"},
+		{"geometry", "ST_GeomFromText('POINT(1 2)', 3857)"},
 		{"json", `JSON_OBJECT('a"''', JSON_ARRAY(1.50, 1e300, 2e0, 'é')) | '0.30000000000000004'`},
 	}
 	if !rig.IsMySQL() {

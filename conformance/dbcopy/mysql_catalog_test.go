@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/copycmd"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl/across"
 	mysqlddl "github.com/weirstream/weir/internal/tools/dbcopy/ddl/mysql"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 // These tests drive the comparer of two MySQL databases, without a copy.
@@ -85,7 +86,7 @@ func (c *mysqlCatalogs) reach(phase ddl.Phase) (obstacles []string) {
 		choice := c.choose(phase)
 		if len(choice.Due) == 0 {
 			for _, d := range choice.Blocked {
-				obstacles = append(obstacles, d.Object.String()+": "+d.Obstacle)
+				obstacles = append(obstacles, d.String()+": "+d.Obstacle)
 			}
 			return obstacles
 		}

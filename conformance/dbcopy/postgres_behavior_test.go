@@ -3,8 +3,9 @@ package dbcopy
 import (
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig/copycmd"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 func TestPostgresTriggerKeepsItsStateInEachPartition(t *testing.T) {

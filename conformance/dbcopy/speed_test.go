@@ -146,7 +146,8 @@ func (r *race) weir() {
 	r.measure("weir copy run", func(target database) (used cost) {
 		copied, c = target, copycmd.New(r.t, r.source.URL, target.URL)
 		run := rig.Spawn(r.t, func() bool { return true }, "copy", "run", c.Source, c.Target, "--data", c.Dir)
-		for pause := 50 * time.Millisecond; ; <-time.After(pause) {
+		for pause := time.Duration(0); ; {
+			<-time.After(pause)
 			start := time.Now()
 			hasIndexes := target.value(r.indexes) == indexes
 			if used.end = time.Now(); hasIndexes && target.value(r.rows) == rows {

@@ -102,7 +102,7 @@ func (r *translator) takeBack() {
 func (r *translator) names(differences []ddl.Difference) string {
 	var names []string
 	for _, d := range differences {
-		names = append(names, strings.NewReplacer("public.", "", r.source.name()+".", "", r.source.name(), "db").Replace(d.Object.String()))
+		names = append(names, strings.NewReplacer("public.", "", r.source.name()+".", "", r.source.name(), "db").Replace(d.String()))
 	}
 	slices.Sort(names)
 	return strings.Join(names, ", ")
@@ -153,9 +153,9 @@ func (d database) outcome(statement string) (string, error) {
 	return fmt.Sprint(values), nil
 }
 
-// counted returns a query for the number of rows that meet a condition.
-func counted(table, condition string) string {
-	return "SELECT count(*) FROM " + table + " WHERE " + condition
+// counted returns a query for the number of users that meet a condition.
+func usersWith(condition string) string {
+	return "SELECT count(*) FROM users WHERE " + condition
 }
 
 func eachOtherPair(t *testing.T, test func(t *testing.T, from, to *rig.Server)) {
@@ -217,9 +217,9 @@ func TestTranslatedTablesBehaveAsTheirSource(t *testing.T) {
 		r.lacks()
 		agree(s, r.target, "INSERT INTO users (email) VALUES ('a'), ('A'), ('b')", "SELECT id FROM users ORDER BY id",
 			"SELECT role FROM users", "SELECT quip FROM users", "SELECT blank FROM users", "SELECT word FROM users", "SELECT bio FROM users", "SELECT mood FROM users",
-			counted("users", "credit = -1.5 AND big + 0 = 5 AND ratio = 0.5 AND born = '2000-01-31' AND opens = '09:30:00' AND seen = '2020-01-01 10:00:00' AND score = 7"),
-			counted("users", "joined > '2025-01-01' AND utc > '2025-01-01' AND day > '2025-01-01' AND doc IS NOT NULL AND length(raw) = 2 AND flag IS NOT NULL"),
-			"SELECT count(DISTINCT token) FROM users", counted("users", "active IS NOT NULL"), counted("users", "email = 'a'"), counted("users", "role = 'GUEST'"),
+			usersWith("credit = -1.5 AND big + 0 = 5 AND ratio = 0.5 AND born = '2000-01-31' AND opens = '09:30:00' AND seen = '2020-01-01 10:00:00' AND score = 7"),
+			usersWith("joined > '2025-01-01' AND utc > '2025-01-01' AND day > '2025-01-01' AND doc IS NOT NULL AND length(raw) = 2 AND flag IS NOT NULL"),
+			"SELECT count(DISTINCT token) FROM users", usersWith("active IS NOT NULL"), usersWith("email = 'a'"), usersWith("role = 'GUEST'"),
 			"INSERT INTO users (email) VALUES ('a')", "UPDATE users SET role = NULL", "UPDATE users SET role = 'root'", "UPDATE users SET role = 'admin'",
 			"UPDATE users SET mood = 'other'", "UPDATE users SET mood = 'it''s'", "UPDATE users SET score = 10", "UPDATE users SET score = -1",
 			"UPDATE users SET big = 0.00", "UPDATE users SET credit = 100", "UPDATE users SET credit = 100, bio = 'éééé'", "UPDATE users SET credit = 100, bio = 'longer'",

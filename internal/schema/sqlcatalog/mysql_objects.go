@@ -43,7 +43,9 @@ func MySQLObjects(ctx context.Context, q Query) (*Objects, error) {
 	}
 	o := &Objects{Tables: map[[2]string]*TableObjects{}}
 	queries := []objectQuery{
-		{"indexes", mysqlIndexes, addMySQLIndexPart}, {"foreign keys", mysqlForeignKeys, addForeignKeyColumn}, {"foreign keys", mysqlActions, addMySQLActions},
+		{"indexes", mysqlIndexes, addMySQLIndexPart},
+		{"foreign keys", mysqlForeignKeys, addForeignKeyColumn},
+		{"foreign keys", mysqlActions, addMySQLActions},
 		{"triggers", mysqlTriggers, addOther},
 	}
 	isMariaDB := strings.Contains(version[0][0], "MariaDB")

@@ -79,7 +79,7 @@ func (p *Plan) Script() (script []string) {
 			script = append(script, "-- "+change.When)
 		}
 		if len(change.Statements) == 0 {
-			script = append(script, "-- copy "+change.Object.String())
+			script = append(script, "-- copy "+change.String())
 		}
 		for _, statement := range change.Statements {
 			script = append(script, strings.TrimRight(statement, "; \n")+";")

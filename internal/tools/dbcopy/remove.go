@@ -49,9 +49,9 @@ func (c *Copy) Remove(ctx context.Context) error {
 	}
 	if c.Target != nil {
 		if err := c.awaitNoLoad(ctx); err != nil {
-		return errors.Join(failure, err)
-	}
-	unlock, err := c.lockTarget(ctx)
+			return errors.Join(failure, err)
+		}
+		unlock, err := c.lockTarget(ctx)
 		if err != nil {
 			return errors.Join(failure, err)
 		}

@@ -108,7 +108,7 @@ func (r *repair) planSchema(ctx context.Context) (fixes []Fix, err error) {
 		return nil, err
 	}
 	for _, d := range ddl.Choose(s.differences, s.facts, r.followingGoal(stored, s.facts, stage{phase: ddl.Current})).Held {
-		text := "drop " + d.Object.String() + ", which the source no longer has"
+		text := "drop " + d.String() + ", which the source no longer has"
 		if d.Empties {
 			text = "create its copy again, and send all rows, because it has changed in a way that ALTER TABLE cannot follow"
 		}

@@ -216,7 +216,7 @@ func mysqlGeometry(text string) ([]byte, error) {
 	if strings.HasPrefix(text, "(") {
 		var x, y float64
 		_, err := fmt.Sscanf(text, "(%g,%g)", &x, &y)
-		point := binary.LittleEndian.AppendUint64(append(none, 1, 1, 0, 0, 0), math.Float64bits(x))
+		point := binary.LittleEndian.AppendUint64(slices.Concat(none, []byte{1, 1, 0, 0, 0}), math.Float64bits(x))
 		return binary.LittleEndian.AppendUint64(point, math.Float64bits(y)), err
 	}
 	wkb, err := hex.DecodeString(text)
@@ -225,7 +225,7 @@ func mysqlGeometry(text string) ([]byte, error) {
 	}
 	kind := binary.LittleEndian.Uint32(wkb[1:])
 	if kind&hasSRID == 0 {
-		return append(none, wkb...), nil
+		return slices.Concat(none, wkb), nil
 	}
 	return slices.Concat(wkb[wkbHeader:wkbHeader+sridBytes], wkb[:1], binary.LittleEndian.AppendUint32(nil, kind&^hasSRID), wkb[wkbHeader+sridBytes:]), nil
 }

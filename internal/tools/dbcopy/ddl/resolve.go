@@ -25,7 +25,7 @@ type Failure struct { //nolint:errname // it is mostly used as a difference
 }
 
 // Error names the object and the cause.
-func (f Failure) Error() string { return f.Object.String() + ": " + f.Err.Error() }
+func (f Failure) Error() string { return f.String() + ": " + f.Err.Error() }
 
 // Outcome is the result of [Resolver.Resolve].
 type Outcome struct {
@@ -175,7 +175,7 @@ func (s *session) noteUndo(ctx context.Context, d Difference) error {
 	if d.Phase < Cutover && !d.Suspends || len(d.Undo) == 0 {
 		return nil
 	} else if d.Suspends {
-		d.Object = Object{suspendedKind, d.Object.String()}
+		d.Object = Object{suspendedKind, d.String()}
 	}
 	l, err := s.ledger(ctx)
 	if err != nil {

@@ -75,7 +75,7 @@ func (p *mysqlPipe) each(ctx context.Context, charset, query string, visit func(
 		return err
 	}
 	return p.from.Raw(func(conn any) error { // Scan would copy each value
-		rows, err := conn.(driver.QueryerContext).QueryContext(ctx, query, nil) //nolint:forcetypeassert // the driver is known
+		rows, err := conn.(driver.QueryerContext).QueryContext(ctx, query, nil) //nolint:errcheck // the driver is known
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (p *mysqlPipe) copyFrom(ctx context.Context, t Table, from string, passed f
 	for i, c := range columns {
 		selected[i], formats[i] = readingOf(c)
 	}
-	query := "SELECT " + strings.Join(append(selected, "0"), ", ") + " FROM " + from // there may be no column
+	query := "SELECT " + strings.Join(slices.Concat(selected, []string{"0"}), ", ") + " FROM " + from // there may be no column
 	insert := "INSERT INTO " + sqldb.MySQL.Qualified(t.To.Name) + " (" + t.targetColumns(sqldb.MySQL) + ") VALUES "
 
 	group, running := errgroup.WithContext(ctx)

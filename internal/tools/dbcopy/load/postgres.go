@@ -103,7 +103,7 @@ func (p *postgresPipe) copy(ctx context.Context, t Table, where string, passed f
 	tag, err := p.to.CopyFrom(ctx, out, "COPY "+kind.Qualified(t.To.Name)+columns+" FROM STDIN ("+format+")")
 	if err != nil {
 		cancel(fmt.Errorf("write the target: %w", err))
-		out.CloseWithError(err)
+		_ = out.CloseWithError(err) // it never fails
 	}
 	<-done
 	return tag.RowsAffected(), context.Cause(ctx) // the first failure; the other side's follows from it

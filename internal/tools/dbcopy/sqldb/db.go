@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -146,11 +147,11 @@ func (db *DB) Deletion(ctx context.Context, t *Table, condition string) (string,
 	}
 	leaves, err := db.Rows(ctx, "SELECT relnamespace::regnamespace, quote_ident(relname) FROM pg_partition_tree("+db.Kind.Text(db.Kind.Qualified(t.Name))+
 		") JOIN pg_class ON oid = relid WHERE relkind = 'r'")
-	statements := ""
+	var statements strings.Builder
 	for _, leaf := range leaves {
-		statements += "DELETE FROM " + leaf[0] + "." + leaf[1] + " WHERE " + condition + "; "
+		statements.WriteString("DELETE FROM " + leaf[0] + "." + leaf[1] + " WHERE " + condition + "; ")
 	}
-	return statements, err
+	return statements.String(), err
 }
 
 // HasRows reports whether a table has a row that meets a condition.

@@ -3,6 +3,7 @@ package across
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
@@ -70,13 +71,13 @@ func (c *comparison) constrain(t *table) {
 	d.Statements = c.rebuildSQL(t, c.tableSQL(t, t.rebuild.constraints), allRows)
 	if t.copy != nil {
 		var names []string
-		from := "weir_rows"
+		from := []string{"weir_rows"}
 		for _, theirs := range t.copy.Columns {
 			if names = append(names, theirs.Name); t.Column(theirs.Name) == nil { // a later step may have dropped it, and then it is null
-				from += " NATURAL LEFT JOIN (SELECT NULL AS " + c.to.Quote(theirs.Name) + " WHERE 0)"
+				from = append(from, "(SELECT NULL AS "+c.to.Quote(theirs.Name)+" WHERE 0)")
 			}
 		}
-		d.Undo = c.rebuildSQL(t, t.has.Definition, "SELECT "+c.to.QuoteAll(names)+" FROM "+from)
+		d.Undo = c.rebuildSQL(t, t.has.Definition, "SELECT "+c.to.QuoteAll(names)+" FROM "+strings.Join(from, " NATURAL LEFT JOIN "))
 	}
 	t.add(d)
 }

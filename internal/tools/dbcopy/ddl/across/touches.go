@@ -48,9 +48,10 @@ func (c *comparison) postgresTouch(t *table, col *column, name, time string) (st
   END IF;
   RETURN NEW;
 END`, setting, column, time)
-	return []string{fmt.Sprintf("CREATE OR REPLACE FUNCTION %s() RETURNS trigger LANGUAGE plpgsql AS %s; ", function, c.text(body)) +
-		fmt.Sprintf("CREATE TRIGGER %s BEFORE UPDATE OF %s ON %s FOR EACH ROW EXECUTE FUNCTION %s('named'); ", c.to.Quote(fitName(" "+name)), column, on, function) +
-		fmt.Sprintf("CREATE TRIGGER %s BEFORE UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION %s()", c.to.Quote(name), on, function),
+	return []string{
+		fmt.Sprintf("CREATE OR REPLACE FUNCTION %s() RETURNS trigger LANGUAGE plpgsql AS %s; ", function, c.text(body)) +
+			fmt.Sprintf("CREATE TRIGGER %s BEFORE UPDATE OF %s ON %s FOR EACH ROW EXECUTE FUNCTION %s('named'); ", c.to.Quote(fitName(" "+name)), column, on, function) +
+			fmt.Sprintf("CREATE TRIGGER %s BEFORE UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION %s()", c.to.Quote(name), on, function),
 	}, []string{"DROP FUNCTION IF EXISTS " + function + "() CASCADE"}
 }
 
@@ -68,7 +69,8 @@ func (c *comparison) sqliteTouch(t *table, col *column, name, time string) (stat
 			row = append(row, c.to.Quote(p.Column)+" = NEW."+c.to.Quote(p.Column))
 		}
 	}
-	return []string{fmt.Sprintf("CREATE TRIGGER %s AFTER UPDATE ON %s WHEN NEW.%s IS OLD.%[3]s AND (%s) BEGIN UPDATE %[2]s SET %[3]s = %[5]s WHERE %[6]s; END",
-		c.to.Quote(name), c.to.Qualified(t.name), c.to.Quote(col.def.name), strings.Join(append(changes, "0"), " OR "), time, strings.Join(row, " AND ")),
+	return []string{
+		fmt.Sprintf("CREATE TRIGGER %s AFTER UPDATE ON %s WHEN NEW.%s IS OLD.%[3]s AND (%s) BEGIN UPDATE %[2]s SET %[3]s = %[5]s WHERE %[6]s; END",
+			c.to.Quote(name), c.to.Qualified(t.name), c.to.Quote(col.def.name), strings.Join(append(changes, "0"), " OR "), time, strings.Join(row, " AND ")),
 	}, []string{"DROP TRIGGER IF EXISTS " + c.to.Quote(name)}
 }

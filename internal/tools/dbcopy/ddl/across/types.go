@@ -150,7 +150,7 @@ func sqliteShape(declared string) shape {
 		return shape{family: integers}
 	case has("char", "clob", "text"):
 		return shape{family: texts}
-	case has("real", "floa", "doub"):
+	case has("real", "floa", "doub"): //nolint:misspell // SQLite looks for these letters
 		return shape{family: floats}
 	case has("numeric", "decimal"):
 		return shape{family: decimals}
