@@ -51,3 +51,17 @@ func TestPostgresDatabaseThatKnowsOtherLettersIsAnObstacle(t *testing.T) {
 	source.Database = &copycmd.Database{URL: source.URL + "_c"}
 	hasParts(t, newPGSchemas(t, source, target).cutOver(), "database character type C: ")
 }
+
+func TestPostgresFunctionWithItsOwnersRightsStaysClosed(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, postgres)
+	source.run("CREATE FUNCTION closed(int) RETURNS int SECURITY DEFINER LANGUAGE sql AS 'SELECT 1'", "REVOKE EXECUTE ON FUNCTION closed FROM PUBLIC",
+		"CREATE FUNCTION open() RETURNS int SECURITY DEFINER LANGUAGE sql AS 'SELECT 1'")
+	const mayRun = "SELECT proname FROM pg_proc WHERE prosecdef AND has_function_privilege('public', oid, 'EXECUTE')"
+	s := newPGSchemas(t, source, target)
+	s.once(ddl.Open)
+	target.has(mayRun, "open")
+	source.run("CREATE OR REPLACE FUNCTION closed(int) RETURNS int SECURITY DEFINER LANGUAGE sql AS 'SELECT 2'")
+	s.finish()
+	target.has(mayRun, "open")
+}

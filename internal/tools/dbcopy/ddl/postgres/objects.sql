@@ -71,6 +71,13 @@ SELECT '1255/' || p.oid AS address, CASE prokind WHEN 'p' THEN 'procedure' WHEN 
 FROM pg_proc p JOIN spaces n ON n.oid = pronamespace JOIN pg_language l ON l.oid = prolang JOIN grants ON address = '1255/' || p.oid
 WHERE (1255, p.oid) NOT IN (SELECT * FROM members) ORDER BY p.oid
 
+-- Privileges are not copied, but without this one, anybody could run such a routine with the rights of the copy's user.
+SELECT '1255/' || p.oid AS owner, 'restriction' AS kind, 'of ' || replace(p.oid::regprocedure::text, '"', '') AS name,
+	format('REVOKE EXECUTE ON ROUTINE %s FROM PUBLIC', p.oid::regprocedure) AS create,
+	format('GRANT EXECUTE ON ROUTINE %s TO PUBLIC', p.oid::regprocedure) AS drop
+FROM pg_proc p JOIN spaces n ON n.oid = pronamespace
+WHERE prosecdef AND NOT has_function_privilege('public', p.oid, 'EXECUTE') AND (1255, p.oid) NOT IN (SELECT * FROM members) ORDER BY p.oid
+
 SELECT class || '/' || id AS address, kind, replace(identity, '"', '') AS name, definition, true AS privileged,
 	format('DROP %s IF EXISTS %s', upper(kind), identity) AS drop
 FROM (SELECT *, replace((pg_identify_object(class, id, 0)).type, '-', ' ') AS kind, (pg_identify_object(class, id, 0)).identity FROM (
