@@ -66,6 +66,21 @@ func TestTableThatIsSetAsideKeepsTheColumnsThatAreNotCopied(t *testing.T) {
 	says(t, c.Do("finish"), 0, "1 row")
 }
 
+func TestTableIsNotCreatedAgainOverTheUsersValues(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run("CREATE TABLE orders (id int PRIMARY KEY, n int NOT NULL)", "INSERT INTO orders VALUES (1, 2)")
+	run := c.Run()
+	says(t, c.Do("verify"), 0)
+	target.run("ALTER TABLE orders ADD remark text", "UPDATE orders SET remark = 'only here'")
+	source.run("ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (n)")
+	rig.Wait(t, "the decision", func() bool { return run.Printed("column remark")+run.Printed("creating its copy again") > 0 })
+	says(t, c.Do("finish"), 1)
+	target.has("SELECT remark FROM orders", "only here")
+	target.run("ALTER TABLE orders DROP remark")
+	says(t, c.Do("finish"), 0, "1 row")
+}
+
 // Both databases reach the same rows through a foreign partition.
 func TestRowsOfAForeignPartitionAreNotWritten(t *testing.T) {
 	t.Parallel()

@@ -226,6 +226,19 @@ func (c *Copy) replaceable(ctx context.Context, d plan.Databases, tables []*sqld
 	return kept, nil
 }
 
+// checkEmptiable refuses to empty a copy that has values of the user's.
+func (c *Copy) checkEmptiable(ctx context.Context, table sqldb.Name) error {
+	d, err := c.databases(ctx)
+	if err != nil || d.Source.Find(table) == nil {
+		return err
+	}
+	loss, err := c.lossByEmptying(ctx, d, d.Source.Find(table))
+	if loss != "" {
+		return fmt.Errorf("it has changed in a way that ALTER TABLE cannot follow, and %s", loss)
+	}
+	return err
+}
+
 // lossByEmptying says which values the copy of a table has that were never the source's, or returns "".
 func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Table) (string, error) {
 	to := d.Target.Find(d.TargetName(t))

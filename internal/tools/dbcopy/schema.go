@@ -326,6 +326,9 @@ func (c *Copy) recreate(ctx context.Context, table sqldb.Name, resolve func() er
 	if err != nil {
 		return err
 	}
+	if err := c.checkEmptiable(ctx, table); err != nil {
+		return err
+	}
 	c.Say("%s: creating its copy again, because the table has changed in a way that ALTER TABLE cannot follow", table)
 	if reloads, err := c.reload(ctx, table.String(), resolve); reloads || err != nil {
 		return err
