@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
@@ -313,11 +312,8 @@ func (c *Copy) takeBack(ctx context.Context) error {
 
 // sinkTables returns a test for the tables that the sink writes.
 func (c *Copy) sinkTables(sink plan.Config) func(sqldb.Name) bool {
-	topics := map[string]bool{}
-	for topic := range strings.SplitSeq(sink["topics"], ",") {
-		topics[topic] = true
-	}
-	return func(table sqldb.Name) bool { return topics[c.Name.Topic(table.String())] }
+	isRead := c.Name.ReadBy(sink)
+	return func(table sqldb.Name) bool { return isRead(table.String()) }
 }
 
 // recreate runs statements that empty the copy of a table, and has its rows copied again.

@@ -37,13 +37,18 @@ func (c Connectors) KeepsRows() bool {
 	})
 }
 
-// Unread returns those of some tables whose topics a sink does not read.
-func (n Name) Unread(sink Config, tables []string) []string {
+// ReadBy returns a test for the tables whose topics a sink reads.
+func (n Name) ReadBy(sink Config) func(table string) bool {
 	topics := map[string]bool{}
 	for topic := range strings.SplitSeq(sink["topics"], ",") {
 		topics[topic] = true
 	}
-	return slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return topics[n.Topic(table)] })
+	return func(table string) bool { return topics[n.Topic(table)] }
+}
+
+// Unread returns those of some tables whose topics a sink does not read.
+func (n Name) Unread(sink Config, tables []string) []string {
+	return slices.DeleteFunc(slices.Clone(tables), n.ReadBy(sink))
 }
 
 // Reading returns the configurations with a sink that reads the topics of some tables.
