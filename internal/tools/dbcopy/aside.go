@@ -257,7 +257,7 @@ func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Ta
 		if err != nil {
 			return "", err
 		} else if hasValues && !facts.HasSeen(ddl.Object{Kind: ddl.Column, Name: t.Name.String() + "." + theirs.Name}) {
-			return "copying it anew would delete the values of the target's own column " + theirs.Name + "; save them and empty the target's table", nil
+			return "copying it again would delete the values of the target's own column " + theirs.Name + "; save them and empty the target's table", nil
 		}
 	}
 	return "", nil

@@ -232,7 +232,7 @@ const heldReason = "the source no longer has it in this form, but is empty or ha
 // maxSchemaProblems keeps the status small.
 const maxSchemaProblems = 20
 
-// report makes a problem of each difference that is left. What has no counterpart matters only to a cutover, so it is a warning.
+// report makes a problem of each difference that is left. An object without an equivalent matters only to a cutover, so it is a warning.
 // isSettled reports that the differences that are held do not merely wait for the source connector.
 func (r *schemaResult) report(isSettled bool) *schemaReport {
 	var problems []copystate.Problem

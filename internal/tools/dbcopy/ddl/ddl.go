@@ -79,7 +79,7 @@ type Difference struct {
 	Then func(ctx context.Context) error `json:"-"`
 	// Undo takes back a difference of the cutover, so that the copy can go on. It may run although the statements have not.
 	Undo []string `json:"-"`
-	// Suspends reports that the statements remove what the source has too, but what would disturb the sink. It is no difference in a
+	// Suspends reports that the statements remove what the source has too, but what would disturb the sink. It is not a difference in a
 	// cutover, which finds the object missing. If the copy is removed instead, Undo restores it.
 	Suspends bool `json:"-"`
 	// Converts reports that the statements may round, cut or replace the values of a column.

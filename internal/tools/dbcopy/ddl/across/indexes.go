@@ -162,7 +162,7 @@ func (c *comparison) dropIndexSQL(t *table, index sqlcatalog.Index) string {
 	return "DROP INDEX IF EXISTS " + c.to.Qualified(sqldb.Name{Schema: t.name.Schema, Table: index.Name})
 }
 
-// compareKey gives a copy the key by which the sink finds a row, and drops a primary key that is no longer one in the source.
+// compareKey gives a copy the key by which the sink finds a row, and drops a primary key that the source no longer has.
 func (c *comparison) compareKey(t *table) {
 	for _, key := range t.Keys {
 		c.note(t.indexObject("key on", key.Columns))

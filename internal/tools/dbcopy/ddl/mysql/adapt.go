@@ -10,7 +10,7 @@ import (
 
 func (x *comparison) crossesFlavors() bool { return x.from.isMariaDB() != x.to.isMariaDB() }
 
-// collation returns the target's nearest collation. Where there is no counterpart, the one that tells all texts apart at least keeps
+// collation returns the target's nearest collation. Without an equivalent, the one that tells all texts apart at least keeps
 // every key.
 func (x *comparison) collation(name string) string {
 	if name == "" || x.to.collations[name] {

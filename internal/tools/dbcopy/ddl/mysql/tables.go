@@ -89,7 +89,7 @@ func (t *tableComparison) ensureTable(ctx context.Context) error {
 	switch {
 	case t.have == nil || t.differsInPeriods():
 		return t.create(ctx, ddl.Open)
-	case key == nil || t.want.versioned: // it is not followed, but filled anew
+	case key == nil || t.want.versioned: // it is not followed, but filled again
 		t.isEmpty = true
 		return nil
 	case !t.differsInText() && !t.differsInNames():

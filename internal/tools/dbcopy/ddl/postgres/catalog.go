@@ -175,7 +175,7 @@ type catalog struct {
 	aliases   map[string]alias
 }
 
-// alias leads from a row of a catalog that is no object, such as the row type of a table, to the one that it stands for.
+// alias leads from a row of a catalog that is not an object, such as the row type of a table, to the one that it stands for.
 type alias struct {
 	address     string
 	isExtension bool
