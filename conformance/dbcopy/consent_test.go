@@ -81,6 +81,25 @@ func TestTableIsNotCreatedAgainOverTheUsersValues(t *testing.T) {
 	says(t, c.Do("finish"), 0, "1 row")
 }
 
+func TestRowsFromBeforeTheCopyKeepTheirValues(t *testing.T) {
+	t.Parallel()
+	eachKind(t, func(t *testing.T, server *rig.Server) {
+		source, target, c := pair(t, server, server)
+		source.run("CREATE TABLE orders (id int PRIMARY KEY, rate decimal(5,2))", "CREATE TABLE notes (n int)", "INSERT INTO notes VALUES (1)")
+		target.run("CREATE TABLE orders (id int PRIMARY KEY, rate decimal(9,4))", "CREATE TABLE notes (n int)",
+			"INSERT INTO orders VALUES (7, 1.2345)", "INSERT INTO notes VALUES (7)")
+		c.Run("--allow-existing-rows")
+		says(t, c.Do("finish"), 1, "orders.rate", "may be rounded")
+		accept := []string{"--accept", "orders.rate", "--accept", "rows:orders"}
+		says(t, c.Do("finish", accept...), 1, "the rows that the target had before")
+		target.has("SELECT n FROM notes", "7")
+		target.run("DELETE FROM notes")
+		says(t, c.Do("finish", accept...), 0)
+		target.has("SELECT n FROM notes", "1")
+		target.has("SELECT rate FROM orders", "1.2345")
+	})
+}
+
 // Both databases reach the same rows through a foreign partition.
 func TestRowsOfAForeignPartitionAreNotWritten(t *testing.T) {
 	t.Parallel()
@@ -120,6 +139,29 @@ func TestCutoverThatLosesItsLockRefuses(t *testing.T) {
 	says(t, r, 1, "lost its lock")
 	says(t, c.Do("finish"), 0)
 	target.has(keys, "1")
+}
+
+// The application writes after the rows have been verified.
+func TestCutoverSeesALateWrite(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"orders", "notes"} {
+		t.Run(table, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, postgres)
+			source.run(plainOrders, "CREATE TABLE notes (id int)", "CREATE MATERIALIZED VIEW slow AS SELECT pg_advisory_xact_lock_shared(7)::text")
+			c.Run()
+			says(t, c.Do("verify", "-t", "orders"), 0)
+			target.run("SELECT pg_advisory_lock(7)")
+			poll := c.Start("finish")
+			target.await("SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database WHERE datname = current_database() AND objid = 7 AND NOT granted", "1")
+			source.run("INSERT INTO " + table + " VALUES (1)")
+			target.run("SELECT pg_advisory_unlock(7)")
+			var r copycmd.Result
+			rig.Wait(t, "the end of finish", func() (ended bool) { r, ended = poll(); return ended })
+			says(t, r, 1, "written to during the cutover", "changes in public."+table)
+			says(t, c.Do("finish"), 0, "1 row")
+		})
+	}
 }
 
 // PostgreSQL 18 refuses updates in a published table whose replica identity has a generated column that is not published.

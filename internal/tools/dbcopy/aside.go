@@ -129,6 +129,7 @@ func (c *Copy) unfollow(ctx context.Context, d plan.Databases, records ...copyst
 // admit checks and creates the copies of new tables that are not to be followed. It returns a problem for each that the target refuses.
 func (c *Copy) admit(ctx context.Context, d plan.Databases, tables []*sqldb.Table, consent plan.Consent) (problems []copystate.Problem, err error) {
 	var names []sqldb.Name
+	var admitted []plan.Table
 	for _, t := range tables {
 		p, err := c.planTable(ctx, d, t, consent)
 		if len(p.Errors) > 0 {
@@ -141,10 +142,10 @@ func (c *Copy) admit(ctx context.Context, d plan.Databases, tables []*sqldb.Tabl
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, t.Name)
+		names, admitted = append(names, t.Name), append(admitted, p)
 	}
 	if len(names) > 0 {
-		err = c.converge(ctx, ddl.Open, names...)
+		err = c.converge(ctx, goalFor(ddl.Open, names...), admitted...)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		a := c.describeAside(ctx, d, d.Source.Find(names[i]))
@@ -245,22 +246,10 @@ func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Ta
 	if to == nil {
 		return "", nil
 	}
-	var facts ddl.Facts
-	for _, theirs := range to.Columns {
-		if ours := t.Column(theirs.Name); theirs.Generated != "" || ours != nil && !c.Selection.Excludes(t, ours.Name) {
-			continue
-		}
-		hasValues, err := c.Target.HasRows(ctx, to, d.Target.Kind.Quote(theirs.Name)+" IS NOT NULL")
-		if hasValues && facts == nil {
-			facts, err = c.ledger().Read(ctx)
-		}
-		if err != nil {
-			return "", err
-		} else if hasValues && !facts.HasSeen(ddl.Object{Kind: ddl.Column, Name: t.Name.String() + "." + theirs.Name}) {
-			return "copying it again would delete the values of the target's own column " + theirs.Name + "; save them and empty the target's table", nil
-		}
-	}
-	return "", nil
+	return c.ledger().LossByEmptying(ctx, t.Name, to, func(column string) bool {
+		ours := t.Column(column)
+		return ours != nil && !c.Selection.Excludes(t, ours.Name)
+	})
 }
 
 // unfollowedTables returns the selected tables that the source connector does not capture, once each has a copy whose rows may be replaced.

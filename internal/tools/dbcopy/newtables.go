@@ -132,7 +132,7 @@ func (c *Copy) createCopies(ctx context.Context, n *newTables, tables []plan.Tab
 	if len(tables) == 0 {
 		return nil, nil
 	}
-	failure := c.convergeTo(ctx, firstGoal(tables))
+	failure := c.converge(ctx, firstGoal(tables), tables...)
 	if failure == nil {
 		return tables, nil
 	}

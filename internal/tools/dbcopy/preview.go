@@ -45,6 +45,9 @@ func (c *Copy) previewSchema(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return fmt.Errorf("compare the schemas: %w", err)
 	}
+	for _, entry := range ownRows(slices.Concat(p.Tables, p.AsideTables)) {
+		facts[entry] = ddl.Fact{}
+	}
 	p.addSchema(ddl.Choose(comparison.Differences, facts, ddl.Everything(ddl.Cutover, true)))
 	return nil
 }

@@ -208,13 +208,9 @@ func (s *schemaChanges) apply(ctx context.Context, due []ddl.Difference) (ddl.Ou
 	return s.resolver.Resolve(ctx, s.facts, due)
 }
 
-// converge brings tables up to a phase, and the objects without a table up to [ddl.Open]; or everything up to the phase, if no table is
-// named. It deletes no values. It fails only if a table cannot be created, since the supervisor tries the rest again and reports it.
-func (c *Copy) converge(ctx context.Context, phase ddl.Phase, tables ...sqldb.Name) error {
-	return c.convergeTo(ctx, goalFor(phase, tables))
-}
-
-func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
+// converge reaches a goal for tables that have no rows of the source, of which some may be joining the copy. It deletes no values. It fails
+// only if a table cannot be created, since the supervisor tries the rest again and reports it.
+func (c *Copy) converge(ctx context.Context, goal ddl.Goal, joining ...plan.Table) error {
 	unlock, err := c.lockTarget(ctx)
 	if err != nil {
 		return err
@@ -224,7 +220,7 @@ func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	if err != nil {
 		return err
 	}
-	if err := c.ledger().Admit(ctx, s.facts, s.differences, goal); err != nil {
+	if err := c.ledger().Admit(ctx, s.facts, s.differences, goal, ownRows(joining)); err != nil {
 		return err
 	}
 	goal.Joins = true
@@ -236,10 +232,17 @@ func (c *Copy) convergeTo(ctx context.Context, goal ddl.Goal) error {
 	return missingTables(choice, outcome)
 }
 
-func goalFor(phase ddl.Phase, tables []sqldb.Name) ddl.Goal {
-	if len(tables) == 0 {
-		return ddl.Everything(phase, false)
+// ownRows returns the ledger's entries for those of the joining tables whose copies have rows.
+func ownRows(joining []plan.Table) (entries []ddl.Object) {
+	for _, t := range joining {
+		if t.HasRows {
+			entries = append(entries, ddl.OwnRows(t.Source.Name))
+		}
 	}
+	return entries
+}
+
+func goalFor(phase ddl.Phase, tables ...sqldb.Name) ddl.Goal {
 	phases := map[sqldb.Name]ddl.Phase{}
 	for _, table := range tables {
 		phases[table] = phase
@@ -283,7 +286,8 @@ func (c *Copy) prepareSchema(ctx context.Context, p *Plan) error {
 	if p.Continues {
 		return c.takeBack(ctx)
 	}
-	return c.convergeTo(ctx, firstGoal(slices.Concat(p.Tables, p.AsideTables)))
+	tables := slices.Concat(p.Tables, p.AsideTables)
+	return c.converge(ctx, firstGoal(tables), tables...)
 }
 
 // takeBack undoes a cutover that has not ended, and resumes the sink. It waits for one that is still going on.
@@ -348,6 +352,6 @@ func (c *Copy) recreate(ctx context.Context, table sqldb.Name, resolve func() er
 		if err != nil {
 			return err
 		}
-		return c.converge(ctx, ddl.Loaded, table)
+		return c.converge(ctx, goalFor(ddl.Loaded, table))
 	})
 }

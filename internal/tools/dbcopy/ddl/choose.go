@@ -1,6 +1,10 @@
 package ddl
 
-import "github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+import (
+	"cmp"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+)
 
 // Goal says how far the target is to be brought.
 type Goal struct {
@@ -30,9 +34,7 @@ type Choice struct {
 func Choose(differences []Difference, facts Facts, goal Goal) (c Choice) {
 	absent := map[sqldb.Name]bool{} // one obstacle explains all that belongs to such a table
 	for _, d := range differences {
-		if d.Empties && d.Obstacle == "" && !facts.HasCreated(d.Table) {
-			d.Obstacle = "the table would have to be created again, and it is not one that the copy has created; alter it or drop it"
-		}
+		d.Obstacle = cmp.Or(d.Obstacle, facts.protects(d))
 		switch isOwn := facts.HasSeen(ownTable(TableObject(d.Table))); {
 		case d.Phase > goal.Phase(d.Table), absent[d.Table], d.Suspends && goal.Phase(d.Table) == Cutover:
 		case d.Surplus && (isOwn || !facts.HasSeen(d.Object)):

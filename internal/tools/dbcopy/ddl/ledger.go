@@ -38,6 +38,7 @@ const (
 	suspendedKind = "suspended"  // has the statements that restore an object
 	ownKind       = "own column" // it is known to be the user's
 	ownTableKind  = "own table"  // the target had it before the source did, and it has not joined the copy
+	ownRowsKind   = "own rows"   // the table's copy had rows when it joined, and has not been found empty since
 )
 
 // OwnColumn returns the entry for a column of the target that is known to be the user's.

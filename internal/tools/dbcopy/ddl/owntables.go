@@ -39,8 +39,11 @@ func (l Ledger) NoteOwnTables(ctx context.Context, facts Facts, c *Comparison, j
 	return l.Note(ctx, facts, own...)
 }
 
-// Admit lets the copy alter the tables of a goal, which have passed the checks.
-func (l Ledger) Admit(ctx context.Context, facts Facts, differences []Difference, goal Goal) error {
+// Admit lets the copy alter the tables of a goal, which have passed the checks. It first notes the [OwnRows] of those that have some.
+func (l Ledger) Admit(ctx context.Context, facts Facts, differences []Difference, goal Goal, ownRows []Object) error {
+	if err := l.Note(ctx, facts, ownRows...); err != nil {
+		return err
+	}
 	var entries []Object
 	for _, d := range differences {
 		if goal.Phase(d.Table) != Untouched {
