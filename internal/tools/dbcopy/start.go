@@ -64,10 +64,10 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	c.keepsCollations = d.KeepsCollations()
 	p := &Plan{stored: stored, Continues: stored.Source != nil}
 	tables := slices.DeleteFunc(plan.Tables(stored.Source), func(table string) bool { return !c.Selection.Includes(d.NameOf(table)) })
-	base := plan.Preset(c.Name, c.Source.Kind)
+	base := plan.Preset(c.Name, d.Source.Kind, d.Target.Kind)
 	if p.Continues {
 		p.left, p.triggers = c.deselected(d, stored), triggersToSuspend(d, tables, s.Consent)
-		base = d.OwnRows(tables).Overlay(stored, plan.Connectors{Source: plan.Config{"errors.tolerance": ""}}) // a repair of an earlier release may have left it
+		base = d.Upgrades(tables).Overlay(stored, plan.Connectors{Source: plan.Config{"errors.tolerance": ""}}) // a repair of an earlier release may have left it
 	} else if tables, err = c.planTables(ctx, d, s.Consent, p); err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ func (d Databases) Aside(t *sqldb.Table) (reason, remedy string) {
 	}
 	for _, c := range d.Selection.Columns(t) {
 		switch {
-		case d.isNotSent(c) && slices.Contains(t.Key(), c.Name):
+		case c.Generated != "" && d.Source.Kind == sqldb.PostgreSQL && slices.Contains(t.Key(), c.Name):
 			return "its key has the generated column " + c.Name + ", which change events lack", ""
 		case c.Dimensions > 1:
 			return "column " + c.Name + " is an array of several dimensions, which change events cannot hold", ""

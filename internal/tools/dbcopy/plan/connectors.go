@@ -46,7 +46,7 @@ func TopicConfigs() Config {
 }
 
 // Preset returns the keys that keep every value, and that do not depend on the servers or the tables.
-func Preset(name Name, source sqldb.Kind) Connectors {
+func Preset(name Name, source, target sqldb.Kind) Connectors {
 	const converter = "org.apache.kafka.connect.json.JsonConverter"
 	common := Config{ // the worker may have other defaults
 		"key.converter": converter, "key.converter.schemas.enable": "true", "value.converter": converter, "value.converter.schemas.enable": "true",
@@ -85,24 +85,35 @@ func Preset(name Name, source sqldb.Kind) Connectors {
 			"publication.autocreate.mode": "filtered", "publish.via.partition.root": "true",
 			"unavailable.value.read": "true", placeholderKey: placeholder, "interval.handling.mode": "string", "status.update.interval.ms": "1000",
 			"database.initial.statements": "SET default_transaction_read_only = off", // to create the publication
-			"generated.columns.read":      "false",                                   // a target that has such a column computes it
 			"topic.naming.strategy":       "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
 		}
 	}
-	return c.Overlay(Connectors{common, common}, Connectors{Source: own})
+	return c.Overlay(Connectors{common, common}, Connectors{Source: own}, translationKeys(source, target))
+}
+
+// translationKeys returns the keys that depend on both kinds.
+func translationKeys(source, target sqldb.Kind) (c Connectors) {
+	if source == sqldb.PostgreSQL {
+		c.Source = Config{"generated.columns.read": "auto"}
+	}
+	if source == sqldb.PostgreSQL && target == source { // it computes them
+		c.Source["generated.columns.read"] = "false"
+	}
+	return c
 }
 
 const staleRowsKey = "stale.rows"
 
-// OwnRows returns the key with which the sink of a copy that an earlier release began takes all rows for the source's, if the copy has
+// Upgrades returns the keys that a copy lacks if an earlier release began it. Its sink takes all rows for the source's only if the copy has
 // created all its tables. The others may have rows that their user was told would stay.
-func (d Databases) OwnRows(tables []string) Connectors {
+func (d Databases) Upgrades(tables []string) Connectors {
+	keys := translationKeys(d.Source.Kind, d.Target.Kind)
 	for _, table := range tables {
 		if t := d.Target.Find(d.Selection.Target(d.Source.Kind, d.Target, d.NameOf(table))); t != nil && !d.HasCreated(t) {
-			return Connectors{}
+			return keys
 		}
 	}
-	return Connectors{Sink: Config{staleRowsKey: "delete"}}
+	return keys.Overlay(Connectors{Sink: Config{staleRowsKey: "delete"}})
 }
 
 // AddsColumns reports whether a sink may alter its tables, which a user can override.

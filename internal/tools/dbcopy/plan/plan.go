@@ -110,7 +110,7 @@ func (d Databases) Check(t *sqldb.Table) (found Findings) {
 		switch typ := d.typeFor(c); {
 		case isKey && excluded:
 			found.fail("%s.%s is part of the key, but is excluded; copy it%s", t.Name, c.Name, orExclude)
-		case excluded, d.isNotSent(c):
+		case excluded, d.isNotSent(t, c):
 		case typ.Declared == "":
 			found.fail("%s.%s: %s; change its type, or leave it out with --exclude-column %[1]s.%[2]s", t.Name, c.Name, typ.Limit)
 		case !d.fitsName(c.Name):
@@ -180,7 +180,7 @@ func (d Databases) checkColumns(t, existing *sqldb.Table) (found Findings) {
 	for _, c := range d.Selection.Columns(t) {
 		switch theirs := existing.Column(c.Name); {
 		case theirs == nil:
-		case d.isNotSent(c) && theirs.Generated == "":
+		case d.isNotSent(t, c) && theirs.Generated == "":
 			found.fail("%s.%s is generated, and change events lack it; make it generated in the target too, or leave it out with --exclude-column %[1]s.%[2]s",
 				t.Name, c.Name)
 		case c.Generated == "" && theirs.Generated != "":

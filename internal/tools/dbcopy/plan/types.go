@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,11 +17,11 @@ type ColumnType struct {
 	Limit    string // which values it cannot keep, or ""
 }
 
-// ColumnTypes returns the types of the columns that a new copy of a table has. PostgreSQL's generated columns are not among them
-// in another kind of database, because change events lack their values.
+// ColumnTypes returns the types of the columns that a new copy of a table has. Only PostgreSQL can have one that is not sent, since
+// it computes that.
 func (d Databases) ColumnTypes(t *sqldb.Table) map[*sqldb.Column]ColumnType {
 	to := d.Target.Kind
-	columns := slices.DeleteFunc(d.Selection.Columns(t), func(c *sqldb.Column) bool { return d.isNotSent(c) && to != sqldb.PostgreSQL })
+	columns := slices.DeleteFunc(d.Selection.Columns(t), func(c *sqldb.Column) bool { return d.isNotSent(t, c) && to != sqldb.PostgreSQL })
 	types := make([]ColumnType, len(columns))
 	for i, c := range columns {
 		switch types[i] = d.typeFor(c); {
@@ -85,9 +86,19 @@ func hasNoCounterpart(c *sqldb.Column) bool {
 
 func isDecimal(c *sqldb.Column) bool { return c.Type == "numeric" || c.Type == "decimal" }
 
-// isNotSent reports whether change events lack a column.
-func (d Databases) isNotSent(c *sqldb.Column) bool {
-	return c.Generated != "" && d.Source.Kind == sqldb.PostgreSQL
+// postgresWord matches the strings and the names of an expression.
+var postgresWord = regexp.MustCompile(`'[^']*'|"(?:[^"]|"")*"|\w+`)
+
+// isNotSent reports whether change events lack a column: a generated one of PostgreSQL that the target computes, or that may reveal an
+// excluded column.
+func (d Databases) isNotSent(t *sqldb.Table, c *sqldb.Column) bool {
+	if c.Generated == "" || d.Source.Kind != sqldb.PostgreSQL {
+		return false
+	}
+	words := postgresWord.FindAllString(c.Generated, -1)
+	return d.Target.Kind == sqldb.PostgreSQL || slices.ContainsFunc(t.Columns, func(input *sqldb.Column) bool {
+		return (slices.Contains(words, input.Name) || slices.Contains(words, sqldb.PostgreSQL.Quote(input.Name))) && d.Selection.Excludes(t, input.Name)
+	})
 }
 
 func brackets(c *sqldb.Column) string { return strings.Repeat("[]", c.Dimensions) }

@@ -67,6 +67,7 @@ type attribute struct {
 	sent                 bool     // the publication sends it
 	generated            bool     // it is generated, and the publication has no column list that omits it
 	partial              bool     // a column of its table's key is not sent
+	inputs               []string // the columns that it is generated from
 	ancestors            []string // the tables that its table inherits from
 }
 
@@ -87,11 +88,12 @@ const isSent = `coalesce(` + listed + `, a.attgenerated = '' OR a.attgenerated =
 	AND coalesce(to_jsonb(pub)->>'pubgencols', 's') = 's')`
 
 // publishedColumns is a query for whether table $1 exists, the numbers of its columns that publication $2 sends, whether that has a
-// column list, and the tables that the table inherits from.
+// column list, the tables that the table inherits from, and its [generatedInputs].
 const publishedColumns = `WITH RECURSIVE up(oid) AS (
 		SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
 	SELECT count(*) > 0, array_agg(a.attnum) FILTER (WHERE ` + isSent + `), bool_or((` + listed + `) IS NOT NULL) IS TRUE,
-		ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
+		ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace),
+		(SELECT ` + generatedInputs + ` FROM pg_class c WHERE c.oid = $1)
 	FROM pg_attribute a LEFT JOIN pg_publication pub ON pub.pubname = $2
 	LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = a.attrelid WHERE a.attrelid = $1`
 
@@ -141,7 +143,9 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) (all []attribute, err
 	var sent []int
 	var exists, hasList bool
 	var ancestors []string
-	if err := c.DB.QueryRow(ctx, publishedColumns, oid, c.Publication, generatedSince).Scan(&exists, &sent, &hasList, &ancestors); err != nil || !exists {
+	var inputs map[string][]string
+	err = c.DB.QueryRow(ctx, publishedColumns, oid, c.Publication, generatedSince).Scan(&exists, &sent, &hasList, &ancestors, &inputs)
+	if err != nil || !exists {
 		return nil, err
 	}
 	other := c.otherKey(oid, &t)
@@ -149,7 +153,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) (all []attribute, err
 		all = append(all, attribute{
 			name: f.Name, number: f.Number, typeOID: f.TypeOID, modifier: f.Modifier, defaultExpr: f.Default, comment: f.Comment,
 			required: f.NeverNull() || f.NotNullDomain == 1, domainRequired: f.NotNullDomain == 1, primary: f.Key, unique: 1 + slices.Index(other, f.Name),
-			sent: slices.Contains(sent, f.Number), generated: f.Generated && !hasList, ancestors: ancestors,
+			sent: slices.Contains(sent, f.Number), generated: f.Generated && !hasList, inputs: inputs[f.Name], ancestors: ancestors,
 		})
 	}
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
@@ -178,12 +182,13 @@ func (c *Catalog) table(ctx context.Context, schema, name string, columns, known
 			break
 		}
 	}
-	if err := SetKey(c.Settings, t); err != nil || t.Unique == nil || !c.ReadsGenerated() {
+	if err := SetKey(c.Settings, t); err != nil || t.Unique == nil {
 		return t, err
 	}
 	for i := range known {
 		f := &known[i]
-		if !f.generated || f.sent || slices.ContainsFunc(columns, func(sent attribute) bool { return sent.name == f.name }) {
+		isSent := f.sent || slices.ContainsFunc(columns, func(sent attribute) bool { return sent.name == f.name })
+		if !f.generated || isSent || !c.ReadsGenerated(t.String(), f.inputs) {
 			continue
 		}
 		if err := c.addColumn(ctx, t, f, true); err != nil {

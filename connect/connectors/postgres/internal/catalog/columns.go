@@ -35,6 +35,11 @@ func IncludesColumn(s *config.Settings, t *change.Table, column string) bool {
 	return s.Columns.Includes(names[0]) && !slices.ContainsFunc(names, s.Columns.Excludes)
 }
 
+// generatedInputs is an expression for the columns that each generated column of table c is computed from, as JSON. It takes no lock.
+const generatedInputs = `(SELECT jsonb_object_agg(g.attname, ARRAY(SELECT u.attname FROM pg_attribute u
+		WHERE u.attrelid = c.oid AND e.adbin::text LIKE '%:varattno ' || u.attnum || ' %'))
+	FROM pg_attribute g JOIN pg_attrdef e ON e.adrelid = g.attrelid AND e.adnum = g.attnum WHERE g.attrelid = c.oid AND g.attgenerated <> '')`
+
 // editOf returns the mask or truncation configured for a column, or nil.
 func editOf(s *config.Settings, t *change.Table, c *change.Column) *change.Edit {
 	if t.String() == s.Signals && !s.Captures(t.Schema, t.Name) {

@@ -94,7 +94,7 @@ func (c *Catalog) layoutQuery() string {
 				'd', CASE a.attgenerated WHEN '' THEN hashtext(pg_get_expr(d.adbin, 0)) END, 'dv', ` + version("d") + `,
 				'g', a.attgenerated <> '' OR a.attidentity <> '', 'u', NOT ` + isSent + `, 'e', NOT ` + listed + `) ORDER BY a.attnum)
 			FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-			LEFT JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0))::text
+			LEFT JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0))::text, ` + generatedInputs + `
 		FROM unnest($1::oid[]) o JOIN pg_class c ON c.oid = o JOIN pg_namespace n ON n.oid = c.relnamespace
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = c.oid
@@ -172,21 +172,23 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	var table change.Table
 	var raw []byte
 	var partition bool
-	if err := row.Scan(&table.Schema, &table.Name, &partition, &raw); err != nil || !c.Captures(table.Schema, table.Name) {
+	var inputs map[string][]string
+	if err := row.Scan(&table.Schema, &table.Name, &partition, &raw, &inputs); err != nil || !c.Captures(table.Schema, table.Name) {
 		return nil, err
 	}
 	t := &continuity.Layout{Name: table.String(), Partition: partition}
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
 	}
-	custom, readsGenerated := c.customKey(t), c.ReadsGenerated() && t.HasOwnKey()
+	custom := c.customKey(t)
+	isRead := func(generated string) bool { return t.HasOwnKey() && c.ReadsGenerated(t.Name, inputs[generated]) }
 	t.Chosen = new(strings.Join(custom, ","))
 	for i := range t.Columns {
 		f, inKey := &t.Columns[i], slices.Contains(t.Key, i+1)
 		if f.Missing = f.Fill != nil; !inKey && !slices.Contains(custom, f.Name) {
 			f.KeyDefault = nil
 		}
-		if !f.Dropped && !inKey && (!IncludesColumn(c.Settings, &table, f.Name) || f.Unsent && !f.Excluded && !readsGenerated) {
+		if !f.Dropped && !inKey && (!IncludesColumn(c.Settings, &table, f.Name) || f.Unsent && !f.Excluded && !isRead(f.Name)) {
 			f.Excluded, raw = true, append(raw, f.Name...)
 		}
 	}

@@ -54,7 +54,7 @@ func (v *Inventory) Omissions(named, keyed func(*Table) bool, gone []string) map
 				Remedy: "Capture it on its own server, or exclude it in the table filters.",
 			})
 		case t.Sent:
-			v.addColumns(t, v.ReadsGenerated() && keyed(t), add)
+			v.addColumns(t, keyed(t), add)
 		default:
 			if why, fix := v.leftOut(t, slices.Contains(gone, t.String())); why != "" {
 				add(TableLeftOut, plugin.TaskCondition{Table: t.String(), Text: why + ".", Remedy: fix + "." + excludeInstead})
@@ -133,7 +133,7 @@ func (v *Inventory) Uncapturable(t *Table) (why, fix string) {
 }
 
 // addColumns adds the columns and rows that the publication omits from a table.
-func (v *Inventory) addColumns(t *Table, readsGenerated bool, add func(code string, c plugin.TaskCondition)) {
+func (v *Inventory) addColumns(t *Table, isKeyed bool, add func(code string, c plugin.TaskCondition)) {
 	if t.FilterColumns != nil {
 		add(NotPublished, plugin.TaskCondition{Table: t.String(), Text: fmt.Sprintf("Publication %s sends only some rows of %s.", v.Publication, t)})
 	}
@@ -142,7 +142,7 @@ func (v *Inventory) addColumns(t *Table, readsGenerated bool, add func(code stri
 		c := plugin.TaskCondition{Table: t.String(), Column: name}
 		switch {
 		case slices.Contains(t.ColumnList, name), !generated && t.ColumnList == nil, !v.includesColumn(t, name):
-		case generated && t.ColumnList == nil && readsGenerated:
+		case generated && t.ColumnList == nil && isKeyed && v.ReadsGenerated(t.String(), t.inputs[name]):
 		case generated:
 			c.Text = fmt.Sprintf("Column %s of %s is generated, so the records lack it.", name, t)
 			c.Remedy = "Set " + config.GeneratedKey + "=true, which needs a key and no column list. Or name it in column.exclude.list."

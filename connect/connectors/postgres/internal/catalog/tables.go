@@ -37,7 +37,8 @@ type Table struct {
 	ColumnList      []string // in the publication's column list, nil for no list
 	FilterColumns   []string // in the publication's row filter
 
-	keepsIdentity bool // replica.identity.autoset.values is not applied to it
+	inputs        map[string][]string // see [generatedInputs]
+	keepsIdentity bool                // replica.identity.autoset.values is not applied to it
 }
 
 // String returns the name with its schema.
@@ -169,7 +170,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 		CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE 'USING INDEX' END,
 		k.indimmediate IS false, `+columnNames("a.attnum = ANY ("+keyOf("k")+")")+", "+columnNames("a.attnum = ANY ("+keyOf("i")+")")+", "+
 		columnNames("true")+", "+columnNames("a.attgenerated = 's'")+", "+columnNames("a.attgenerated = 'v'")+", "+columnNames(listed)+", "+
-		columnNames(`to_jsonb(r)->>'prqual' LIKE '%:varattno ' || a.attnum || ' %'`)+`
+		columnNames(`to_jsonb(r)->>'prqual' LIKE '%:varattno ' || a.attnum || ' %'`)+", "+generatedInputs+`
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		LEFT JOIN pg_inherits h ON h.inhrelid = c.oid AND c.relispartition
 		LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
@@ -185,7 +186,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 		t, parent := &Table{}, uint32(0)
 		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Foreign, &t.BySchema, &t.Unlogged, &t.RowSecurity, &t.Sent, &t.Listed, &parent,
 			&t.Readable, &t.Owned, &t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual,
-			&t.ColumnList, &t.FilterColumns)
+			&t.ColumnList, &t.FilterColumns, &t.inputs)
 		t.Captured = c.Captures(t.Schema, t.Name) || t.String() == c.Signals
 		byOID[t.OID], parents[t] = t, parent
 		return t, err

@@ -62,8 +62,9 @@ func TestGeneratedColumnsRevealNoHiddenOneUnasked(t *testing.T) {
 	for values, want := range map[string]bool{
 		"column.include.list public.t.a": true, "column.exclude.list public.t.a": false, "column.mask.with.3.chars public.t.a": false,
 		"column.exclude.list public.t.a " + GeneratedKey + " true": true, GeneratedKey + " false": false,
+		"column.exclude.list public.t.b": true, "column.mask.with.3.chars public.u.a": true, "column.truncate.to.3.chars public.t.a": false,
 	} {
-		if got := configured(t, strings.Fields(values)...).ReadsGenerated(); got != want {
+		if got := configured(t, strings.Fields(values)...).ReadsGenerated("public.t", []string{"id", "a"}); got != want {
 			t.Errorf("%s: %v", values, got)
 		}
 	}

@@ -149,9 +149,9 @@ func recordKeys() []plugin.Key {
 			Doc: "Whether unchanged TOAST values are read from the table instead. They may then be newer than the change.",
 		},
 		{
-			Name: GeneratedKey, Type: plugin.Flag, Default: "true", Former: "false",
+			Name: GeneratedKey, Default: "auto", Former: "false", OneOf: []string{"auto", "true", "false"},
 			Doc: "Whether the generated columns that the server does not send are read from the table, with a query for each new row. " +
-				"If columns are excluded or masked, it must be set, since a generated one may reveal them.",
+				"auto omits those that are computed from an excluded or masked column, which they may reveal.",
 		},
 	}...)
 }

@@ -4,6 +4,7 @@ package config
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,13 +134,18 @@ func (s *Settings) StatusInterval() time.Duration { return s.Duration("status.up
 // OwnerComment returns the comment that marks a publication as created by this connector, which may then drop it.
 func (s *Settings) OwnerComment() string { return "made by Weir for the connector " + s.String("name") }
 
-// ReadsGenerated reports whether records have generated columns. One may reveal a hidden column that it is computed from, so the key
-// must be set if there are any. An include list names what may be shown.
-func (s *Settings) ReadsGenerated() bool {
-	return s.Flag(GeneratedKey) && (s.Has(GeneratedKey) || !s.namesHiddenColumns())
+// ReadsGenerated reports whether records have a generated column that is computed from some others of its table. It may reveal one that
+// is hidden, so that takes the value true. An include list names what may be shown.
+func (s *Settings) ReadsGenerated(table string, inputs []string) bool {
+	isHidden := func(column string) bool {
+		names := s.ColumnNames(table, column)
+		return slices.ContainsFunc(names, s.Columns.Excludes) || s.Edits.ForColumn(names, -1) != nil
+	}
+	mode := s.String(GeneratedKey)
+	return mode == "true" || mode == "auto" && !slices.ContainsFunc(inputs, isHidden)
 }
 
 // HidesColumns reports whether the configuration filters, masks or truncates any column.
-func (s *Settings) HidesColumns() bool { return s.namesHiddenColumns() || s.Has("column.include.list") }
-
-func (s *Settings) namesHiddenColumns() bool { return len(s.Edits) > 0 || s.Has("column.exclude.list") }
+func (s *Settings) HidesColumns() bool {
+	return len(s.Edits) > 0 || s.Has("column.exclude.list") || s.Has("column.include.list")
+}

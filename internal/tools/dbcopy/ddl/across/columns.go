@@ -155,7 +155,7 @@ func (col *column) isAlterable() bool {
 // addColumn defines a column that the target lacks.
 func (c *comparison) addColumn(t *table, col *column) {
 	c.setType(col.def, col.want.Declared)
-	if c.from == sqldb.PostgreSQL {
+	if c.from == sqldb.PostgreSQL && c.to == c.from {
 		col.def.generated = col.Generated
 	}
 	if t.copy == nil {

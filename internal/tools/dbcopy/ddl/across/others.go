@@ -31,10 +31,14 @@ func (c *comparison) compareTableOthers(t *table) {
 func (c *comparison) compareAttributes(t *table) {
 	for _, ours := range c.Selection.Columns(t.Table) {
 		col := t.byName[ours.Name]
-		switch isGenerated := col != nil && (col.def.generated != "" || col.copy != nil && col.copy.Generated != ""); {
-		case ours.Generated != "" && !isGenerated:
-			t.lack(t.object("generated column", ours.Name), "its expression, "+ours.Generated+", is not translated; make it a generated column in the target")
-		case isInvisible(ours) && col != nil && (col.copy == nil || !isInvisible(col.copy)):
+		switch o := t.object("generated column", ours.Name); {
+		case ours.Generated == "":
+		case col == nil:
+			t.lack(o, "its values could reveal an excluded column; leave it out with --exclude-column too")
+		case col.def.generated == "" && (col.copy == nil || col.copy.Generated == ""):
+			t.lack(o, "the target gets its values, but not its expression, "+ours.Generated+"; make it a generated column there")
+		}
+		if isInvisible(ours) && col != nil && (col.copy == nil || !isInvisible(col.copy)) {
 			t.lack(t.object("invisible column", ours.Name), "it is visible in the target, so SELECT * returns it, and an INSERT without columns needs a value for it")
 		}
 	}

@@ -1,0 +1,61 @@
+package dbcopy
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+func TestGeneratedValuesReachAnotherKind(t *testing.T) {
+	t.Parallel()
+	for name, to := range map[string]*rig.Server{"mysql": mysql, "sqlite": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, to)
+			const twice, hint = "twice int NOT NULL GENERATED ALWAYS AS (2 * n) STORED", " text GENERATED ALWAYS AS (left(`Secret`, 3)) STORED"
+			source.run("CREATE TABLE users (id int PRIMARY KEY, n int, `Secret` text, "+twice+", hint"+hint+")", "INSERT INTO users VALUES (1, 1, 'abc'), (2, 2, 'abc')",
+				"CREATE TABLE keyless (n int, `Secret` text, "+twice+", hint"+hint+")", "INSERT INTO keyless VALUES (4, 'abc')")
+			c.Run("--exclude-column", "*.Secret")
+			target.await("SELECT sum(twice) FROM users", "6")
+			says(t, c.Do("verify"), 1, "the tables that are followed are equal")
+			source.run("BEGIN", "INSERT INTO users VALUES (3, 3, 'abc')", "DELETE FROM users WHERE id = 3", "UPDATE users SET n = 5 WHERE id = 2", "COMMIT")
+			target.await("SELECT sum(twice) FROM users", "12")
+			source.run("ALTER TABLE users ADD thrice int GENERATED ALWAYS AS (3 * n) STORED, ADD later" + hint)
+			target.await("SELECT sum(thrice) FROM users", "18")
+			says(t, c.Do("finish"), 1, "users.twice: the target gets its values, but not its expression", "users.later: its values could reveal")
+			says(t, c.Do("finish", accept("*.twice", "*.thrice", "*.hint", "*.later")...), 0, "3 rows in 2 tables")
+			target.has("SELECT twice FROM keyless", "8")
+			for _, query := range []string{"SELECT t.hint FROM users t", "SELECT t.later FROM users t", "SELECT t.hint FROM keyless t"} {
+				if values, err := target.outcome(query); err == nil {
+					t.Errorf("%s: got %s", query, values)
+				}
+			}
+		})
+	}
+}
+
+func TestGeneratedValuesRevealNoMaskedColumn(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, nil)
+	source.run("CREATE TABLE users (id int PRIMARY KEY, secret text, hint text GENERATED ALWAYS AS (left(secret, 3)) STORED, twice int GENERATED ALWAYS AS (2 * id) STORED)",
+		"INSERT INTO users VALUES (1, 'abcd')")
+	c.Run("--source-config", "column.mask.with.2.chars=public.users.secret")
+	target.await("SELECT count(*) FROM users", "1")
+	source.run("INSERT INTO users VALUES (2, 'abcd')")
+	target.await("SELECT sum(twice) || max(secret) || count(hint) FROM users", "6**0")
+}
+
+func TestUpgradedCopyGetsGeneratedValues(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, nil)
+	source.run("CREATE TABLE t (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED)", "INSERT INTO t VALUES (1), (2)")
+	run := c.Spawn("status", func() bool { return true }) // its process is used again, with another program
+	run.Kill()
+	run.Program, run.Args[1] = rig.ReleasedBinary(t, rig.LastRelease), "run"
+	run.Start()
+	rig.Wait(t, "the copy to follow", func() bool { return run.Printed("following the changes") > 0 })
+	run.Kill()
+	c.Run()
+	target.await("SELECT sum(t.twice) FROM t", "6")
+	says(t, c.Do("finish", "--accept", "t.twice"), 0, "2 rows in 1 table")
+}
