@@ -1,7 +1,10 @@
 package dbcopy
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -58,4 +61,37 @@ func TestUpgradedCopyGetsGeneratedValues(t *testing.T) {
 	c.Run()
 	target.await("SELECT sum(t.twice) FROM t", "6")
 	says(t, c.Do("finish", "--accept", "t.twice"), 0, "2 rows in 1 table")
+}
+
+func TestAliasesOfMySQLGetTheirTypesInPostgres(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, postgres)
+	source.run(`CREATE TABLE users (id int PRIMARY KEY, active boolean NOT NULL DEFAULT true, staff boolean, level boolean, mode boolean DEFAULT 2, doc json DEFAULT ('{"b":1,"a":[]}'),
+		CONSTRAINT staff_is_active CHECK (staff <= active))`, `INSERT INTO users VALUES (1, 1, NULL, 2, 0, '{"b":"é",  "a":1}'), (2, 0, 0, 1, 0, 'null')`,
+		"CREATE TABLE kinds (id boolean PRIMARY KEY)", "CREATE TABLE grows (id int PRIMARY KEY, flag boolean DEFAULT 1, kind tinyint, FOREIGN KEY (kind) REFERENCES kinds (id))",
+		"CREATE TABLE keyless (flag boolean, doc json, grows boolean)", "INSERT INTO keyless VALUES (1, '[1]', 0)", "INSERT INTO grows (id) VALUES (1)",
+		"CREATE TABLE given (id int PRIMARY KEY, flag boolean)", "CREATE TABLE widened (id int PRIMARY KEY, flag boolean)", "INSERT INTO widened VALUES (1, 1)")
+	target.run("CREATE TABLE given (id int PRIMARY KEY, flag smallint)")
+	c.Run()
+	target.await("SELECT count(*) FROM users, grows, widened WHERE active AND grows.flag AND widened.flag AND doc->>'b' = 'é'", "1")
+	source.run("ALTER TABLE users ADD late boolean NOT NULL DEFAULT true, ADD notes json", "UPDATE users SET late = false, notes = '{}' WHERE id = 1",
+		"INSERT INTO grows (id, flag) VALUES (2, 7)", "UPDATE keyless SET grows = -1", "ALTER TABLE widened MODIFY flag int", "INSERT INTO widened VALUES (2, 300)")
+	says(t, c.Do("finish"), 0)
+	const columns = `SELECT table_name || '.' || column_name FROM information_schema.columns WHERE table_schema = 'public' AND data_type = '%s' ORDER BY 1`
+	target.has(fmt.Sprintf(columns, "boolean"), "keyless.flag,users.active,users.late,users.staff")
+	target.has(fmt.Sprintf(columns, "jsonb"), "keyless.doc,users.doc,users.notes")
+	agree(source, target, "INSERT INTO users (id, staff) VALUES (3, true)", "INSERT INTO users (id, active, staff) VALUES (4, false, true)", "UPDATE users SET active = NULL",
+		"SELECT id FROM users WHERE active AND late = true", "SELECT level FROM users ORDER BY id", "SELECT mode FROM users ORDER BY id", "UPDATE users SET doc = '{'",
+		"INSERT INTO grows (id) VALUES (3)", "SELECT flag FROM grows ORDER BY id", "SELECT grows FROM keyless", "SELECT flag FROM widened ORDER BY id")
+}
+
+// An earlier release has created such columns.
+func TestAliasesThatTheTargetHasAsNumbersOrTextStay(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, postgres)
+	r.source.run("CREATE TABLE t (id int PRIMARY KEY, flag boolean, doc longtext CHECK (json_valid(doc)))")
+	r.converge(ddl.Current)
+	r.target.run("ALTER TABLE t ALTER flag TYPE smallint USING flag::int, ALTER doc TYPE text")
+	r.lacks()
+	agree(r.source, r.target, "INSERT INTO t VALUES (1, 5, '[ 1]')", "SELECT doc FROM t WHERE flag = 5", "UPDATE t SET doc = '{'")
 }

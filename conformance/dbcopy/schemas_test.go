@@ -110,7 +110,7 @@ func TestLibraryOfMySQL(t *testing.T) {
 			says(t, c.Do("finish", accepted...), 0, "can take over")
 
 			if server != nil {
-				target.run("INSERT INTO clerk (name, branch, active) VALUES ('Di', 1, 1)")
+				target.run("INSERT INTO clerk (name, branch, active) VALUES ('Di', 1, true)")
 				target.has("SELECT id FROM clerk WHERE name = 'Di'", "5")
 			}
 			if name == "dump" {

@@ -75,6 +75,9 @@ func (cm *Comparer) Compare(ctx context.Context) (*ddl.Comparison, error) {
 		t := c.pairTable(source, c.Target.Find(c.TargetName(source)))
 		c.tables[source.Name], tables = t, append(tables, t)
 	}
+	if err := c.resolveAliases(ctx, tables); err != nil {
+		return nil, err
+	}
 	c.reserveNames(tables)
 	c.countSequenceUses()
 	for _, t := range tables {

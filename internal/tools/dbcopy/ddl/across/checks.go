@@ -55,10 +55,17 @@ func (c *comparison) hasDomain(col *column) bool {
 	return col.given && col.copy.Details.TypeOID >= firstUserOID
 }
 
+// validatedColumn returns the column of a check that does nothing but ask for JSON, or nil.
+func (t *table) validatedColumn(check sqlcatalog.Check) *column {
+	if found := validJSON.FindStringSubmatch(withoutParentheses(check.Expression)); found != nil {
+		return t.byName[identifier(found[1])]
+	}
+	return nil
+}
+
 // translateCheck returns neither a condition nor an obstacle if the type of a column does the work of the check.
 func (c *comparison) translateCheck(t *table, check sqlcatalog.Check, domain *column) (sql, obstacle string) {
-	if found := validJSON.FindStringSubmatch(withoutParentheses(check.Expression)); found != nil && t.byName[identifier(found[1])] != nil {
-		col := t.byName[identifier(found[1])]
+	if col := t.validatedColumn(check); col != nil {
 		switch name := c.to.Quote(col.def.name); {
 		case isDocument(c.shapeOf(col.def.declared)):
 			return "", ""

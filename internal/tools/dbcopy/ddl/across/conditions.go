@@ -147,6 +147,8 @@ func (c *comparison) columnToken(col *column) token {
 	case col.Dimensions > 0:
 	case isNumber && have.isNumber():
 		out.letters = "N"
+	case isNumber && have.family == booleans && c.to == sqldb.PostgreSQL:
+		out.letters, out.sql = "N", out.sql+"::integer"
 	case isNumber && c.to == sqldb.SQLite:
 		out.letters, out.sql = "N", "CAST("+out.sql+" AS NUMERIC)"
 	case col.Class == sqldb.Bool:

@@ -174,7 +174,9 @@ func (c *comparison) tableSQL(t *table, constraints []string) string {
 func (c *comparison) recreate(t *table) []ddl.Difference {
 	fresh := c.pairTable(t.Table, nil)
 	fresh.name = t.name
-	c.matchParents(fresh)
+	for _, col := range fresh.columns {
+		col.Column, col.want = t.byName[col.Name].Column, t.byName[col.Name].want
+	}
 	last := len(c.last)
 	d := c.compareTable(fresh)[0]
 	c.last = c.last[:last]

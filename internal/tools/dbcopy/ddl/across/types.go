@@ -234,12 +234,15 @@ func neededShape(col *column, want shape) shape {
 func (c *comparison) compareFamilies(t *table, col *column, have, want shape) {
 	isChosen := !t.created || col.want.Limit != "" // by the user, perhaps for a value that the usual type cannot hold
 	switch quoted := c.to.Quote(col.def.name); {
-	case col.given, isChosen && !have.isScalar() && !strings.HasPrefix(have.family, "enum("):
+	case col.given:
+	case c.to == sqldb.PostgreSQL && have.family == booleans && want.isNumber():
+		c.retype(t, col, ddl.Open, " USING "+quoted+"::integer")
+	case isChosen && !have.isScalar() && !strings.HasPrefix(have.family, "enum("):
 	case want.family == texts && (have.isScalar() || have.family == "uuid"):
 		c.retype(t, col, ddl.Open, "")
 	case c.converts(have, want):
 		c.retype(t, col, c.settledPhase(t), "")
-	case isDocument(have) && isDocument(want), col.late && have.family == texts && col.Class == sqldb.Text:
+	case isDocument(have) && isDocument(want), col.late && isSinksForm(col, have, want):
 		c.retype(t, col, c.settledPhase(t), " USING "+quoted+"::text::"+col.want.Declared)
 	case t.created:
 		t.outgrown = true
@@ -254,6 +257,11 @@ func (c *comparison) converts(have, want shape) bool {
 		return true
 	}
 	return c.to == sqldb.SQLite || want.family == texts || have.isNumber() && want.isNumber() || have.isMoment() && want.isMoment()
+}
+
+// isSinksForm reports whether a type is the one that records give to a column, and its text is that of the wanted type.
+func isSinksForm(col *column, have, want shape) bool {
+	return have.family == texts && (col.Class == sqldb.Text || isDocument(want)) || col.Type == "tinyint" && want.family == booleans
 }
 
 func isDocument(s shape) bool { return s.family == "json" || s.family == "jsonb" }
