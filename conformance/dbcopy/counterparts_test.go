@@ -2,6 +2,7 @@ package dbcopy
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
@@ -94,4 +95,32 @@ func TestAliasesThatTheTargetHasAsNumbersOrTextStay(t *testing.T) {
 	r.target.run("ALTER TABLE t ALTER flag TYPE smallint USING flag::int, ALTER doc TYPE text")
 	r.lacks()
 	agree(r.source, r.target, "INSERT INTO t VALUES (1, 5, '[ 1]')", "SELECT doc FROM t WHERE flag = 5", "UPDATE t SET doc = '{'")
+}
+
+func TestKeysOfMySQLIgnoreTheSameInPostgres(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, postgres)
+	collations := []string{"utf8mb4_general_ci", "utf8mb4_unicode_ci", "utf8mb4_unicode_520_ci", "utf8mb3_general_ci", "latin1_swedish_ci", "utf8mb4_uca1400_ai_ci"}
+	if rig.IsMySQL() {
+		collations[len(collations)-1] = "utf8mb4_0900_ai_ci"
+	}
+	var statements []string
+	for i, collation := range collations {
+		r.source.run(fmt.Sprintf("CREATE TABLE t%d (word varchar(20) COLLATE %s PRIMARY KEY)", i, collation))
+		words := []string{"", " ", "a", "A", "a ", " a", "ä", "å", "ae", "æ", "o", "ø", "Ø", "s", "ss", "ß", "e", "É", "a b", "ab", "a-b", "a\u00a0b", "a\u00adb", "y", "ü", "it''s", "\"", "?"}
+		if strings.HasPrefix(collation, "utf8mb4") {
+			words = append(words, "e\u0301", "и", "й", "Й", "は", "ば", "ハ", "订", "单", "ı", "I", "ł", "l", "ǆ", "dz", "한", "하", "😀", "😁")
+		}
+		for _, word := range words {
+			statements = append(statements, fmt.Sprintf("INSERT INTO t%d VALUES ('%s')", i, word))
+		}
+	}
+	r.source.run("CREATE TABLE pairs (n int, word varchar(20) COLLATE utf8mb4_general_ci, UNIQUE KEY (n, word(3)))",
+		"CREATE TABLE turkish (word varchar(20) COLLATE utf8mb4_turkish_ci UNIQUE)")
+	r.lacks("case-insensitive key turkish.word")
+	r.takeBack()
+	r.target.run("INSERT INTO t0 VALUES ('a'), ('A')", "DELETE FROM t0") // the sink may write old rows beside new ones
+	r.lacks("case-insensitive key turkish.word")
+	agree(r.source, r.target, append(statements, "SELECT word FROM t0 WHERE word LIKE 'it%'", "INSERT INTO pairs VALUES (1, 'abcd'), (2, 'ABC'), (1, NULL), (1, NULL)",
+		"INSERT INTO pairs VALUES (1, 'ÄBCe')")...)
 }

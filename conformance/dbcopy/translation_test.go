@@ -379,7 +379,11 @@ func TestWhatMySQLHasAlone(t *testing.T) {
 			reader := "reader_" + r.source.name()
 			r.source.run("CREATE USER "+reader+"@'127.0.0.1'", "GRANT SELECT ON "+r.source.name()+".* TO "+reader+"@'127.0.0.1'")
 			r.sourceURL = strings.Replace(r.source.URL, mysql.Admin+"@", reader+"@", 1)
-			r.lacks(append(want, "case-insensitive key t.email", "triggers of db", "events of db", "routines of db")...)
+			first := []string{"triggers of db", "events of db", "routines of db"}
+			if to == nil {
+				first = append(first, "case-insensitive key t.email")
+			}
+			r.lacks(append(want, first...)...)
 			r.sourceURL = r.source.URL
 			r.target.run("CREATE UNIQUE INDEX mine ON t (lower(email))")
 			r.lacks(append(want, others...)...)

@@ -47,6 +47,7 @@ type comparison struct {
 	sourceObjects, targetObjects *sqlcatalog.Objects
 	suspended                    map[string]bool // the target's triggers that wait for the cutover, in lower case
 	hasRandomBytes               bool            // the target has that function of MySQL
+	mayFold                      bool            // the target can have the functions of [comparison.foldIndex]
 	isFollowed                   func(sqldb.Name) bool
 	facts                        ddl.Facts
 	spellings                    map[ddl.Object]ddl.Object // of the facts, by their names in lower case
@@ -105,6 +106,12 @@ func (c *comparison) readCatalogs(ctx context.Context) (err error) {
 	if c.to == sqldb.MySQL {
 		_, lacking := c.target.Value(ctx, "SELECT length(random_bytes(1))")
 		c.hasRandomBytes = lacking == nil
+	}
+	if c.from == sqldb.MySQL && c.to == sqldb.PostgreSQL {
+		encoding, err := c.target.Value(ctx, "SELECT getdatabaseencoding()")
+		if c.mayFold = encoding == "UTF8"; err != nil {
+			return err
+		}
 	}
 	var rows [][]string
 	if c.Target.FindInternal(sqldb.TriggersTable) != nil {

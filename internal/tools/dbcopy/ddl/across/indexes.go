@@ -332,11 +332,17 @@ func (c *comparison) comparePartialIndex(t *table, index sqlcatalog.Index, parts
 func (c *comparison) comparePrefixIndex(t *table, index sqlcatalog.Index, parts []sqlcatalog.IndexPart) {
 	texts := make([]string, len(parts))
 	for i, p := range parts {
-		if texts[i] = c.to.Quote(p.Column); p.Prefix > 0 {
-			texts[i] = fmt.Sprintf("substr(%s, 1, %d)", texts[i], p.Prefix)
-		}
+		texts[i] = c.prefixSQL(p.Column, p.Prefix)
 	}
 	c.createAtCutover(t, index, "("+strings.Join(texts, ", ")+")")
+}
+
+// prefixSQL returns the start of a column, or all of it if the length is 0.
+func (c *comparison) prefixSQL(name string, length int) string {
+	if length == 0 {
+		return c.to.Quote(name)
+	}
+	return fmt.Sprintf("substr(%s, 1, %d)", c.to.Quote(name), length)
 }
 
 // compareUniqueness finds out whether the copy of a unique index takes the same rows for duplicates, and at the same time.
@@ -350,10 +356,11 @@ func (c *comparison) compareUniqueness(t *table, index sqlcatalog.Index, parts [
 	}
 	for _, p := range index.Parts {
 		col := t.byName[p.Column]
-		ours := p.IgnoresCase || isCaseInsensitive(col.Collation) && col.Type != "enum" && col.Type != "set"
+		ours := p.IgnoresCase || col.ignoresCase()
 		switch theirs := c.ignoresCase(t, col, copies); {
 		case col.Class != sqldb.Text, ours == theirs, c.shapeOf(col.def.declared).family != texts:
 			continue
+		case ours && c.foldIndex(t, index):
 		case ours:
 			t.lack(t.object("case-insensitive key", index.Name), fmt.Sprintf("%s ignores case in the source, but in the target 'a' and 'A' are two values; "+
 				"to reject such duplicates, create a unique index with lower(%[1]s)", col.def.name))
@@ -366,6 +373,10 @@ func (c *comparison) compareUniqueness(t *table, index sqlcatalog.Index, parts [
 }
 
 func isCaseInsensitive(collation string) bool { return strings.HasSuffix(collation, "_ci") }
+
+func (col *column) ignoresCase() bool {
+	return isCaseInsensitive(col.Collation) && col.Type != "enum" && col.Type != "set"
+}
 
 // ignoresCase reports whether the copy of a unique column has no two values that differ only in case.
 func (c *comparison) ignoresCase(t *table, col *column, copies []sqlcatalog.Index) bool {
