@@ -124,3 +124,44 @@ func TestKeysOfMySQLIgnoreTheSameInPostgres(t *testing.T) {
 	agree(r.source, r.target, append(statements, "SELECT word FROM t0 WHERE word LIKE 'it%'", "INSERT INTO pairs VALUES (1, 'abcd'), (2, 'ABC'), (1, NULL), (1, NULL)",
 		"INSERT INTO pairs VALUES (1, 'ÄBCe')")...)
 }
+
+func TestSinkNarrowsNothingAfterARestore(t *testing.T) {
+	t.Parallel()
+	for name, to := range map[string]*rig.Server{"mysql": mysql, "postgres": postgres} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, to)
+			source.run("CREATE TABLE orders (id int PRIMARY KEY, at timestamp, rate numeric(9,4), code varchar(9))", "INSERT INTO orders VALUES (1, '2026-01-01 10:30', 1.25, 'x')")
+			run := c.Run()
+			says(t, c.Do("verify"), 0)
+			run.Stop()
+			const slots = " FROM pg_replication_slots WHERE database = current_database()"
+			source.await("SELECT count(*)"+slots+" AND active", "0")
+			source.run("SELECT pg_drop_replication_slot(slot_name)"+slots, "UPDATE orders SET id = 2",
+				"ALTER TABLE orders ALTER at TYPE date, ALTER rate TYPE int, ALTER code TYPE int USING 7")
+			c.Run()
+			target.await("SELECT count(*) FROM orders", "2")
+			says(t, c.Do("finish"), 1, "as after a restore")
+			target.has("SELECT id FROM orders WHERE at = '2026-01-01 10:30' AND rate = 1.25 AND code = 'x'", "1")
+			says(t, c.Do("verify", "--repair", "--yes"), 0)
+			says(t, c.Do("finish"), 0)
+			agree(source, target, "UPDATE orders SET code = 'x'", "UPDATE orders SET rate = 1.25", "SELECT rate + code FROM orders WHERE at = '2026-01-01'")
+		})
+	}
+}
+
+func TestNarrowerTypesFollowAMigration(t *testing.T) {
+	t.Parallel()
+	eachPair(t, func(t *testing.T, from, to *rig.Server) {
+		source, target, c := pair(t, from, to)
+		source.run("CREATE TABLE orders (id int PRIMARY KEY, at "+source.either("timestamp", "datetime")+", rate numeric(9,4), code varchar(9))",
+			"INSERT INTO orders VALUES (1, '2026-01-01 10:30', 1.25, '007')")
+		c.Run()
+		target.await("SELECT count(*) FROM orders", "1")
+		source.run("ALTER TABLE orders "+source.either("ALTER at TYPE date, ALTER rate TYPE int, ALTER code TYPE int USING code::int", "MODIFY at date, MODIFY rate int, MODIFY code int"),
+			"INSERT INTO orders VALUES (2, '2026-02-02', 1000000, 8)")
+		target.await("SELECT count(*) FROM orders WHERE rate IN (1, 1000000)", "2")
+		says(t, c.Do("finish"), 0, "2 rows")
+		agree(source, target, "SELECT code FROM orders ORDER BY id", "SELECT rate FROM orders ORDER BY id")
+	})
+}

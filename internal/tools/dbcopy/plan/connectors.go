@@ -88,11 +88,12 @@ func Preset(name Name, source, target sqldb.Kind) Connectors {
 			"topic.naming.strategy":       "io.debezium.schema.SchemaUnicodeTopicNamingStrategy",
 		}
 	}
-	return c.Overlay(Connectors{common, common}, Connectors{Source: own}, translationKeys(source, target))
+	return c.Overlay(Connectors{common, common}, Connectors{Source: own}, schemaKeys(source, target))
 }
 
-// translationKeys returns the keys that depend on both kinds.
-func translationKeys(source, target sqldb.Kind) (c Connectors) {
+// schemaKeys returns the keys that let the columns of the target be those that the comparison of the catalogs chooses.
+func schemaKeys(source, target sqldb.Kind) (c Connectors) {
+	c.Sink = Config{"narrow.columns": "false"} // the sink cannot tell a migration from a restore, after which the values are only in the target
 	if source == sqldb.PostgreSQL {
 		c.Source = Config{"generated.columns.read": "auto"}
 	}
@@ -107,7 +108,7 @@ const staleRowsKey = "stale.rows"
 // Upgrades returns the keys that a copy lacks if an earlier release began it. Its sink takes all rows for the source's only if the copy has
 // created all its tables. The others may have rows that their user was told would stay.
 func (d Databases) Upgrades(tables []string) Connectors {
-	keys := translationKeys(d.Source.Kind, d.Target.Kind)
+	keys := schemaKeys(d.Source.Kind, d.Target.Kind)
 	for _, table := range tables {
 		if t := d.Target.Find(d.Selection.Target(d.Source.Kind, d.Target, d.NameOf(table))); t != nil && !d.HasCreated(t) {
 			return keys

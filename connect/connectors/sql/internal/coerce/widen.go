@@ -126,6 +126,11 @@ func (c *Column) holdsAllOf(narrow *Column) bool {
 	return false
 }
 
+// Covers reports whether the column takes the values of another family as they are, within its own limits.
+func (c *Column) Covers(narrow *Column) bool {
+	return slices.Contains(map[class][]class{dates: {timestamps}, integers: {decimals, floats, texts}}[narrow.rule.class], c.rule.class)
+}
+
 // RoundsByDesign reports whether the column is one such as FLOAT(7,2), whose source sends floats with more digits than it shows.
 func (c *Column) RoundsByDesign() bool { return c.rule.class == floats && c.scaled }
 

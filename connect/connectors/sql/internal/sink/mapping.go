@@ -34,6 +34,7 @@ type mapping struct {
 
 	missingFields string
 	keepsDropped  bool // the values of a column that the source has dropped
+	narrows       bool // a column that takes the values of its new type
 
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known
@@ -57,6 +58,7 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: newcolumn.EpochTime, Optional: true},
 	}
 	m.keepsDropped = m.missingFields == sinkkeys.KeepMissing || !c.Flag(sinkkeys.Dropped)
+	m.narrows = c.Flag(sinkkeys.Narrow)
 	if m.mode == "multi" {
 		m.mode = dbtable.Insert
 	}

@@ -141,7 +141,8 @@ func (m *migration) retype(ctx context.Context, c *database.Column, i int) error
 		return err
 	}
 	m.follower.definer.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
-	if !m.isCopy { // a conversion may round. The column stays, and stops the task if a value does not fit.
+	// A conversion may round. The column stays, and stops the task if a value does not fit.
+	if !m.isCopy || !m.follower.narrows && c.Key == 0 && m.table.Types[c.Name].Covers(fresh) {
 		return nil
 	}
 	return m.setType(ctx, c, i)

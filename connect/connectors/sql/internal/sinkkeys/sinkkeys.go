@@ -16,6 +16,7 @@ const (
 	Replica = "write.as.replica"
 	Missing = "missing.fields"
 	Dropped = "clear.dropped.columns"
+	Narrow  = "narrow.columns"
 )
 
 // The values of insert.mode.
@@ -148,6 +149,10 @@ func dataKeys() []plugin.Key {
 		{
 			Name: Dropped, Type: plugin.Flag, Default: "true", Former: "false", Importance: plugin.Low,
 			Doc: "Whether a copy that evolves empties a column that its source has dropped or renamed, unless missing.fields is keep.",
+		},
+		{
+			Name: Narrow, Type: plugin.Flag, Default: "true", Importance: plugin.Low,
+			Doc: "Whether a copy converts a column that still takes the values of its source's new type, such as a timestamp for dates, or text for integers.",
 		},
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
