@@ -165,3 +165,13 @@ func TestNarrowerTypesFollowAMigration(t *testing.T) {
 		agree(source, target, "SELECT code FROM orders ORDER BY id", "SELECT rate FROM orders ORDER BY id")
 	})
 }
+
+func TestAcceptedDefaultWaivesNothingElseOfItsColumn(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, postgres)
+	source.run("CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT (id + 1))")
+	target.run("CREATE TABLE t (id int PRIMARY KEY, n int)", "INSERT INTO t VALUES (1, NULL)")
+	c.Run("--allow-existing-rows")
+	says(t, c.Do("finish", accept("rows:t", "t.n")...), 1, "required column "+source.name()+".t.n")
+	says(t, c.Do("finish", accept("rows:t", "t.n", "required column t.n")...), 0, "accepted: required column", "accepted: default")
+}

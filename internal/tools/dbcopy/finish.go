@@ -94,27 +94,14 @@ func (f *cutover) release() {
 // must not waive their verification.
 const rowsPrefix = "rows:"
 
-// accepts reports whether the user has accepted a difference of the schemas.
-func (f *cutover) accepts(name string) bool { return matchesName(f.Accept, name) }
-
 func (f *cutover) acceptsRows(name string) bool {
 	return slices.ContainsFunc(f.Accept, func(text string) bool {
 		pattern, isForRows := strings.CutPrefix(text, rowsPrefix)
-		return isForRows && matchesName([]string{pattern}, name)
+		return isForRows && ddl.MatchesName(pattern, name)
 	})
 }
 
 func (f *cutover) acceptsWriters() bool { return slices.Contains(f.Accept, openTransactions) }
-
-// matchesName takes a name that may be qualified.
-func matchesName(patterns []string, name string) bool {
-	schema, rest, qualified := strings.Cut(name, ".")
-	if !qualified {
-		schema, rest = "", name
-	}
-	selection := sqldb.Selection{Tables: patterns}
-	return len(patterns) > 0 && selection.Includes(sqldb.Name{Schema: schema, Table: rest})
-}
 
 // checkEarly refuses for what no later step can change, before the user has waited for anything.
 func (f *cutover) checkEarly(ctx context.Context) error {
@@ -150,10 +137,9 @@ func (f *cutover) checkEarly(ctx context.Context) error {
 // refuse returns an error with the differences that are left, unless the user has accepted all.
 func (f *cutover) refuse(r *schemaResult) error {
 	var lines []string
-	named := map[ddl.Object]bool{} // an object may differ in several ways
 	add := func(d ddl.Difference, why string) {
-		if !f.accepts(d.Name) && !named[d.Object] {
-			lines, named[d.Object] = append(lines, "  "+d.String()+": "+why), true
+		if line := "  " + d.String() + ": " + why; !r.IsAccepted(d, f.Accept) && !slices.Contains(lines, line) {
+			lines = append(lines, line)
 		}
 	}
 	for _, d := range r.Blocked {
@@ -169,7 +155,7 @@ func (f *cutover) refuse(r *schemaResult) error {
 		return nil
 	}
 	return fmt.Errorf("the target's schema is not the source's, so the copy goes on:\n%s\n"+
-		"change that in the target, or finish without it by giving each name to --accept", strings.Join(lines, "\n"))
+		"change that in the target, or finish without it by giving each kind and name to --accept, as in --accept 'view public.totals'", strings.Join(lines, "\n"))
 }
 
 // reach brings the tables that the sink writes to one phase, and the others to another.
@@ -406,7 +392,7 @@ func (f *cutover) proveAgain(ctx context.Context) (err error) {
 		return err
 	}
 	choice := s.choose(ddl.Everything(ddl.Cutover, true))
-	differing := slices.DeleteFunc(slices.Concat(choice.Due, choice.Blocked, choice.Held), func(d ddl.Difference) bool { return f.accepts(d.Name) })
+	differing := slices.DeleteFunc(slices.Concat(choice.Due, choice.Blocked, choice.Held), func(d ddl.Difference) bool { return choice.IsAccepted(d, f.Accept) })
 	if changes := slices.Concat(f.unequal(f.report), objectNames(differing), activity); len(changes) > 0 {
 		return fmt.Errorf("the databases have changed since then (%s), and the copy cannot go on. If the application uses the target, "+
 			"clean up with weir copy remove. If it uses the source, do that too, and start another copy", abridge(changes))
