@@ -184,7 +184,7 @@ func (c *Copy) fillAside(ctx context.Context, mayDiffer func(table string) bool)
 	if err != nil {
 		return err
 	}
-	if key := plan.Reshaping(stored); key != "" && len(tables) > 0 {
+	if key := d.Overrides(stored).Reshaping(); key != "" && len(tables) > 0 {
 		return fmt.Errorf("%s is not followed, and copying it directly would bypass %s; leave it out with weir copy run --exclude-table, or have it "+
 			"followed as weir copy status says", tables[0].Name, key)
 	}

@@ -72,7 +72,7 @@ func mayLoad(d plan.Databases, t plan.Table) bool {
 // planLoads chooses the tables that a new copy loads. If most rows need the connectors, it chooses none, since a source connector reads
 // faster by itself than on request.
 func planLoads(d plan.Databases, s Settings, p *Plan) {
-	keepsRows := d.Source.Kind == d.Target.Kind && s.Overrides.KeepsRows()
+	keepsRows := d.Source.Kind == d.Target.Kind && s.Overrides.Reshaping() == ""
 	if p.Continues {
 		p.Connectors = p.Connectors.WithLoads(keepsRows && plan.Loads(p.Connectors.Source))
 		return

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -72,17 +71,4 @@ func (c Connectors) Without(name Name, table string) Connectors {
 		Source: Config{"table.include.list": without(c.Source["table.include.list"], Expression)},
 		Sink:   Config{"topics": without(c.Sink["topics"], name.Topic)},
 	})
-}
-
-// Reshaping returns a key with which the user has the connectors mask, filter or change rows, or "".
-func Reshaping(c Connectors) string {
-	for _, config := range []Config{c.Source, c.Sink} {
-		for _, key := range slices.Sorted(maps.Keys(config)) {
-			if slices.ContainsFunc([]string{"transforms", "column.mask.", "column.truncate.", "column.include.list", "field.", "snapshot.select."},
-				func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
-				return key
-			}
-		}
-	}
-	return ""
 }

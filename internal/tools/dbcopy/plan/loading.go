@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
 const (
@@ -26,15 +28,37 @@ func (c Connectors) WithLoads(loads bool) Connectors {
 	return c
 }
 
-// KeepsRows reports whether a user's overrides are known to leave the rows as they are, so that these may bypass the connectors. Any other
-// key may mask, transform, filter or redirect them.
-func (c Connectors) KeepsRows() bool {
+// Reshaping returns a key of a user's overrides that is not known to leave the rows as they are, or "". It may mask, transform, filter or
+// redirect them, so they must not bypass the connectors.
+func (c Connectors) Reshaping() string {
 	harmless := strings.Fields(`producer. consumer. admin. signal. topic.creation. heartbeat. slot. status.update. errors. repair. tasks.max
 		max.batch. max.queue. max.retries retry. poll.interval. batch.size incremental.snapshot. snapshot.fetch. snapshot.lock database.server.id
 		database.ssl connect. connection.attempts connection.backoff. exactly.once`)
-	return !slices.ContainsFunc(slices.AppendSeq(slices.Collect(maps.Keys(c.Source)), maps.Keys(c.Sink)), func(key string) bool {
-		return !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-	})
+	for _, key := range append(slices.Sorted(maps.Keys(c.Source)), slices.Sorted(maps.Keys(c.Sink))...) {
+		if !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
+			return key
+		}
+	}
+	return ""
+}
+
+// Overrides returns the keys that a user has added to the stored configurations. The values of the copy's own keys vary between releases,
+// so of those it returns only another list of excluded columns.
+func (d Databases) Overrides(stored Connectors) Connectors {
+	const excluded = "column.exclude.list"
+	added, listing := stored.Overlay(), d.Listing(d.Name, nil)
+	if listing.Source[excluded] != stored.Source[excluded] {
+		delete(listing.Source, excluded)
+	}
+	for _, own := range []Connectors{Preset(d.Name, d.Source.Kind, d.Target.Kind), Logins(sqldb.Endpoint{Kind: d.Source.Kind}, sqldb.Endpoint{}), listing} {
+		for key := range own.Source {
+			delete(added.Source, key)
+		}
+		for key := range own.Sink {
+			delete(added.Sink, key)
+		}
+	}
+	return added
 }
 
 // ReadBy returns a test for the tables whose topics a sink reads.
