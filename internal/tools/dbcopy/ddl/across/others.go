@@ -39,7 +39,8 @@ func (c *comparison) compareAttributes(t *table) {
 			t.lack(o, "the target gets its values, but not its expression, "+ours.Generated+"; make it a generated column there")
 		}
 		if isInvisible(ours) && col != nil && (col.copy == nil || !isInvisible(col.copy)) {
-			t.lack(t.object("invisible column", ours.Name), "it is visible in the target, so SELECT * returns it, and an INSERT without columns needs a value for it")
+			t.lack(t.object("invisible column", ours.Name), "it is visible in the target, so SELECT * returns it, and an INSERT without columns needs a value for it; "+
+				"if no statement names it, accept that, and drop it there after the cutover")
 		}
 	}
 }
