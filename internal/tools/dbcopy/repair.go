@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/weirstream/weir/internal/kafka/condition"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
@@ -29,9 +27,6 @@ type Fix struct {
 
 // maxFilters limits the signals for a table, because the source keeps all in its offset.
 const maxFilters = 20
-
-// manyRows is the number of surplus rows from which a table is emptied, if the verification could not list them all.
-const manyRows = 50_000
 
 // maxRounds limits how often the rows of one table are sent again. A repair can uncover the need for another.
 const maxRounds = 2
@@ -216,31 +211,17 @@ func (r *repair) planRows(ctx context.Context, t *tracker) (fixes []Fix, err err
 	return fixes, nil
 }
 
-// planResend plans to delete rows before it asks for rows. If the source gets a deleted key meanwhile, the filters include it, so it is
-// sent again.
 func (c *Copy) planResend(r *verify.TableReport, existing *sqldb.Table, hasGap bool) Fix {
-	var steps []string
-	deletions, surplus := r.Surplus()
-	if r.Unchecked > 0 && surplus >= manyRows {
-		deletions, steps = []string{"1 = 1"}, []string{"delete all rows of the copy, with any values in columns that are not copied"}
-	} else if surplus > 0 {
-		steps = []string{"delete " + english.Plural(surplus, "row", "") + " from the copy"}
-	}
-	filters := r.SourceFilters()
-	if hasGap || r.Unchecked+int64(len(r.MissingColumns)) > 0 || filters == nil || len(filters) > maxFilters {
-		filters, steps = []string{""}, append(steps, "send all rows again")
-	} else if len(r.Different) > surplus {
-		steps = append(steps, "send "+english.Plural(len(r.Different)-surplus, "row", "")+" again")
-	}
-	return Fix{r.Table, strings.Join(steps, ", and "), func(ctx context.Context) (err error) {
+	remedy := r.Remedy(hasGap, maxFilters)
+	return Fix{r.Table, remedy.Text, func(ctx context.Context) (err error) {
 		if existing == nil {
 			return fmt.Errorf("the target has no table %s", r.Target)
 		}
-		for i := 0; i < len(deletions) && err == nil; i++ {
-			err = c.Target.Delete(ctx, existing, deletions[i])
+		for i := 0; i < len(remedy.Deletions) && err == nil; i++ {
+			err = c.Target.Delete(ctx, existing, remedy.Deletions[i])
 		}
-		for i := 0; i < len(filters) && err == nil; i++ {
-			err = c.resend(ctx, r.Table, filters[i])
+		for i := 0; i < len(remedy.Filters) && err == nil; i++ {
+			err = c.resend(ctx, r.Table, remedy.Filters[i])
 		}
 		return err
 	}}

@@ -19,6 +19,9 @@ import (
 type Limits struct {
 	Rate   int
 	MaxLag time.Duration
+
+	quiet   bool
+	earlier *verify.Report
 }
 
 // Verify compares the copy with its source. With a host, it first lets a snapshot or a backlog end, and knows the lag.
@@ -36,9 +39,16 @@ func (c *Copy) Verify(ctx context.Context, limits Limits) (*verify.Report, error
 	return c.verifyTables(ctx, limits, nil)
 }
 
+// verifyTables is the proof of a cutover, in which neither side is written.
+func (f *cutover) verifyTables(ctx context.Context, limits Limits, only []string) (*verify.Report, error) {
+	limits.quiet, limits.earlier = true, f.report
+	return f.Copy.verifyTables(ctx, limits, only)
+}
+
 // verifyTables verifies some tables, or all if only is nil.
 func (c *Copy) verifyTables(ctx context.Context, limits Limits, only []string) (*verify.Report, error) {
 	o := verify.Options{Selection: c.Selection, Only: only, Rate: limits.Rate, MaxLag: limits.MaxLag, Clock: c.Clock, Say: c.Say}
+	o.Quiet, o.Earlier = limits.quiet, limits.earlier
 	var err error
 	if o.Pending, err = c.pendingTables(ctx); err != nil {
 		return nil, err

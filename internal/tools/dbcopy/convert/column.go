@@ -2,6 +2,7 @@ package convert
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -22,11 +23,17 @@ type column struct {
 	source, target sqldb.Kind
 }
 
+// keepsText reports whether the target reads a value as the source prints it. A document does not, where it stands for an array or an hstore.
+func (c column) keepsText() bool {
+	becomesDocument := c.to.Class == sqldb.JSON && c.to.Dimensions == 0 && (c.from.Dimensions > 0 || c.from.Class == sqldb.Hstore)
+	return c.source == sqldb.PostgreSQL && c.target == sqldb.PostgreSQL && !becomesDocument
+}
+
 // selected returns the expression that reads the column. PostgreSQL itself converts the types that only it has.
 func (c column) selected() string {
 	name := c.source.Selected(c.from)
 	switch {
-	case c.source != sqldb.PostgreSQL, c.target == sqldb.PostgreSQL:
+	case c.source != sqldb.PostgreSQL, c.keepsText():
 		return name
 	case c.from.Dimensions > 0:
 		return "to_json(" + c.elements(name) + ")"
@@ -45,11 +52,39 @@ func (c column) elements(name string) string {
 		return name + "::numeric[]"
 	case sqldb.Timestamp:
 		return name + "::timestamp[]::text[]"
-	case sqldb.Bytes:
-		return fmt.Sprintf("CASE WHEN %s IS NOT NULL THEN ARRAY(SELECT translate(encode(e, 'base64'), chr(10), '') FROM unnest(%[1]s) e) END", name)
+	case sqldb.Hstore:
+		return name + "::json[]::text[]"
 	default:
 		return name + "::text[]"
 	}
+}
+
+// list returns the JSON of an array. As in change events, bytes and strings of bits are in base64, and a single bit is a boolean.
+func (c column) list(value []byte) (string, error) {
+	if c.from.Class != sqldb.Bytes && c.from.Class != sqldb.Bits {
+		return c.text(value)
+	}
+	var out []byte
+	for i, part := range bytes.Split(value, []byte(`"`)) { // every other part is an element, which has only digits
+		raw, err := []byte(nil), error(nil)
+		switch {
+		case i%2 == 0:
+			out = append(out, part...)
+			continue
+		case c.from.Class == sqldb.Bytes:
+			raw, err = hex.AppendDecode(nil, bytes.TrimPrefix(part, []byte(`\\x`)))
+		case c.from.Length == 1:
+			out = strconv.AppendBool(out, string(part) == "1")
+			continue
+		default:
+			raw = lowestFirst(c.bitsOf(part))
+		}
+		if err != nil {
+			return "", err
+		}
+		out = append(base64.StdEncoding.AppendEncode(append(out, '"'), raw), '"')
+	}
+	return c.text(out)
 }
 
 // literal returns a value, as [column.selected] reads it, as SQL for the target.
@@ -57,8 +92,10 @@ func (c column) literal(value []byte) (string, error) {
 	switch {
 	case value == nil:
 		return "NULL", nil
-	case c.from.Dimensions > 0, c.source == sqldb.PostgreSQL && c.target == sqldb.PostgreSQL:
+	case c.keepsText():
 		return c.text(value)
+	case c.from.Dimensions > 0:
+		return c.list(value)
 	}
 	switch c.from.Class {
 	case sqldb.Bytes:
@@ -140,18 +177,28 @@ func (c column) bytesOfHex(digits []byte) (string, error) {
 	return c.binary(raw), err
 }
 
-func (c column) bits(value []byte) string {
+func (c column) bitsOf(value []byte) *big.Int {
 	n := new(big.Int)
 	if c.source == sqldb.PostgreSQL {
 		n.SetString("0"+string(value), 2)
 	} else {
 		n.SetBytes(value)
 	}
+	return n
+}
+
+// lowestFirst returns the bytes of a string of bits as change events have them.
+func lowestFirst(n *big.Int) []byte {
+	raw := n.Bytes()
+	slices.Reverse(raw)
+	return raw
+}
+
+func (c column) bits(value []byte) string {
+	n := c.bitsOf(value)
 	switch {
-	case c.to.Class == sqldb.Bytes: // as in change events, the lowest byte is first
-		raw := n.Bytes()
-		slices.Reverse(raw)
-		return c.binary(raw)
+	case c.to.Class == sqldb.Bytes:
+		return c.binary(lowestFirst(n))
 	case c.target != sqldb.PostgreSQL:
 		return n.String()
 	case c.to.Class == sqldb.Bits:

@@ -32,7 +32,8 @@ func newMySQLSession(e Endpoint) (_ session, err error) {
 	c.Timeout, c.MaxAllowedPacket, c.Logger = e.timeout(), 0, &mysql.NopLogger{}
 	c.Params = map[string]string{
 		"time_zone": "'+00:00'", "sql_mode": mysqlMode, "sql_quote_show_create": "1", "sql_select_limit": "18446744073709551615", "autocommit": "1",
-		"foreign_key_checks": "0", "sql_safe_updates": "0", "net_write_timeout": "3600", "lock_wait_timeout": "60",
+		"foreign_key_checks": "0", "sql_safe_updates": "0", "net_write_timeout": "3600",
+		"lock_wait_timeout": "60 /*!80000 , max_execution_time = 0 */ /*M!100300 , max_statement_time = 0 */", // each flavor skips the other's limit
 	}
 	if err := c.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
 		return nil, err

@@ -17,7 +17,8 @@ import (
 // the cutover has yet to drop its publication.
 const postgresSettings = `SET client_encoding = UTF8; SET datestyle = 'ISO, YMD'; SET intervalstyle = iso_8601; SET timezone = UTC;
 	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off; SET standard_conforming_strings = on;
-	SET statement_timeout = 0; SET lock_timeout = '60s'; SET default_transaction_read_only = off`
+	SET statement_timeout = 0; SET lock_timeout = '60s'; SET default_transaction_read_only = off;
+	SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('server_version_num')::int >= 170000`
 
 type postgresSession struct {
 	config *pgconn.Config

@@ -3,6 +3,7 @@ package sqldb
 import (
 	"bytes"
 	"encoding/hex"
+	"math/big"
 	"strings"
 	"unicode/utf8"
 )
@@ -60,7 +61,9 @@ func (k Kind) Literal(c *Column, value []byte) string {
 	case k == PostgreSQL:
 	case k == MySQL && c.Class == Number && isDecimal(value): // as text it would be compared as a float
 		return string(value)
-	case c.Class == Bytes, c.Class == Bits:
+	case c.Class == Bits: // MariaDB would compare it with the digits that the bytes begin with
+		return new(big.Int).SetBytes(value).String()
+	case c.Class == Bytes:
 		return "X'" + hex.EncodeToString(value) + "'"
 	}
 	return k.Text(string(value))

@@ -38,6 +38,8 @@ func formOf(own, source, target typed) form {
 		return then(bytesForm(own), uuidForm)
 	case source.Class == sqldb.Text && target.Class == sqldb.JSON: // MariaDB's JSON is text
 		return jsonForm
+	case source.Class == sqldb.Time && target.Class == sqldb.Interval: // MySQL's time can be a duration
+		return durationForm
 	}
 	return scalarForm(own, source)
 }

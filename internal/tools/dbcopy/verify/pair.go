@@ -16,8 +16,9 @@ type table struct {
 	scans    int
 	done     bool
 
+	avoidsKeys bool // see [verifier.retry]
+
 	suspects  []*suspect
-	scansOnly bool      // suspects are not looked up by key
 	watchedAt time.Time // after the first sample
 	samples   int
 }
@@ -70,7 +71,7 @@ func (v *verifier) pair(from *sqldb.Table) TableReport {
 			r.Notes = append(r.Notes, "only the copy has the column "+c.Name)
 		}
 	}
-	if len(common) > 0 {
+	if len(common) > 0 || len(r.MissingColumns) == 0 { // rows without columns can still be counted
 		r.sides = v.newSides([2]*sqldb.Table{from, to}, common)
 	}
 	return r
@@ -123,7 +124,7 @@ func (v *verifier) newSides(tables [2]*sqldb.Table, common []*sqldb.Column) (sid
 func (s *side) add(own, from, to typed, inKey bool) {
 	at, isUUID := len(s.columns), holdUUIDs(from, to)
 	s.columns, s.forms = append(s.columns, own.Column), append(s.forms, formOf(own, from, to))
-	s.exact = append(s.exact, haveOneType(from, to) && from.Collation == to.Collation && !from.Unique && !to.Unique)
+	s.reads = append(s.reads, readingOf(own, from, to))
 	if inKey && isUUID {
 		s.uuids = append(s.uuids, at)
 	}

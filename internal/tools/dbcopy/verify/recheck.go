@@ -57,7 +57,7 @@ func (v *verifier) read(ctx context.Context, t *table, suspects []*suspect, visi
 	hasNull := func(x *suspect) bool {
 		return slices.ContainsFunc(slices.Concat(x.keys[:]...), func(text []byte) bool { return text == nil })
 	}
-	findsRows := func(s *side) bool { return s.indexed && !s.oddKeys }
+	findsRows := func(s *side) bool { return s.indexed && !s.oddKeys && !s.unsearchable }
 	if !t.scansOnly && findsRows(t.sides[source]) && findsRows(t.sides[target]) && !slices.ContainsFunc(suspects, hasNull) {
 		size = lookupKeys
 	} else {

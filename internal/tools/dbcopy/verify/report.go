@@ -27,8 +27,8 @@ const (
 // Report is the outcome of a verification.
 type Report struct {
 	Result string         `json:"result"`
-	Time   time.Time      `json:"time"` // of its start
-	Tables []*TableReport `json:"tables"`
+	Time   time.Time      `json:"time"`             // of its start
+	Tables []*TableReport `json:"tables"`           // sorted by name
 	Reason string         `json:"reason,omitempty"` // why it is undecided whatever its tables are
 	Notes  []string       `json:"notes,omitempty"`
 
@@ -57,7 +57,8 @@ type TableReport struct {
 	Reason    string   `json:"reason,omitempty"` // why the table is undecided, or some of its rows are
 	Notes     []string `json:"notes,omitempty"`
 
-	sides [2]*side
+	sides     [2]*side
+	scansOnly bool // suspects are not looked up by key
 }
 
 // The ways in which a row differs.
@@ -94,6 +95,17 @@ func (r *Report) Conclude() {
 			r.Result = t.Result
 		}
 	}
+}
+
+// find returns the report of a table, or nil. r may be nil.
+func (r *Report) find(table string) *TableReport {
+	if r == nil {
+		return nil
+	}
+	if i, found := slices.BinarySearchFunc(r.Tables, table, func(t *TableReport, name string) int { return strings.Compare(t.Table, name) }); found {
+		return r.Tables[i]
+	}
+	return nil
 }
 
 // IsEqualButPending reports whether all tables are equal, except for those that are still to be copied.
@@ -195,42 +207,4 @@ func progressText(rows, estimate int64) string {
 		return humanize.Comma(rows) + " rows"
 	}
 	return humanize.Comma(rows) + " of about " + humanize.Comma(estimate) + " rows"
-}
-
-// SourceFilters returns conditions that together select the source's rows that differ, and perhaps others. It returns nil if they
-// cannot be selected by key.
-func (t *TableReport) SourceFilters() (conditions []string) {
-	if t.sides[source] == nil || !t.sides[source].indexed {
-		return nil
-	}
-	for part := range slices.Chunk(t.Different, lookupKeys) {
-		suspects := make([]*suspect, len(part))
-		for i, row := range part {
-			suspects[i] = row.suspect
-		}
-		conditions = append(conditions, t.sides[source].among(source, t.sides[target], suspects))
-	}
-	return conditions
-}
-
-// Surplus returns conditions that together select exactly the target's rows of the kinds [Extra] and [Repeated], and their number.
-func (t *TableReport) Surplus() (conditions []string, rows int) {
-	var terms []string
-	for _, row := range t.Different {
-		if row.Kind != Extra && row.Kind != Repeated {
-			continue
-		}
-		s, key := t.sides[target], row.suspect.keys[target]
-		parts := make([]string, len(key))
-		for i, text := range key {
-			if parts[i] = s.db.Kind.Quote(s.columns[i].Name) + " = " + s.db.Kind.Literal(s.columns[i], text); text == nil {
-				parts[i] = s.db.Kind.Quote(s.columns[i].Name) + " IS NULL"
-			}
-		}
-		terms = append(terms, strings.Join(parts, " AND "))
-	}
-	for part := range slices.Chunk(terms, lookupKeys) {
-		conditions = append(conditions, strings.Join(part, " OR "))
-	}
-	return conditions, len(terms)
 }

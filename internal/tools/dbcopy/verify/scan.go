@@ -55,8 +55,8 @@ func (c *cursor) moveTo(m *matcher) error {
 }
 
 // scan reads both sides at the same time and at the same pace, and calls visit for each row that the other side lacks. Only the rows that
-// change just then differ because of lag. It returns the number of the source's rows.
-func (v *verifier) scan(ctx context.Context, t *table, visit func(unmatched)) (rows int64, err error) {
+// change just then differ because of lag.
+func (v *verifier) scan(ctx context.Context, t *table, visit func(unmatched)) error {
 	m := newMatcher(maxMatchBytes, 0)
 	defer m.close()
 	group, ctx := errgroup.WithContext(ctx)
@@ -66,19 +66,35 @@ func (v *verifier) scan(ctx context.Context, t *table, visit func(unmatched)) (r
 		cursors[i] = cursor{side: i, chunks: chunks}
 		group.Go(func() error {
 			defer close(chunks)
-			return v.readChunks(ctx, s, chunks, func(n int) {
+			return v.readChunks(ctx, s, func(c *chunk) error {
 				if i == source {
-					rows += int64(n)
-					v.sayRarely("%s: read %s", t.Table, progressText(rows, s.table.Rows))
+					v.sayRarely("%s: read %s", t.Table, progressText(int64(s.scanned.rows), s.table.Rows))
+				}
+				select {
+				case chunks <- c:
+					return nil
+				case <-ctx.Done():
+					return ctx.Err()
 				}
 			})
 		})
 	}
 	group.Go(func() error { return match(&cursors[source], &cursors[target], m) })
 	if err := group.Wait(); err != nil {
-		return 0, err
+		return err
 	}
-	return rows, m.finish(visit)
+	return m.finish(visit)
+}
+
+// isStillEqual reports whether the source has the rows with which a table was found equal; see [Options.Earlier].
+func (v *verifier) isStillEqual(ctx context.Context, t *table) (bool, error) {
+	earlier := v.Earlier.find(t.Table)
+	if earlier == nil || earlier.Result != Equal {
+		return false, nil
+	}
+	s := t.sides[source]
+	err := v.readChunks(ctx, s, func(*chunk) error { return nil })
+	return err == nil && s.scanned == earlier.sides[source].scanned, err
 }
 
 func (v *verifier) chunkRows() int {
@@ -95,15 +111,13 @@ func (v *verifier) pace(ctx context.Context, since time.Time, rows int) {
 	}
 }
 
-func (v *verifier) readChunks(ctx context.Context, s *side, out chan<- *chunk, count func(rows int)) error {
+func (v *verifier) readChunks(ctx context.Context, s *side, out func(*chunk) error) error {
+	s.scanned = version{}
 	c, began, chunkRows := &chunk{}, v.Clock.Now(), v.chunkRows()
 	send := func() error {
-		select {
-		case out <- c:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := out(c); err != nil {
+			return err
 		}
-		count(len(c.digests))
 		v.pace(ctx, began, len(c.digests))
 		c = &chunk{make([]uint64, 0, len(c.digests)), make([]int, 0, len(c.ends)), make([]byte, 0, len(c.keys))}
 		began = v.Clock.Now()
@@ -111,7 +125,9 @@ func (v *verifier) readChunks(ctx context.Context, s *side, out chan<- *chunk, c
 	}
 	err := s.scan(ctx, chunkRows, func(row [][]byte) error {
 		s.oddKeys = s.oddKeys || s.indexed && s.isOddKey(row)
-		c.digests, c.keys = append(c.digests, s.digest(row)), s.appendKey(c.keys, row)
+		digest := s.digest(row)
+		s.scanned = version{s.scanned.rows + 1, s.scanned.sum + digest}
+		c.digests, c.keys = append(c.digests, digest), s.appendKey(c.keys, row)
 		if c.ends = append(c.ends, len(c.keys)); len(c.digests) < chunkRows && len(c.keys) < maxChunkBytes {
 			return nil
 		}

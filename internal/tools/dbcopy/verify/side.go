@@ -2,6 +2,7 @@ package verify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -9,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/zeebo/xxh3"
 
@@ -28,25 +28,54 @@ type side struct {
 	table   *sqldb.Table
 	columns []*sqldb.Column
 	forms   []form
-	exact   []bool // by column: both sides have one type, and no lookup needs its text
-	keyed   int    // how many columns are the key; all of them if the source has none
-	indexed bool   // rows can be looked up by that key
+	reads   []string // the expression for each column
+	keyed   int      // how many columns are the key; all of them if the source has none
+	indexed bool     // rows can be looked up by that key
 	// respells has the columns of the key that hold values of another type as text, which can have several spellings.
 	respells []int
 	uuids    []int // the columns of the key that hold UUIDs
 	oddKeys  bool  // the scan has met a key that a lookup could miss
-	buffer   []byte
+
+	mixed        bool    // see [side.checkStorage]
+	unsearchable bool    // it is read by one query without a condition
+	counts       bool    // see [Options.Quiet]
+	scanned      version // all rows that the scan has read
+	buffer       []byte
+}
+
+// checkStorage finds out whether a key of SQLite has bytes in a column of text or numbers, or the reverse. The text of a value does not
+// show that, so its literal would not find it.
+func (s *side) checkStorage(ctx context.Context) (err error) {
+	if s.db.Kind != sqldb.SQLite || s.keyed == 0 {
+		return nil
+	}
+	terms := make([]string, s.keyed)
+	for i, c := range s.columns[:s.keyed] { // bytes are sorted after all else
+		if terms[i] = s.db.Kind.Quote(c.Name) + " >= X''"; c.Class == sqldb.Bytes {
+			terms[i] = s.db.Kind.Quote(c.Name) + " < X''"
+		}
+	}
+	s.mixed, err = s.db.HasRows(ctx, s.table, strings.Join(terms, " OR "))
+	return err
+}
+
+// equals returns the condition that a column has a value, as it was read.
+func (s *side) equals(c *sqldb.Column, text []byte) string {
+	name := s.db.Kind.Quote(c.Name)
+	switch {
+	case text == nil:
+		return name + " IS NULL"
+	case s.mixed:
+		return fmt.Sprintf("(%s = %s OR CAST(%[1]s AS BLOB) = X'%[3]x')", name, s.db.Kind.Literal(c, text), text)
+	}
+	return name + " = " + s.db.Kind.Literal(c, text)
 }
 
 // isOddKey reports whether a row has a key that a lookup could miss, or could find under only one of its spellings.
 func (s *side) isOddKey(row [][]byte) bool {
 	for i, text := range row[:s.keyed] {
-		if s.columns[i].Class != sqldb.Text {
-			continue
-		}
-		// MySQL prints a question mark for a character that it cannot convert, and any column of SQLite can hold bytes.
-		if s.db.Kind == sqldb.MySQL && bytes.IndexByte(text, '?') >= 0 && !strings.HasPrefix(s.columns[i].Collation, "utf") ||
-			s.db.Kind == sqldb.SQLite && (!utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0) {
+		// MySQL prints a question mark for a character that it cannot convert.
+		if c := s.columns[i]; s.db.Kind == sqldb.MySQL && c.Class == sqldb.Text && bytes.IndexByte(text, '?') >= 0 && !strings.HasPrefix(c.Collation, "utf") {
 			return true
 		}
 	}
@@ -95,11 +124,24 @@ func decodeKey(encoded []byte) (key [][]byte) {
 func (s *side) selectFrom(columns []*sqldb.Column) string {
 	list := make([]string, len(columns))
 	for i, c := range columns {
-		if list[i] = s.db.Kind.Selected(c); i < len(s.exact) && s.exact[i] && s.db.Kind == sqldb.MySQL {
-			list[i] = storedInMySQL(c, list[i])
+		if list[i] = s.db.Kind.Selected(c); i < len(s.reads) {
+			list[i] = s.reads[i]
 		}
 	}
-	return "SELECT " + strings.Join(list, ", ") + " FROM " + s.db.Kind.From(s.table)
+	return "SELECT " + cmp.Or(strings.Join(list, ", "), "1") + " FROM " + s.db.Kind.From(s.table)
+}
+
+// readingOf returns the expression for one of two columns that are compared.
+func readingOf(own, from, to typed) string {
+	name := own.kind.Selected(own.Column)
+	switch {
+	case !haveOneType(from, to):
+	case own.kind == sqldb.PostgreSQL && strings.HasPrefix(own.Declared, "reg"): // such as regclass, which omits a schema that is on the search path
+		return "CASE WHEN (SELECT set_config('search_path', 'pg_catalog', true)) <> '' THEN " + name + " END"
+	case own.kind == sqldb.MySQL && from.Collation == to.Collation && !from.Unique && !to.Unique: // no lookup needs its text
+		return storedInMySQL(own.Column, name)
+	}
+	return name
 }
 
 // storedInMySQL returns an expression that also differs for the values that MySQL prints alike.
@@ -118,7 +160,7 @@ func storedInMySQL(c *sqldb.Column, name string) string {
 // takes one query.
 func (s *side) scan(ctx context.Context, chunkRows int, visit func(row [][]byte) error) error {
 	order := s.order()
-	if order == nil {
+	if order == nil || s.unsearchable {
 		return s.db.Each(ctx, s.selectFrom(s.columns), visit)
 	}
 	columns, places := slices.Clone(s.columns), make([]int, len(order))
@@ -128,6 +170,7 @@ func (s *side) scan(ctx context.Context, chunkRows int, visit func(row [][]byte)
 		}
 	}
 	head, tail := s.selectFrom(columns), " ORDER BY "+s.db.Kind.QuoteAll(order)+" LIMIT "+strconv.Itoa(chunkRows)
+	total := 0
 	for after, more := "", true; more; {
 		rows, before := 0, after
 		more = false
@@ -146,8 +189,20 @@ func (s *side) scan(ctx context.Context, chunkRows int, visit func(row [][]byte)
 		} else if more && after == before {
 			return fmt.Errorf("%s cannot be read in the order of its key, whose values have another type than their column", s.table.Name)
 		}
+		total += rows
+	}
+	if s.counts && total >= chunkRows {
+		return s.checkCount(ctx, total)
 	}
 	return nil
+}
+
+func (s *side) checkCount(ctx context.Context, read int) error {
+	count, err := s.db.Value(ctx, "SELECT count(*) FROM "+s.db.Kind.From(s.table))
+	if err == nil && count != strconv.Itoa(read) {
+		err = fmt.Errorf("%s has %s rows, but %d in the order of its key", s.table.Name, count, read)
+	}
+	return err
 }
 
 // order returns the columns by which the table is read, or nil. The compared key is best, as the other side has the same order.

@@ -135,6 +135,18 @@ func timeForm(out, text []byte) []byte {
 	return time.Time{}.In(time.FixedZone("", int(offset/time.Second))).AppendFormat(out, "-07:00:00")
 }
 
+// durationForm is [intervalForm], and also reads hours, minutes and seconds with colons.
+func durationForm(out, text []byte) []byte {
+	r, sign := timeReader{text, true}, ""
+	if r.skip("-") {
+		sign = "-"
+	}
+	if d := r.clock(); r.ok && len(r.rest) == 0 {
+		text = fmt.Appendf(nil, "PT%s%d.%09dS", sign, int64(d/time.Second), int64(d%time.Second))
+	}
+	return intervalForm(out, text)
+}
+
 // intervalForm reads ISO 8601. Months, days and seconds stay apart, since they do not have the same length at every date.
 func intervalForm(out, text []byte) []byte {
 	var months, days, seconds int

@@ -27,6 +27,12 @@ type Options struct {
 	Rate      int      // rows per second from each side; 0 for no limit
 	// Pending has the tables that are still to be copied, each with the reason. They are undecided.
 	Pending map[string]string
+	// Quiet says that neither side is written. A search by key can miss rows, as in an index whose collation has changed, and that looks
+	// like a deletion. So a table is then equal only if one scan has read as many rows as the servers count, and has matched them all.
+	Quiet bool
+	// Earlier is a quiet verification since which the target's rows were not written, or nil. Its equal tables stay so while the source has
+	// the same rows. The target is then not read, which a policy that it has got meanwhile may forbid.
+	Earlier *Report
 
 	// MaxLag is how long a copy may go without a sign of catching up. Then its differences are real, or undecided if Progress says that
 	// it is behind.
@@ -103,8 +109,9 @@ func Run(ctx context.Context, from, to *sqldb.DB, o Options) (*Report, error) {
 			report.Tables = append(report.Tables, &t.TableReport)
 		}
 	}
-	if v.catalogs[source].MayHideTables && len(v.Selection.Tables) == 0 {
-		report.Reason = "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name the tables with --table"
+	isPattern := func(name string) bool { return strings.ContainsAny(name, "*?") }
+	if v.catalogs[source].MayHideTables && (len(v.Selection.Tables) == 0 || slices.ContainsFunc(v.Selection.Tables, isPattern)) {
+		report.Reason = "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name each table with --table"
 	}
 	report.Conclude()
 	return report, nil
@@ -143,7 +150,7 @@ func (v *verifier) addNotes(r *Report) {
 
 // compare starts the verification of a table, or starts it over.
 func (v *verifier) compare(ctx context.Context, t *table) error {
-	*t = table{name: t.name, scans: t.scans + 1, pairedAt: v.Clock.Now()}
+	*t = table{name: t.name, scans: t.scans + 1, pairedAt: v.Clock.Now(), avoidsKeys: t.avoidsKeys}
 	from := v.catalogs[source].Find(t.name)
 	if from == nil {
 		t.done = true
@@ -170,7 +177,7 @@ func (t *table) giveUp(reason string) {
 	t.TableReport, t.done, t.suspects = TableReport{Table: t.Table, Target: t.Target, Result: Undecided, Reason: reason}, true, nil
 }
 
-// retry compares a table again after an error, as a migration causes.
+// retry compares a table again after an error, as a migration causes. The last attempt does without the keys, which may be the cause.
 func (v *verifier) retry(ctx context.Context, t *table, cause error) error {
 	if t.scans >= maxScans && ctx.Err() == nil {
 		t.giveUp(cause.Error())
@@ -179,16 +186,27 @@ func (v *verifier) retry(ctx context.Context, t *table, cause error) error {
 	if err := v.readCatalogs(ctx); err != nil {
 		return err
 	}
+	t.avoidsKeys = t.scans == maxScans-1
 	return v.compare(ctx, t)
 }
 
-func (v *verifier) findSuspects(ctx context.Context, t *table) (err error) {
+func (v *verifier) findSuspects(ctx context.Context, t *table) error {
 	limit, size := maxSuspects, 0
 	for _, other := range v.tables {
 		limit = max(limit-len(other.suspects), minSuspects)
 	}
+	for _, s := range t.sides {
+		if err := s.checkStorage(ctx); err != nil {
+			return err
+		}
+		s.unsearchable, s.counts = s.mixed || t.avoidsKeys, v.Quiet
+	}
+	defer func() { t.Rows = int64(t.sides[source].scanned.rows) }()
+	if equal, err := v.isStillEqual(ctx, t); equal || err != nil {
+		return err
+	}
 	byID := map[uint64]*suspect{}
-	t.Rows, err = v.scan(ctx, t, func(u unmatched) {
+	return v.scan(ctx, t, func(u unmatched) {
 		key := decodeKey(u.key)
 		id := t.sides[u.side].digest(key)
 		if byID[id] == nil && (len(byID) >= limit || size > maxSuspectBytes) {
@@ -201,7 +219,6 @@ func (v *verifier) findSuspects(ctx context.Context, t *table) (err error) {
 		}
 		byID[id].keys[u.side], size = key, size+len(u.key)
 	})
-	return err
 }
 
 // settle watches the suspects of all tables until each is decided, or waiting makes no sense.
@@ -322,6 +339,9 @@ func (v *verifier) conclude(ctx context.Context, t *table, until time.Time, reas
 	}
 	if t.Result == Undecided || len(t.Undecided) > 0 {
 		t.Reason = reason
+	}
+	if t.Result == "" && v.Quiet {
+		return v.retry(ctx, t, errors.New("its rows differ in each scan, but not when they are read again"))
 	}
 	t.Result = cmp.Or(t.Result, Equal)
 	return nil

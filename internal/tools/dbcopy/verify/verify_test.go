@@ -80,8 +80,7 @@ func TestDifferencesAreFoundAndCanBeSelected(t *testing.T) {
 		f.expect("equal")
 		f.exec(f.to, "UPDATE stock SET n = NULL WHERE id = 1", "UPDATE stock SET id = 4 WHERE id = 2")
 		r := f.expect("different; changed id=1; missing id=2; extra id=4")
-		surplus, _ := r.Surplus()
-		if got := fmt.Sprint(r.SourceFilters(), surplus); got != `["id" IN ('1', '2', '4')] ["id" = '4']` {
+		if got := fmt.Sprint(r.Remedy(false, 1)); got != `{["id" = '4'] ["id" IN ('1', '2', '4')] delete 1 row from the copy, and send 2 rows again}` {
 			t.Error(got)
 		}
 	}, stock)
@@ -160,6 +159,56 @@ func TestRowsWithoutAUsableKey(t *testing.T) {
 		f.exec(f.to, "INSERT INTO a VALUES (1, '')")
 		f.expect("different; repeated k='1', n=''")
 	}, "CREATE TABLE a (k, n); INSERT INTO a VALUES (1, ''), (1, NULL)")
+}
+
+func TestKeyThatIsStoredAsAnotherType(t *testing.T) {
+	t.Parallel()
+	for declared, value := range map[string]string{"BLOB": "'x'", "TEXT": "X'78'"} {
+		simulate(t, func(f *fixture) {
+			f.exec(f.to, "INSERT INTO a VALUES ("+value+")")
+			r := f.expect("different; extra k=" + map[string]string{"BLOB": `'\x78'`, "TEXT": "'x'"}[declared])
+			for _, condition := range r.Remedy(false, 1).Deletions {
+				f.exec(f.to, "DELETE FROM a WHERE "+condition)
+			}
+			f.expect("equal")
+		}, "CREATE TABLE a (k "+declared+" PRIMARY KEY)")
+	}
+}
+
+// Each page has one row. The column takes two of its keys for equal, so the next page skips one of them.
+func TestQuietTableIsCounted(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(f *fixture) {
+		f.Quiet, f.Rate = true, 4
+		f.expect("equal")
+		f.exec(f.to, "INSERT INTO a VALUES ('a')")
+		f.expect("different; extra k='a'")
+	}, "CREATE TABLE a (k TEXT COLLATE NOCASE, PRIMARY KEY (k COLLATE BINARY)); INSERT INTO a VALUES ('A'), ('B')")
+}
+
+func TestQuietTableIsEqualOnlyByAScan(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(f *fixture) {
+		f.Quiet = true
+		f.exec(f.to, "UPDATE stock SET n = 1 WHERE id = 1")
+		f.each(func(time.Duration) Progress { // the difference moves on before each sample
+			f.exec(f.to, "UPDATE stock SET n = 1 - n WHERE id < 3")
+			return Progress{}
+		})
+		f.expect("undecided; its rows differ in each scan, but not when they are read again")
+	}, stock)
+}
+
+func TestEarlierResultLastsUntilTheSourceChanges(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(f *fixture) {
+		f.Quiet = true
+		f.Earlier = &Report{Tables: []*TableReport{f.expect("equal")}}
+		f.exec(f.to, "DELETE FROM stock WHERE id = 3")
+		f.expect("equal")
+		f.exec(f.from, "UPDATE stock SET n = 1 WHERE id = 1")
+		f.expect("different; changed id=1; missing id=3")
+	}, stock)
 }
 
 // The rows are in opposite orders. At full size, they are too many for the memory of the matcher.
