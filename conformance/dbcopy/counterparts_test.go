@@ -154,12 +154,12 @@ func TestNarrowerTypesFollowAMigration(t *testing.T) {
 	t.Parallel()
 	eachPair(t, func(t *testing.T, from, to *rig.Server) {
 		source, target, c := pair(t, from, to)
-		source.run("CREATE TABLE orders (id int PRIMARY KEY, at "+source.either("timestamp", "datetime")+", rate numeric(9,4), code varchar(9))",
+		source.run("CREATE TABLE orders (id int PRIMARY KEY, at "+source.either("timestamp", "datetime")+", rate numeric(9,4), code varchar(3))",
 			"INSERT INTO orders VALUES (1, '2026-01-01 10:30', 1.25, '007')")
 		c.Run()
 		target.await("SELECT count(*) FROM orders", "1")
 		source.run("ALTER TABLE orders "+source.either("ALTER at TYPE date, ALTER rate TYPE int, ALTER code TYPE int USING code::int", "MODIFY at date, MODIFY rate int, MODIFY code int"),
-			"INSERT INTO orders VALUES (2, '2026-02-02', 1000000, 8)")
+			"INSERT INTO orders VALUES (2, '2026-02-02', 1000000, -2000000000)")
 		target.await("SELECT count(*) FROM orders WHERE rate IN (1, 1000000)", "2")
 		says(t, c.Do("finish"), 0, "2 rows")
 		agree(source, target, "SELECT code FROM orders ORDER BY id", "SELECT rate FROM orders ORDER BY id")

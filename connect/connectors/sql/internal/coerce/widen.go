@@ -47,8 +47,23 @@ func (c *Column) widerType(fresh *Column, s *plugin.Schema, data any, retype boo
 		return c.widerDecimal(fresh)
 	case fresh.holdsAllOf(c):
 		return fresh.Declared
+	case retype && fresh.rule.class == integers:
+		return c.widerForIntegers(fresh)
 	}
 	return ""
+}
+
+// widerForIntegers makes room in a column that [Column.Covers] another.
+func (c *Column) widerForIntegers(fresh *Column) string {
+	digits := len(strconv.FormatUint(fresh.max, 10))
+	switch c.rule.class {
+	case texts:
+		return c.longerText(digits + 1)
+	case decimals:
+		return c.widerDecimal(&Column{base: c.base, precision: digits})
+	default:
+		return ""
+	}
 }
 
 // finerTime returns the column's type with the most digits for fractions of a second.
@@ -126,9 +141,13 @@ func (c *Column) holdsAllOf(narrow *Column) bool {
 	return false
 }
 
-// Covers reports whether the column takes the values of another family as they are, within its own limits.
+// Covers reports whether the column takes the values of another family as they are, if need be once it is widened.
 func (c *Column) Covers(narrow *Column) bool {
-	return slices.Contains(map[class][]class{dates: {timestamps}, integers: {decimals, floats, texts}}[narrow.rule.class], c.rule.class)
+	switch [2]class{narrow.rule.class, c.rule.class} {
+	case [2]class{dates, timestamps}, [2]class{integers, decimals}, [2]class{integers, texts}:
+		return true
+	}
+	return c.holdsAllOf(narrow)
 }
 
 // RoundsByDesign reports whether the column is one such as FLOAT(7,2), whose source sends floats with more digits than it shows.
