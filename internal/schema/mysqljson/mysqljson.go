@@ -10,6 +10,8 @@ import (
 	"encoding/json"
 	"encoding/json/jsontext"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -44,39 +46,73 @@ func (t Types) parse() map[int]string {
 	return types
 }
 
-// Listing returns the expression that lists the typed values of a column for [Locate], or is NULL. It looks at each value only if the
-// document's text would be stored in another number of bytes.
+// Listing returns the expression that lists the values of a column whose types JSON lacks, or is NULL. Equal documents have equal listings.
+//
+// It looks at each value only if there may be such a one. A time or a blob differs from its text, a whole decimal takes more bytes than an
+// integer, and only a decimal with a fraction can pass for a double in both ways.
 func Listing(column string) string {
-	return fmt.Sprintf("COALESCE(/*!80014 IF(JSON_STORAGE_SIZE(%s) = JSON_STORAGE_SIZE(CAST(%[1]s AS CHAR)), NULL, "+
-		"(SELECT JSON_ARRAYAGG(JSON_ARRAY(CAST(weir_value AS CHAR), JSON_TYPE(weir_value))) "+
-		"FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_value JSON PATH '$')) weir_values "+
-		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s'))), */ NULL)", column, Decimal, Date, Time, DateTime)
+	return fmt.Sprintf("COALESCE(/*!80014 IF(%s = CAST(CAST(%[1]s AS CHAR) AS JSON) AND JSON_STORAGE_SIZE(%[1]s) = JSON_STORAGE_SIZE(CAST(%[1]s AS CHAR)) "+
+		"AND CAST(%[1]s AS CHAR) NOT REGEXP '[.][0-9]+([],}]|$)', NULL, "+
+		"(SELECT JSON_ARRAYAGG(CONCAT(weir_number, ':', JSON_TYPE(weir_value))) "+
+		"FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_number FOR ORDINALITY, weir_value JSON PATH '$')) weir_values "+
+		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s', 'BLOB', 'BIT', 'OPAQUE'))), */ NULL)", column, Decimal, Date, Time, DateTime)
 }
 
-// Locate finds the values of a [Listing] in the document's text. The server does not tell their paths, so a text that also occurs with
-// another type is left out.
+// Locate finds the values of a [Listing] in the document's text.
 func Locate(text, listing []byte) Types {
-	var pairs [][2]string
-	if len(listing) == 0 || json.Unmarshal(listing, &pairs) != nil {
+	var entries []string
+	if len(listing) == 0 || json.Unmarshal(listing, &entries) != nil {
 		return ""
 	}
-	names, listed, found := map[string]string{}, map[string]int{}, map[string][]int{}
-	for _, pair := range pairs {
-		names[pair[0]] = pair[1]
-		listed[pair[0]]++
+	positions, names := listedPositions(text), map[int]string{}
+	for number, name := range Types(strings.Join(entries, ",")).parse() {
+		if number >= 1 && number <= len(positions) && slices.Contains([]string{Decimal, Date, Time, DateTime}, name) {
+			names[positions[number-1]] = name
+		}
 	}
-	walk(text, func(_ []step, from, to int) {
-		if value := string(text[from:to]); listed[value] > 0 {
-			found[value] = append(found[value], from)
-		}
-	})
 	var types []byte
-	for value, positions := range found {
-		for i := 0; i < len(positions) && len(positions) == listed[value]; i++ {
-			types = AppendType(types, positions[i], names[value])
-		}
+	for _, at := range slices.Sorted(maps.Keys(names)) {
+		types = AppendType(types, at, names[at])
 	}
 	return Types(types)
+}
+
+// listedPositions returns the positions of all values in the order in which [Listing] numbers them: the members of each object, then the
+// document, and then the elements of each array. The objects and the arrays are in the order in which they begin.
+func listedPositions(text []byte) []int {
+	type container struct {
+		isObject bool
+		values   []int
+	}
+	all := []*container{{}}
+	open := slices.Clone(all)
+	for d := jsontext.NewDecoder(bytes.NewReader(text)); ; {
+		at := len(text) - len(bytes.TrimLeft(text[d.InputOffset():], " \t\r\n,:"))
+		_, count := d.StackIndex(d.StackDepth())
+		token, err := d.ReadToken()
+		if err != nil {
+			break
+		}
+		switch kind, parent := token.Kind(), open[len(open)-1]; {
+		case kind == '}' || kind == ']':
+			open = open[:len(open)-1]
+		case parent.isObject && count%2 == 0: // a name
+		default:
+			if parent.values = append(parent.values, at); kind == '{' || kind == '[' {
+				all = append(all, &container{isObject: kind == '{'})
+				open = append(open, all[len(all)-1])
+			}
+		}
+	}
+	var members, elements []int
+	for _, c := range all {
+		if c.isObject {
+			members = append(members, c.values...)
+		} else {
+			elements = append(elements, c.values...)
+		}
+	}
+	return append(members, elements...)
 }
 
 // Replacements returns the arguments of JSON_REPLACE that follow a document's text, each after a comma, or "" if the text suffices.

@@ -54,6 +54,14 @@ func Cut(document string) (text string, types mysqljson.Types) {
 	return text, mysqljson.Types(rest)
 }
 
+// Join is the inverse of [Cut].
+func Join(text string, types mysqljson.Types) string {
+	if types == "" {
+		return text
+	}
+	return text + "\x00" + string(types)
+}
+
 func (v *value) appendDocument(dst []byte) ([]byte, error) {
 	var types []byte
 	dst, err := v.appendText(dst, 0, &types)

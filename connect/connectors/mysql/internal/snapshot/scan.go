@@ -138,7 +138,11 @@ func (x *scan) query(condition string) string {
 	if x.after != nil {
 		conditions = append(conditions, greater(operands, x.after))
 	}
-	query := catalog.Select + x.table.SelectList() + " FROM " + x.source()
+	query := catalog.Select + x.table.SelectList()
+	if x.statement == "" { // which may select any text in the place of a document
+		query += x.table.TypeListings()
+	}
+	query += " FROM " + x.source()
 	if len(conditions) > 0 {
 		query += " WHERE " + strings.Join(conditions, " AND ")
 	}
@@ -184,12 +188,15 @@ var errIncomparable = errors.New("the keys cannot be compared")
 
 // start sends a query. ctx must last until the scan is closed.
 func (x *scan) start(ctx context.Context, c *session, query string) (err error) {
-	x.values, x.targets = make([]sql.RawBytes, len(x.table.Columns)), make([]any, len(x.table.Columns))
+	ctx, x.cancel = context.WithCancel(ctx)
+	if x.rows, err = c.QueryContext(ctx, query); err != nil {
+		return err
+	}
+	columns, err := x.rows.Columns()
+	x.values, x.targets = make([]sql.RawBytes, len(columns)), make([]any, len(columns))
 	for i := range x.values {
 		x.targets[i] = &x.values[i]
 	}
-	ctx, x.cancel = context.WithCancel(ctx)
-	x.rows, err = c.QueryContext(ctx, query)
 	return err
 }
 

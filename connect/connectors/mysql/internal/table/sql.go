@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/jsonb"
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 )
 
 // SelectList returns the expressions whose results ScanRow reads. They have no aliases, so ORDER BY refers to the columns.
@@ -22,6 +23,18 @@ func (t *Table) SelectList() string {
 		list[i] = fmt.Sprintf(c.expression(), quote(c.Name))
 	}
 	return strings.Join(list, ", ")
+}
+
+// TypeListings returns the expressions that may follow SelectList, each after a comma. They tell ScanRow the types of the values in
+// documents, which the binlog has too.
+func (t *Table) TypeListings() string {
+	var list strings.Builder
+	for i := range t.Columns {
+		if c := &t.Columns[i]; c.Type == JSON {
+			list.WriteString(", " + mysqljson.Listing(quote(c.Name)))
+		}
+	}
+	return list.String()
 }
 
 func quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
@@ -62,11 +75,14 @@ var errTooLarge = errors.New("the value exceeds the server's max_allowed_packet,
 
 // ScanRow copies a result row of SelectList. The session must use utf8mb4 and UTC.
 func (t *Table) ScanRow(values []sql.RawBytes) (Row, error) {
-	row := make(Row, len(t.Columns))
+	row, listings := make(Row, len(t.Columns)), values[len(t.Columns):]
 	for i, value := range values[:len(row)] {
 		var err error
 		if row[i], err = t.Columns[i].scan(value); err != nil {
 			return nil, t.columnError(&t.Columns[i], err)
+		}
+		if t.Columns[i].Type == JSON && len(listings) > 0 {
+			row[i].Text, listings = jsonb.Join(row[i].Text, mysqljson.Locate(value, listings[0])), listings[1:]
 		}
 	}
 	return row, nil

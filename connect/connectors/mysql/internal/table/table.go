@@ -34,7 +34,7 @@ const (
 	Enum      Type = "enum"      // Number as stored, and Text in UTF-8
 	Set       Type = "set"
 	Text      Type = "text"   // Text in the column's character set: CHAR, VARCHAR and TEXT
-	JSON      Type = "json"   // Text as the server prints it; from the binlog, as [jsonb.Cut] takes it
+	JSON      Type = "json"   // Text as [jsonb.Cut] takes it
 	Binary    Type = "binary" // Text has the bytes, as for all types below
 	Blob      Type = "blob"   // also VARBINARY
 	Point     Type = "point"  // the SRID, followed by well-known binary
