@@ -3,7 +3,6 @@ package dbcopy
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,37 +93,27 @@ func (c *Copy) postgresWriters(tables []string) func(context.Context) ([]string,
 	}
 }
 
-// ownedGTID matches the number of a transaction, and its thread.
-var ownedGTID = regexp.MustCompile(`\d+#\d+`)
-
-// mysqlCommits lists the commits that are in progress. Any user may ask for these facts, unlike for the open transactions.
+// mysqlCommits lists the commits that are in progress. MariaDB tells up to where its binlog is visible.
 func (c *Copy) mysqlCommits() func(context.Context) ([]string, error) {
 	var end logPosition
-	start := c.Clock.Now()
 	return func(ctx context.Context) (open []string, err error) {
 		if end == (logPosition{}) {
 			if end, _, err = c.logEnd(ctx); err != nil {
 				return nil, err
 			}
 		}
-		rows, err := c.Source.Rows(ctx, "SHOW GLOBAL STATUS WHERE variable_name RLIKE '^(binlog_snapshot_|ongoing_anonymous_tr|rpl_semi_sync_.*_wait_sessions)'")
-		status, awaitsReplica := map[string]string{}, false
+		rows, err := c.Source.Rows(ctx, "SHOW GLOBAL STATUS LIKE 'binlog_snapshot_%'")
+		status := map[string]string{}
 		for _, row := range rows {
 			status[strings.ToLower(row[0])] = row[1]
-			awaitsReplica = awaitsReplica || strings.HasSuffix(row[0], "_wait_sessions") && row[1] != "0"
 		}
-		if file, isMariaDB := status["binlog_snapshot_file"]; isMariaDB || err != nil {
-			if visible, _ := strconv.ParseUint(status["binlog_snapshot_position"], 10, 64); binlogPosition(file, visible).before(end) {
-				open = []string{"one that is committing"}
-			}
-			return open, err
+		file, isMariaDB := status["binlog_snapshot_file"]
+		if !isMariaDB && err == nil {
+			return c.Source.Commits(ctx)
 		}
-		// Commits without GTIDs are only counted, and a busy server always has some. Only a replica can hold one up for long.
-		const commitTimeout = 10 * time.Second
-		if status["ongoing_anonymous_transaction_count"] != "0" && (awaitsReplica || c.Clock.Now().Sub(start) < commitTimeout) {
+		if visible, _ := strconv.ParseUint(status["binlog_snapshot_position"], 10, 64); binlogPosition(file, visible).before(end) {
 			open = []string{"one that is committing"}
 		}
-		owned, err := c.Source.Value(ctx, "SELECT @@global.gtid_owned")
-		return append(open, ownedGTID.FindAllString(owned, -1)...), err
+		return open, err
 	}
 }

@@ -28,6 +28,10 @@ const (
 
 	// statementBytes is well below the smallest default of max_allowed_packet.
 	statementBytes = 512 << 10
+	// lockedBytes is the size of a range whose reader blocks the table's writers. Such a range is read to its end before it is
+	// written, so that they do not wait for the target, unless it has more than heldBytes.
+	lockedBytes = 4 << 20
+	heldBytes   = 4 * lockedBytes
 )
 
 type mysqlPipe struct {
@@ -121,6 +125,9 @@ func (p *mysqlPipe) copyFrom(ctx context.Context, t Table, from string, passed f
 	group.Go(func() error {
 		defer close(statements)
 		b := batcher{text: []byte(insert), head: len(insert), formats: formats, out: statements}
+		if t.From.ReadsLock {
+			b.room = heldBytes
+		}
 		err := p.each(running, "binary", query, func(row []driver.Value) error {
 			if rows++; rows%rowsPerReport == 0 {
 				passed()
@@ -130,6 +137,7 @@ func (p *mysqlPipe) copyFrom(ctx context.Context, t Table, from string, passed f
 		if err != nil {
 			return fmt.Errorf("read the source: %w", err)
 		}
+		b.room = 0
 		return b.send(running, len(b.text))
 	})
 	err := group.Wait()
@@ -142,6 +150,8 @@ type batcher struct {
 	head    int
 	formats []format
 	out     chan<- string
+	held    []string // the statements that have not been sent
+	room    int      // how many more bytes are held back
 }
 
 // add sends the earlier rows first if the statement gets too long, so that a large row has all of a packet.
@@ -164,18 +174,21 @@ func (b *batcher) add(ctx context.Context, row []driver.Value) error {
 	return b.send(ctx, end)
 }
 
-// send sends the rows before a position, if there are any.
+// send makes a statement of the rows before a position, if there are any, and sends what there is no room for.
 func (b *batcher) send(ctx context.Context, end int) error {
-	if end == b.head {
-		return nil
-	}
-	select {
-	case b.out <- string(b.text[:end-1]):
+	if end > b.head {
+		b.held, b.room = append(b.held, string(b.text[:end-1])), b.room-end
 		b.text = slices.Delete(b.text, b.head, end)
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	for b.room <= 0 && len(b.held) > 0 {
+		select {
+		case b.out <- b.held[0]:
+			b.held = slices.Delete(b.held, 0, 1)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // format is how the text of a column is written as SQL.
@@ -258,6 +271,9 @@ func (p *mysqlPipe) split(ctx context.Context, t Table, key []*sqldb.Column, byt
 		sqldb.MySQL.Text(t.From.Name.Table))
 	if width == nil {
 		return nil, err
+	}
+	if t.From.ReadsLock {
+		bytes = min(bytes, lockedBytes)
 	}
 	rows, names := max(1, bytes/max(int64(parseFloat(width[0])), narrowRow)), sqldb.MySQL.QuoteAll(t.From.Key())
 	for last := bound(nil); ; bounds = append(bounds, last) {

@@ -76,6 +76,7 @@ type Table struct {
 	Partitioned  bool       // in PostgreSQL
 	PartlyRemote bool       // one of its partitions is a foreign table
 	Versioned    bool       // MariaDB keeps the history of its rows
+	ReadsLock    bool       // its engine makes writers wait for a query
 	Comment      string     // in SQLite, its whole definition
 	HidesColumns bool       // from this user
 	Created      bool       // by the copy; [DB.Catalog] does not know that

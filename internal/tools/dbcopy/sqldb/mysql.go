@@ -76,7 +76,8 @@ func mysqlTLS(e Endpoint) (*tls.Config, error) {
 }
 
 const (
-	mysqlTables = `SELECT table_name, table_type, table_rows, table_comment FROM information_schema.tables WHERE table_schema = database()`
+	mysqlTables = `SELECT table_name, table_type, table_rows, table_comment, engine IN ('MyISAM', 'MRG_MyISAM', 'Aria', 'MEMORY')
+		FROM information_schema.tables WHERE table_schema = database()`
 
 	mysqlTriggers = `SELECT event_object_table, trigger_name FROM information_schema.triggers WHERE trigger_schema = database() ORDER BY action_order, 2`
 
@@ -97,7 +98,7 @@ func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
 	}
 	tables := map[string]*Table{}
 	for _, row := range rows {
-		t := &Table{Name: Name{c.Namespace, row[0]}, Rows: int64(number(row[2])), Comment: row[3]}
+		t := &Table{Name: Name{c.Namespace, row[0]}, Rows: int64(number(row[2])), Comment: row[3], ReadsLock: row[4] == "1"}
 		switch row[1] {
 		case "SEQUENCE":
 			c.Sequences = append(c.Sequences, Sequence{Name: t.Name})
