@@ -280,7 +280,10 @@ func TestMySQLAndMariaDBUnderstandEachOther(t *testing.T) {
 		obstacles      []string
 	}{{mine, hers, []string{"modern.by_case"}}, {back, theirs, []string{"tickets", "history"}}} {
 		c := compareMySQL(t, p.source.URL, p.target.URL, sqldb.Selection{})
-		obstacles := c.reach(ddl.Cutover)
+		obstacles := slices.DeleteFunc(c.reach(ddl.Cutover), func(o string) bool { // each flavor has its own defaults
+			_, statement, _ := strings.Cut(o, "Run there: ")
+			return strings.HasPrefix(statement, "SET GLOBAL")
+		})
 		if !slices.EqualFunc(obstacles, p.obstacles, strings.Contains) {
 			t.Errorf("got the obstacles %q, want %q", obstacles, p.obstacles)
 		}

@@ -59,14 +59,38 @@ func (x *comparison) isDatabase(ts tokens, i int) bool {
 		return false
 	}
 	next, namesake := ts.at(i+2), x.from.table(x.from.name)
-	if ts.at(i+3).is(".") || ts.at(i-1).is("FROM", "JOIN", "INTO", "UPDATE", "CALL") {
-		return true
-	}
-	if namesake != nil && namesake.column(next.text) != nil {
-		return false
-	}
-	return x.from.table(next.text) != nil || x.from.sequences[next.text] != nil ||
+	isObject := x.from.table(next.text) != nil || x.from.sequences[next.text] != nil ||
 		slices.ContainsFunc(x.from.programs, func(p *program) bool { return strings.EqualFold(p.name, next.text) })
+	mayBeObject := ts.at(i-1).is("FROM", "JOIN", "INTO", "UPDATE", "CALL") // or a column, as in EXTRACT and in ON DUPLICATE KEY UPDATE
+	switch {
+	case ts.at(i + 3).is("."):
+		return true
+	case namesake != nil && namesake.column(next.text) != nil:
+		return isObject && mayBeObject
+	}
+	return isObject || mayBeObject
+}
+
+// lacksDatabase reports whether the target's server is without another database of the source's server, as far as its user sees.
+func (x *comparison) lacksDatabase(name string) bool {
+	isSystem := slices.Contains([]string{"mysql", "sys", "performance_schema"}, name)
+	return !isSystem && x.from.fold(name) != x.from.fold(x.from.name) && !x.to.databases[x.to.fold(name)]
+}
+
+// missingDatabase returns such a database that a program uses, or "". The server notices that only when the program runs.
+func (x *comparison) missingDatabase(p *program) string {
+	ts := lex(p.text, p.mode)
+	for i, t := range ts {
+		isQualifier := t.isName() && ts.at(i+1).is(".") && (x.isTableName(ts, i) || ts.at(i-1).is("CALL") || ts.at(i+3).is("("))
+		if isQualifier && x.from.databases[x.from.fold(t.text)] && x.from.table(t.text) == nil && x.lacksDatabase(t.text) {
+			return t.text
+		}
+	}
+	return ""
+}
+
+func usesDatabase(name string) string {
+	return "it uses the database " + name + ", which the target's user does not find on its server; copy that first"
 }
 
 // respell replaces the keywords for which the other flavor has its own.

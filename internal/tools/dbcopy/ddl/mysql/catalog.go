@@ -20,12 +20,15 @@ type catalog struct {
 	name      string
 	collation string
 	variables map[string]string // of the session
+	globals   map[string]string // see [setting]
+	offsets   []string          // of the server's time zone
 	grants    sqldb.Grants
 
 	engines    map[string]string // "YES" for those with transactions
 	defaults   map[string]string // the collation of each character set
 	collations map[string]bool
-	accounts   map[string]bool // as user@host; empty if the user may not list them
+	accounts   map[string]bool // as user@host; only its own if the user may not list them
+	databases  map[string]bool // those that the user sees, by [catalog.fold]
 
 	tables    map[string]*table // by [catalog.fold]
 	denied    map[string]bool   // the tables whose definitions the user may not read
@@ -33,6 +36,7 @@ type catalog struct {
 	programs  []*program // the triggers of a table are in the order in which they run
 
 	listsRoutines bool // the user sees them all, if not their bodies
+	listsAccounts bool
 }
 
 func (c *catalog) isMariaDB() bool { return strings.Contains(c.variables["version"], "MariaDB") }
@@ -114,17 +118,22 @@ func (c *catalog) readServer(ctx context.Context) (err error) {
 	c.engines = pairs("SELECT engine, transactions FROM information_schema.engines WHERE support IN ('YES', 'DEFAULT')")
 	c.defaults = pairs("SELECT character_set_name, default_collate_name FROM information_schema.character_sets")
 	c.collations, c.accounts = keys(pairs(collationsQuery)), keys(pairs("SELECT current_user(), ''"))
+	c.databases = map[string]bool{}
+	for name := range pairs("SELECT schema_name, '' FROM information_schema.schemata") {
+		c.databases[c.fold(name)] = true
+	}
 	if err != nil {
 		return err
 	}
 	if maps.Copy(c.accounts, keys(pairs("SELECT concat(user, '@', host), '' FROM mysql.user"))); err != nil && code(err) == 0 {
 		return err
 	}
+	c.listsAccounts = err == nil
 	if c.grants, err = c.db.Grants(ctx, c.name); err != nil {
 		return err
 	}
 	c.listsRoutines = c.db.ListsRoutines(ctx, c.grants)
-	return nil
+	return c.readSettings(ctx)
 }
 
 func keys(m map[string]string) map[string]bool {

@@ -136,27 +136,33 @@ func (t *tableComparison) addChecks() {
 }
 
 // compareForeignKeys adds foreign keys at the cutover. One that the target has stays, since the sink's session ignores it, unless it
-// would keep a column from getting another type.
+// differs, or would keep a column from getting another type.
 func (t *tableComparison) compareForeignKeys() {
-	var drops []ddl.Difference
 	for _, theirs := range t.have.all(kindForeignKey) {
 		if p := t.want.part(theirs); p == nil || !p.equals(theirs) || t.holdsRetyped(theirs) {
 			d := t.difference(kindForeignKey, theirs.name, ddl.Open, theirs.dropClause())
-			d.Surplus = p == nil
-			drops = append(drops, d)
+			if d.Surplus = p == nil; !d.Surplus {
+				d.Suspends, d.Undo = true, t.addForeignKey(theirs)
+			}
+			t.removals = append(t.removals, d)
 		}
 	}
-	t.removals = append(t.removals, drops...)
 	for _, p := range t.want.all(kindForeignKey) {
-		if theirs := t.have.part(p); theirs == nil || !p.equals(theirs) || t.holdsRetyped(theirs) {
-			d := t.difference(kindForeignKey, p.name, ddl.Cutover, "ADD "+p.text)
-			d.Missing, d.Undo = true, t.alter(p.dropClause())
-			if t.to.variables["restrict_fk_on_non_standard_key"] == "ON" { // other servers let it refer to any index
-				d.Statements = withSetting("restrict_fk_on_non_standard_key", "OFF", d.Statements)
-			}
+		if database, _, _ := p.parent(); database != "" && t.lacksDatabase(database) { // the server would create it, and then reject each row
+			t.constraints = append(t.constraints, t.obstacle(kindForeignKey, p.name, usesDatabase(database)))
+		} else if theirs := t.have.part(p); theirs == nil || !p.equals(theirs) || t.holdsRetyped(theirs) {
+			d := t.difference(kindForeignKey, p.name, ddl.Cutover)
+			d.Missing, d.Statements, d.Undo = true, t.addForeignKey(p), t.alter(p.dropClause())
 			t.constraints = append(t.constraints, d)
 		}
 	}
+}
+
+func (t *tableComparison) addForeignKey(p *part) []string {
+	if t.to.variables["restrict_fk_on_non_standard_key"] == "ON" { // other servers let it refer to any index
+		return withSetting("restrict_fk_on_non_standard_key", "OFF", t.alter("ADD "+p.text))
+	}
+	return t.alter("ADD " + p.text)
 }
 
 func (t *tableComparison) holdsRetyped(key *part) bool {

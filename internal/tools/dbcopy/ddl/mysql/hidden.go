@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// readHiddenText restores the defaults and the labels that have characters beyond U+FFFF, such as emoji. The server prints a question
-// mark for each, so the values are read from a temporary table with the same column, and written in hexadecimal.
+// readHiddenText restores the defaults and the labels that have characters beyond U+FFFF, such as emoji, or binary ones. The server
+// prints a question mark for each, so the values are read from a temporary table with the same column, and written in hexadecimal.
 func (c *catalog) readHiddenText(ctx context.Context, t *table) error {
 	for _, col := range t.columns {
 		if !col.mayHideText() {
@@ -30,7 +30,7 @@ func (c *catalog) readHiddenText(ctx context.Context, t *table) error {
 
 func (c *column) mayHideText() bool {
 	if !strings.Contains(c.typ+c.attributes, "?") || strings.HasSuffix(c.typ, "text") ||
-		!slices.Contains([]string{"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"}, charsetOf(c.collation)) {
+		!slices.Contains([]string{"utf8mb4", "utf16", "utf16le", "utf32", "gb18030", "binary"}, charsetOf(c.collation)) {
 		return false
 	}
 	from, to := c.defaultValue()
@@ -56,7 +56,7 @@ func (c *catalog) restoreText(ctx context.Context, scratch string, col *column) 
 		if err = c.db.Exec(ctx, "DELETE FROM "+scratch, "INSERT INTO "+scratch+" VALUES ("+value+")"); err == nil {
 			rows, err = c.db.Rows(ctx, fmt.Sprintf("SELECT hex(%s), convert(%[1]s USING utf8mb4) FROM %s", quote(col.name), scratch))
 		}
-		if len(rows) == 0 || !strings.ContainsFunc(rows[0][1], func(r rune) bool { return r > 0xffff }) {
+		if len(rows) == 0 || col.collation != "binary" && !strings.ContainsFunc(rows[0][1], func(r rune) bool { return r > 0xffff }) {
 			return printed
 		}
 		return "x'" + rows[0][0] + "'"

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-// Comparer implements [ddl.Comparer]. It is not safe for concurrent use.
+// Comparer implements [ddl.Comparer] and [ddl.Finisher]. It is not safe for concurrent use.
 type Comparer struct {
 	source, target *sqldb.DB
 	selection      sqldb.Selection
@@ -24,6 +24,8 @@ type Comparer struct {
 	digest  digest
 	probed  memo[probed]
 	samples memo[string] // see [tableComparison.fill]
+
+	restarts []ddl.Difference // of the last comparison; see [Comparer.Contents]
 }
 
 // New returns the comparer of two databases. The fallback is for the tables whose columns the other flavor does not understand.
@@ -87,7 +89,8 @@ func (c *Comparer) Compare(ctx context.Context) (_ *ddl.Comparison, err error) {
 			return nil, err
 		}
 	}
-	x.result.Differences = slices.Concat(x.compareDatabase(), x.compareSequences(), x.removals, x.changes, x.constraints, x.programs, sorted(x.lostCollations))
+	x.result.Differences = slices.Concat(x.compareDatabase(), x.compareSequences(), x.removals, x.changes, x.constraints, x.programs,
+		sorted(x.lostCollations), x.compareSettings())
 	x.result.Differences = slices.DeleteFunc(x.result.Differences, func(d ddl.Difference) bool { return d.Surplus && x.leftOut[d.Object] })
 	return &x.result, nil
 }

@@ -12,6 +12,7 @@ type sequence struct {
 	name    string
 	options string // what follows the name
 	next    string // the first value that no session has got or cached
+	first   string // its bound at the end from which it counts
 }
 
 func (c *catalog) readSequence(ctx context.Context, name string) error {
@@ -21,8 +22,9 @@ func (c *catalog) readSequence(ctx context.Context, name string) error {
 		return err
 	}
 	s.options = rows[0][1][lex(rows[0][1], "").at(2).to:]
-	if s.next, err = c.db.Value(ctx, "SELECT next_not_cached_value FROM "+quote(name)); err == nil {
-		c.sequences[name] = s
+	rows, err = c.db.Rows(ctx, "SELECT next_not_cached_value, if(increment < 0, maximum_value, minimum_value) FROM "+quote(name))
+	for _, row := range rows {
+		s.next, s.first, c.sequences[name] = row[0], row[1], s
 	}
 	return err
 }
@@ -38,6 +40,7 @@ func (s *sequence) settings() string {
 func (x *comparison) copiesSequence(name string) bool { return x.isSelected(name) || x.usedNames[name] }
 
 func (x *comparison) compareSequences() (found []ddl.Difference) {
+	x.restarts = nil
 	for _, s := range sorted(x.from.sequences) {
 		if !x.copiesSequence(s.name) {
 			continue
@@ -55,11 +58,12 @@ func (x *comparison) compareSequences() (found []ddl.Difference) {
 			d.Statements = []string{"ALTER SEQUENCE " + name + s.settings() + " RESTART"}
 			found = append(found, d)
 		}
-		if theirs == nil || theirs.next != s.next || theirs.settings() != s.settings() {
-			// SETVAL only moves forward, but unlike RESTART it can also use the sequence up.
-			found = append(found, ddl.Difference{Object: x.object(kindCounter, s.name), Phase: ddl.Cutover, Statements: []string{
-				"ALTER SEQUENCE " + name + " RESTART", fmt.Sprintf("DO SETVAL(%s, %s, 0)", name, s.next),
-			}})
+		// SETVAL only moves forward, but unlike RESTART it can also use the sequence up.
+		restart := ddl.Difference{Object: x.object(kindCounter, s.name), Phase: ddl.Cutover, Statements: []string{
+			"ALTER SEQUENCE " + name + " RESTART WITH " + s.first, fmt.Sprintf("DO SETVAL(%s, %s, 0)", name, s.next),
+		}}
+		if x.restarts = append(x.restarts, restart); theirs == nil || theirs.next != s.next || theirs.settings() != s.settings() {
+			found = append(found, restart)
 		}
 	}
 	for _, theirs := range sorted(x.to.sequences) {
@@ -71,3 +75,6 @@ func (x *comparison) compareSequences() (found []ddl.Difference) {
 	}
 	return found
 }
+
+// Contents implements [ddl.Finisher]. A sequence that looks like the source's may have lower values in its cache, which no query shows.
+func (c *Comparer) Contents(context.Context) ([]ddl.Difference, error) { return c.restarts, nil }
