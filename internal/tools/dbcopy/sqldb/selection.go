@@ -52,6 +52,11 @@ func (s *Selection) Includes(n Name) bool {
 	return (len(s.Tables) == 0 || matches(s.Tables, n.Schema, n.Table)) && !matches(s.ExcludeTables, n.Schema, n.Table)
 }
 
+// NamesEachTable reports whether no table is selected that the user has not spelled out.
+func (s *Selection) NamesEachTable() bool {
+	return len(s.Tables) > 0 && !strings.ContainsAny(strings.Join(s.Tables, ""), "*?")
+}
+
 // Of returns the selected tables of a catalog.
 func (s *Selection) Of(c *Catalog) []*Table {
 	return slices.DeleteFunc(slices.Clone(c.Tables), func(t *Table) bool { return !s.Includes(t.Name) })

@@ -109,8 +109,7 @@ func Run(ctx context.Context, from, to *sqldb.DB, o Options) (*Report, error) {
 			report.Tables = append(report.Tables, &t.TableReport)
 		}
 	}
-	isPattern := func(name string) bool { return strings.ContainsAny(name, "*?") }
-	if v.catalogs[source].MayHideTables && (len(v.Selection.Tables) == 0 || slices.ContainsFunc(v.Selection.Tables, isPattern)) {
+	if v.catalogs[source].MayHideTables && !v.Selection.NamesEachTable() {
 		report.Reason = "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name each table with --table"
 	}
 	report.Conclude()
