@@ -121,8 +121,8 @@ func (c *Copy) generalWarnings(d plan.Databases) (warnings []string) {
 	for _, pattern := range c.Selection.Unmatched(d.Source) {
 		warnings = append(warnings, "the pattern "+pattern+" matches nothing")
 	}
-	if d.Source.MayHideTables && len(c.Selection.Tables) == 0 {
-		warnings = append(warnings, "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name the tables with --table")
+	if d.Source.MayHideTables && !c.Selection.NamesEachTable() {
+		warnings = append(warnings, "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name each table with --table")
 	}
 	return append(warnings, missingGrants(d)...)
 }
