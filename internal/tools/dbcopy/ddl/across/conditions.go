@@ -145,12 +145,8 @@ func (c *comparison) columnToken(col *column) token {
 	have, out := c.shapeOf(col.def.declared), token{letters: "X", sql: c.to.Quote(col.def.name)}
 	switch isNumber := col.Class == sqldb.Number || col.Class == sqldb.Float32 || col.Class == sqldb.Float64; {
 	case col.Dimensions > 0:
-	case isNumber && have.isNumber():
-		out.letters = "N"
-	case isNumber && have.family == booleans && c.to == sqldb.PostgreSQL:
-		out.letters, out.sql = "N", out.sql+"::integer"
-	case isNumber && c.to == sqldb.SQLite:
-		out.letters, out.sql = "N", "CAST("+out.sql+" AS NUMERIC)"
+	case isNumber:
+		return c.numberToken(out.sql, have)
 	case col.Class == sqldb.Bool:
 		out.letters = "B"
 	case have.isMoment() && (col.Class == sqldb.Timestamp || col.Class == sqldb.Date && c.to != sqldb.SQLite):
@@ -159,6 +155,19 @@ func (c *comparison) columnToken(col *column) token {
 		out.letters = textLetter(col)
 	}
 	return out
+}
+
+// numberToken returns a column of numbers, whose copy may have another type.
+func (c *comparison) numberToken(quoted string, have shape) token {
+	switch {
+	case have.isNumber():
+		return token{letters: "N", sql: quoted}
+	case c.to == sqldb.SQLite:
+		return token{letters: "N", sql: "CAST(" + quoted + " AS NUMERIC)"}
+	case have.family == booleans:
+		return token{letters: "N", sql: quoted + "::integer"}
+	}
+	return token{letters: "X", sql: quoted}
 }
 
 func textLetter(col *column) string {

@@ -235,7 +235,7 @@ func (c *comparison) compareFamilies(t *table, col *column, have, want shape) {
 	isChosen := !t.created || col.want.Limit != "" // by the user, perhaps for a value that the usual type cannot hold
 	switch quoted := c.to.Quote(col.def.name); {
 	case col.given:
-	case c.to == sqldb.PostgreSQL && have.family == booleans && want.isNumber():
+	case c.outgrowsBoolean(have, want):
 		c.retype(t, col, ddl.Open, " USING "+quoted+"::integer")
 	case isChosen && !have.isScalar() && !strings.HasPrefix(have.family, "enum("):
 	case want.family == texts && (have.isScalar() || have.family == "uuid"):
@@ -257,6 +257,10 @@ func (c *comparison) converts(have, want shape) bool {
 		return true
 	}
 	return c.to == sqldb.SQLite || want.family == texts || have.isNumber() && want.isNumber() || have.isMoment() && want.isMoment()
+}
+
+func (c *comparison) outgrowsBoolean(have, want shape) bool {
+	return c.to == sqldb.PostgreSQL && have.family == booleans && want.isNumber()
 }
 
 // isSinksForm reports whether a type is the one that records give to a column, and its text is that of the wanted type.
