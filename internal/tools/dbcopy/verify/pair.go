@@ -115,6 +115,10 @@ func (v *verifier) newSides(tables [2]*sqldb.Table, common []*sqldb.Column) (sid
 			both := [2]typed{{c, v.databases[source].Kind}, {tables[target].Column(c.Name), v.databases[target].Kind}}
 			s.add(both[i], both[source], both[target], hasKey && at < keyed)
 		}
+		for _, c := range columns {
+			both := [2]typed{{c, v.databases[source].Kind}, {tables[target].Column(c.Name), v.databases[target].Kind}}
+			s.addBytes(both[i], both[source], both[target])
+		}
 		sides[i] = s
 	}
 	return sides

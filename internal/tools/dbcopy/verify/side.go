@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/weirstream/weir/internal/schema/mysqljson"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -146,14 +147,27 @@ func readingOf(own, from, to typed) string {
 
 // storedInMySQL returns an expression that also differs for the values that MySQL prints alike.
 func storedInMySQL(c *sqldb.Column, name string) string {
-	charset, _, _ := strings.Cut(c.Collation, "_")
 	switch {
-	case c.Type == "json": // a date or a blob in a document is printed as a string
-		return fmt.Sprintf("concat(%s, if(%[1]s = CAST(CAST(%[1]s AS CHAR) AS JSON), '', ' /* not only JSON */'))", name)
-	case c.Class == sqldb.Text && !slices.Contains([]string{"", "latin1", "ucs2"}, charset) && !strings.HasPrefix(charset, "utf"):
-		return "CAST(" + name + " AS BINARY)" // in cp932, for one, two codes can have one character of Unicode
+	case c.Type == "json": // a date or a blob in a document is printed as a string, and a decimal as a double
+		return "concat(" + name + ", coalesce(concat(' with the types ', " + mysqljson.Listing(name) + "), ''))"
+	case hasTwins(c):
+		return "CAST(" + name + " AS BINARY)"
 	}
 	return name
+}
+
+// hasTwins reports whether two codes in a column of MySQL may stand for one character of Unicode, as in cp932.
+func hasTwins(c *sqldb.Column) bool {
+	charset, _, _ := strings.Cut(c.Collation, "_")
+	return c.Class == sqldb.Text && !slices.Contains([]string{"", "ascii", "latin1", "ucs2"}, charset) && !strings.HasPrefix(charset, "utf")
+}
+
+// addBytes adds a unique column of MySQL once more, as its bytes, if its text does not tell them. A lookup needs the text.
+func (s *side) addBytes(own, from, to typed) {
+	if own.kind == sqldb.MySQL && haveOneType(from, to) && from.Collation == to.Collation && (from.Unique || to.Unique) && hasTwins(own.Column) {
+		s.columns, s.forms = append(s.columns, own.Column), append(s.forms, asIs)
+		s.reads = append(s.reads, storedInMySQL(own.Column, own.kind.Selected(own.Column)))
+	}
 }
 
 // scan visits all rows, in short queries that each continue after the last one's key. A table that cannot be read in the order of a key
