@@ -170,6 +170,7 @@ func TestMySQLRepairKeepsTheTypesInDocuments(t *testing.T) {
 func TestMySQLOddDefinitionsBehaveAlike(t *testing.T) {
 	t.Parallel()
 	for name, definition := range map[string][]string{
+		"float":        {"CREATE TABLE t (v float DEFAULT 1.2345678, w float NOT NULL DEFAULT 1.0000001, x float DEFAULT 0.1); INSERT INTO t () VALUES ()", "v * 1e0, w * 1e0, x"},
 		"double":       {"CREATE TABLE t (v double DEFAULT 0.12345678901234567)"},
 		"binary":       {`CREATE TABLE t (v varbinary(9) DEFAULT x'00ff5c27f09f918b80')`},
 		"binary enum":  {`CREATE TABLE t (v enum(x'ff', 'b') CHARACTER SET binary NOT NULL)`},
@@ -191,10 +192,18 @@ func TestMySQLOddDefinitionsBehaveAlike(t *testing.T) {
 			t.Parallel()
 			source, target := create(t, mysql), create(t, mysql)
 			source.run(strings.Split(definition[0], "; ")...)
-			compareMySQL(t, source.URL, target.URL, sqldb.Selection{}).complete()
+			c := compareMySQL(t, source.URL, target.URL, sqldb.Selection{})
+			c.complete()
+			contents, err := c.Contents(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, d := range contents {
+				target.run(d.Statements...)
+			}
 			source.run("INSERT INTO t () VALUES ()")
 			target.run("INSERT INTO t () VALUES ()")
-			haveAlike(source, target, "SELECT hex(concat("+append(definition, "v")[1]+")) FROM t")
+			haveAlike(source, target, "SELECT DISTINCT hex(concat("+append(definition, "v")[1]+")) FROM t")
 		})
 	}
 }

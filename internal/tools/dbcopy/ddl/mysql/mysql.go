@@ -25,7 +25,9 @@ type Comparer struct {
 	probed  memo[probed]
 	samples memo[string] // see [tableComparison.fill]
 
-	restarts []ddl.Difference // of the last comparison; see [Comparer.Contents]
+	// The last comparison leaves these for [Comparer.Contents].
+	restarts []ddl.Difference
+	rounded  []*tableComparison
 }
 
 // New returns the comparer of two databases. The fallback is for the tables whose columns the other flavor does not understand.

@@ -75,6 +75,3 @@ func (x *comparison) compareSequences() (found []ddl.Difference) {
 	}
 	return found
 }
-
-// Contents implements [ddl.Finisher]. A sequence that looks like the source's may have lower values in its cache, which no query shows.
-func (c *Comparer) Contents(context.Context) ([]ddl.Difference, error) { return c.restarts, nil }

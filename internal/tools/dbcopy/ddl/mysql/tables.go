@@ -48,6 +48,9 @@ func (x *comparison) compareTables(ctx context.Context) error {
 	for _, t := range pairs { // now that the columns at both ends are known
 		t.compareForeignKeys()
 	}
+	x.rounded = slices.DeleteFunc(pairs, func(t *tableComparison) bool {
+		return !slices.ContainsFunc(t.want.columns, func(c *column) bool { return c.floatDefault() != "" })
+	})
 	return nil
 }
 
