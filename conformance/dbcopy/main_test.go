@@ -22,7 +22,7 @@ var (
 
 func TestMain(m *testing.M) {
 	cleanUp := copycmd.Isolate()
-	code := rig.Main(m, postgres, oldPostgres, mysql, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer)
+	code := rig.Main(m, postgres, oldPostgres, otherPostgres, mysql, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer)
 	cleanUp()
 	os.Exit(code)
 }

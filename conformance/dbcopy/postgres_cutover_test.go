@@ -64,3 +64,29 @@ func TestPostgresSchemaChangesTheSearchPath(t *testing.T) {
 	says(t, c.Do("finish"), 0, "can take over")
 	copycmd.CheckSchemasEqual(t, source.URL, target.URL)
 }
+
+func TestPostgresEventTriggersDoNotSeeTheCopysTables(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run(plainOrders, "INSERT INTO orders VALUES (1)", "CREATE TABLE log (id serial PRIMARY KEY, tag text)",
+		"CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO log (tag) VALUES (tg_tag); END'")
+	for name, mode := range map[string]string{"a": "", "b": "ALWAYS", "c": "REPLICA"} {
+		source.run("CREATE EVENT TRIGGER "+name+" ON ddl_command_end WHEN TAG IN ('DROP TABLE') EXECUTE FUNCTION note()", "ALTER EVENT TRIGGER "+name+" ENABLE "+mode)
+	}
+	c.Run()
+	says(t, c.Do("finish"), 0, "can take over")
+	target.has("SELECT count(*) FROM log", "0")
+	copycmd.CheckSchemasEqual(t, source.URL, target.URL)
+}
+
+func TestPostgresForcedRowSecurityWithoutAKey(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	c.Target = target.ownedByUser().URL
+	source.run("CREATE TABLE notes (n int)", "INSERT INTO notes VALUES (1), (2)", "CREATE POLICY first ON notes USING (n = 1)",
+		"ALTER TABLE notes ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY")
+	c.Run()
+	says(t, c.Do("finish"), 0, "can take over")
+	target.has("SELECT n FROM notes ORDER BY n", "1,2")
+	copycmd.CheckSchemasEqual(t, source.URL, target.URL)
+}

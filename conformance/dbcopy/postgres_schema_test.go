@@ -28,6 +28,7 @@ type pgSchemas struct {
 	selection      sqldb.Selection
 	comparer       *pgddl.Comparer
 	emptied        []string
+	accepted       string // a kind
 }
 
 func newPGSchemas(t *testing.T, source, target database) *pgSchemas {
@@ -74,7 +75,8 @@ func (s *pgSchemas) choose(phase ddl.Phase) ddl.Choice {
 	s.must(err)
 	facts := s.facts()
 	s.must(s.ledger().Note(s.t.Context(), facts, comparison.Objects...))
-	return ddl.Choose(comparison.Differences, facts, ddl.Everything(phase, true))
+	differences := slices.DeleteFunc(comparison.Differences, func(d ddl.Difference) bool { return d.Kind == s.accepted })
+	return ddl.Choose(differences, facts, ddl.Everything(phase, true))
 }
 
 func (s *pgSchemas) resolve(due []ddl.Difference) []ddl.Failure {
@@ -122,13 +124,18 @@ func describeAll(differences []ddl.Difference) (text string) {
 func (s *pgSchemas) cutOver() string {
 	s.t.Helper()
 	obstacles := s.reach(ddl.Cutover)
-	contents, err := s.comparer.Contents(s.t.Context())
+	obstacles += s.resolveOnce(s.comparer.Contents(s.t.Context()))
+	return obstacles + s.resolveOnce(s.comparer.Seal(s.t.Context()))
+}
+
+func (s *pgSchemas) resolveOnce(differences []ddl.Difference, err error) (obstacles string) {
+	s.t.Helper()
 	s.must(err)
-	choice := ddl.Choose(contents, s.facts(), ddl.Everything(ddl.Cutover, true))
+	choice := ddl.Choose(differences, s.facts(), ddl.Everything(ddl.Cutover, true))
 	if failures := s.resolve(choice.Due); len(failures) > 0 {
 		s.t.Fatal(failures)
 	}
-	return obstacles + describeAll(choice.Blocked)
+	return describeAll(choice.Blocked)
 }
 
 func (s *pgSchemas) finish() {
@@ -209,6 +216,9 @@ func TestPostgresSchemaComesInPhases(t *testing.T) {
 			s.restart()
 			if due := s.choose(ddl.Current).Due; slices.ContainsFunc(due, func(d ddl.Difference) bool { return d.Kind != "function" }) {
 				t.Fatalf("another process would repeat more than functions:\n%s", describeAll(due))
+			}
+			if lacksSyntax {
+				s.accepted = "extension version"
 			}
 			s.finish()
 			s.target.has("SELECT count(*) FROM pg_publication", "0")

@@ -296,7 +296,7 @@ func (f *cutover) commit(ctx context.Context) (err error) {
 	if err := f.stop(ctx, f.Name.Sink()); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{f.completeSchema, f.advanceSequences, f.copyContents, f.checkStillQuiet} {
+	for _, step := range []func(context.Context) error{f.completeSchema, f.advanceSequences, f.copyContents, f.checkStillQuiet, f.seal} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -348,11 +348,22 @@ func (f *cutover) conclude(r *schemaResult) error {
 
 // copyContents copies what is outside of the tables, such as large objects.
 func (f *cutover) copyContents(ctx context.Context) error {
-	finisher, ok := f.targetComparer().(ddl.Finisher)
-	if !ok {
-		return nil
+	if finisher, ok := f.targetComparer().(ddl.Finisher); ok {
+		return f.resolveOnce(ctx, finisher.Contents)
 	}
-	differences, err := finisher.Contents(ctx)
+	return nil
+}
+
+func (f *cutover) seal(ctx context.Context) error {
+	if sealer, ok := f.targetComparer().(ddl.Sealer); ok {
+		return f.resolveOnce(ctx, sealer.Seal)
+	}
+	return nil
+}
+
+// resolveOnce is for differences that check their own results.
+func (f *cutover) resolveOnce(ctx context.Context, list func(context.Context) ([]ddl.Difference, error)) error {
+	differences, err := list(ctx)
 	if err != nil {
 		return err
 	}

@@ -122,9 +122,6 @@ func (c *Copy) cleanTarget(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.Target.Kind == sqldb.PostgreSQL { // the application's event triggers must not see Weir's tables go
-		_ = c.Target.Exec(ctx, "SET session_replication_role = replica") // only a superuser can have copied any
-	}
 	catalog.Internal = slices.DeleteFunc(catalog.Internal, func(t *sqldb.Table) bool { return t.Name.Table == sqldb.LedgerTable })
 	restored, err := c.restoreTriggers(ctx, catalog)
 	if len(restored) > 0 {
@@ -146,7 +143,7 @@ func (c *Copy) cleanTarget(ctx context.Context) error {
 		}
 		var used bool
 		if used, err = c.Target.HasRows(ctx, witness, "1 = 1"); !used {
-			drops = append(drops, "DROP TABLE "+t.Name.Table)
+			drops = append(drops, c.Target.Kind.DropOwn(t.Name.Table))
 		}
 	}
 	if err != nil {

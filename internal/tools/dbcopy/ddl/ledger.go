@@ -239,5 +239,5 @@ func (l Ledger) Remove(ctx context.Context) error {
 	} else if other != "" {
 		return l.DB.Exec(ctx, "DELETE FROM "+sqldb.LedgerTable+l.where())
 	}
-	return l.DB.Exec(ctx, "DROP TABLE "+sqldb.LedgerTable)
+	return l.DB.Exec(ctx, l.DB.Kind.DropOwn(sqldb.LedgerTable))
 }

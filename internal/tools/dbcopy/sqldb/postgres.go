@@ -185,3 +185,20 @@ func postgresColumn(_ *Table, from *sqlcatalog.Column) (c *Column, sorted bool) 
 	}
 	return c, !from.Composite
 }
+
+// dropUnseen switches event triggers off and on again within one transaction, so no other session finds them off. Writing as a replica
+// would not do, since some fire always, and others only then.
+const dropUnseen = `DO $$ DECLARE e record; restore text := ''; BEGIN
+	FOR e IN SELECT evtname, evtenabled FROM pg_event_trigger WHERE evtenabled <> 'D' AND pg_has_role(evtowner, 'USAGE') LOOP
+		EXECUTE format('ALTER EVENT TRIGGER %%I DISABLE', e.evtname);
+		restore := restore || format('ALTER EVENT TRIGGER %%I ENABLE %%s;', e.evtname, CASE e.evtenabled WHEN 'A' THEN 'ALWAYS' WHEN 'R' THEN 'REPLICA' END);
+	END LOOP;
+	DROP TABLE %s; EXECUTE restore; END $$`
+
+// DropOwn returns the statement that drops one of Weir's tables, which the application's event triggers must not see.
+func (k Kind) DropOwn(table string) string {
+	if k == PostgreSQL {
+		return fmt.Sprintf(dropUnseen, table)
+	}
+	return "DROP TABLE " + table
+}

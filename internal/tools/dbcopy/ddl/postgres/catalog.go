@@ -22,6 +22,7 @@ const (
 	commentKind        = "comment"
 	defaultKind        = "default"
 	eventTriggerKind   = "event trigger"
+	extensionKind      = "extension"
 	forcedSecurityKind = "forced row security"
 	foreignKeyKind     = "foreign key"
 	identityKind       = "identity"
@@ -33,6 +34,7 @@ const (
 	sequenceKind       = "sequence"
 	sequenceOwnerKind  = "sequence owner"
 	typeKind           = "type"
+	viewKind           = "view"
 )
 
 // object is something in a catalog that can differ by itself, such as a table, a column, its default or a comment. objects.sql fills
@@ -64,6 +66,7 @@ type object struct {
 	Privileged       bool     // not every owner of a database may create it
 	Secret           bool     // its statement may have a password
 	Roles            []string // that it names
+	Obstacle         string   // why it can be neither created nor compared
 
 	Quoted   string // the name of a table or a type
 	Ident    string // the unqualified name of a column, an index or a constraint
@@ -85,6 +88,8 @@ type object struct {
 	Schema     string // quoted
 	Labels     []string
 	Attributes []attribute
+	// Of extensions.
+	Version string
 	// Of materialized views.
 	Populated bool
 
@@ -162,10 +167,9 @@ type catalog struct {
 	Version    int // the major one
 	Superuser  bool
 	Roles      []string
-	Extensions []string // that the server can create
-	Collation  string
-	Ctype      string // the locale that knows the letters
-	Escapes    bool   // its sessions begin without standard_conforming_strings
+	Extensions map[string]string // the versions that the server would create
+	Locale     locale
+	Escapes    bool // its sessions begin without standard_conforming_strings
 
 	digest    string
 	objects   []*object
@@ -183,11 +187,15 @@ type alias struct {
 
 const aboutQuery = `SELECT json_build_object('version', current_setting('server_version_num')::int / 10000,
 	'superuser', current_setting('is_superuser')::bool, 'roles', ARRAY(SELECT rolname FROM pg_roles),
-	'extensions', ARRAY(SELECT name FROM pg_available_extensions),
-	'collation', coalesce(CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c' THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END, datcollate),
-	'ctype', coalesce(CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c' THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END, datctype),
+	'extensions', (SELECT json_object_agg(name, default_version) FROM pg_available_extensions),
+	'locale', json_build_object('encoding', getdatabaseencoding(), 'icu', to_jsonb(d) ->> 'datlocprovider' = 'i',
+		'collation', concat_ws(' ', coalesce(own, datcollate), to_jsonb(d) ->> 'daticurules'), 'ctype', coalesce(own, datctype),
+		'order', (SELECT string_agg(t, ',' ORDER BY t) FROM unnest('{a,A,b,B,ab,a b,a-b,a_b,a c,a-a,aB,_a,1-1,11,2,10,ch,d,aa,z}'::text[]) t),
+		'upper', CASE getdatabaseencoding() WHEN 'UTF8' THEN upper(convert_from(decode('c39fc3a469', 'hex'), 'UTF8') COLLATE "default") END),
 	'escapes', (SELECT reset_val = 'off' FROM pg_settings WHERE name = 'standard_conforming_strings'))
-	FROM pg_database d WHERE datname = current_database()`
+	FROM pg_database d CROSS JOIN LATERAL (SELECT CASE WHEN to_jsonb(d) ->> 'datlocprovider' <> 'c'
+		THEN coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale') END) l(own)
+	WHERE datname = current_database()`
 
 // A sequence that a column owns does not need that column, which usually needs the sequence.
 const dependenciesQuery = `SELECT concat_ws('/', classid::bigint, objid, nullif(objsubid, 0)),

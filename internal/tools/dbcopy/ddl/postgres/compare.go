@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
@@ -22,12 +21,13 @@ type comparison struct {
 	outgrown map[*object]bool  // the tables of both catalogs that ALTER TABLE cannot make equal
 
 	differences []ddl.Difference
-	last        []ddl.Difference // these would act on the cutover's own statements, so they follow the contents
+	last        []ddl.Difference // these would act on the cutover's own statements, so they follow its last check
 
 	// These are found out when they are first needed.
 	dump         *dump
 	keys         map[sqldb.Name][]string
 	mayReplicate *bool
+	targetRights *rights // as the cutover leaves them
 	err          error
 }
 
@@ -70,7 +70,9 @@ func (x *comparison) run(ctx context.Context) {
 			x.change(ctx, o)
 		}
 	}
-	x.compareCollations()
+	x.compareLocales()
+	x.compareExtensions()
+	x.compareSettings(ctx)
 }
 
 // objects returns what the ledger must know to tell the source's former objects from the user's.
@@ -182,9 +184,6 @@ func (x *comparison) submit(o *object, p *plan, d ddl.Difference) {
 	if p.waits || o.owner != nil && x.isBlocked(o.owner) {
 		return
 	}
-	if o.Object == (ddl.Object{Kind: "database setting", Name: "search_path"}) {
-		d.Obstacle = x.hidesOwnTables(o.Definition)
-	}
 	if d.Phase, d.Table = p.phase, p.table; p.blocker != nil {
 		d.Obstacle = fmt.Sprintf("it needs %s, which the target lacks", p.blocker.Object)
 	} else if d.Obstacle != "" {
@@ -202,23 +201,6 @@ func (x *comparison) submit(o *object, p *plan, d ddl.Difference) {
 	}
 }
 
-// ownSchemasQuery lists the schemas in which the copy's sessions find its tables, unless the database's setting does not apply to them.
-const ownSchemasQuery = `SELECT quote_ident(coalesce(nspname, current_schema())) FROM pg_settings
-	LEFT JOIN (pg_class c JOIN pg_namespace n ON n.oid = relnamespace) ON relname LIKE 'weir\_%' AND relkind = 'r' AND pg_table_is_visible(c.oid)
-	WHERE name = 'search_path' AND source NOT IN ('client', 'session', 'user', 'database user')`
-
-// hidesOwnTables returns the obstacle to a search path on which the cutover would lose its ledger, or "".
-func (x *comparison) hidesOwnTables(path string) string {
-	schemas := strings.Split(strings.ReplaceAll(path, `"$user"`, x.to.User), ", ")
-	for _, row := range x.ownSchemas {
-		if !slices.Contains(schemas, row[0]) {
-			return fmt.Sprintf("it would hide the copy's own tables in the schema %s; run this in the target after the cutover: ALTER DATABASE %s SET search_path = %s",
-				row[0], quote(x.to.Database), path)
-		}
-	}
-	return ""
-}
-
 func (x *comparison) isBlocked(o *object) bool {
 	return o.twin == nil && x.plans[o] != nil && x.plans[o].blocker != nil
 }
@@ -230,6 +212,8 @@ func (x *comparison) change(ctx context.Context, o *object) {
 		if x.outgrown[o] {
 			x.recreateTable(ctx, o)
 		}
+	case o.Obstacle != "":
+		x.differences = append(x.differences, ddl.Difference{Object: o.Object, Obstacle: o.Obstacle})
 	case o.Kind == ddl.Column:
 		x.changeColumn(ctx, o)
 	case o.Kind == typeKind:
@@ -255,7 +239,7 @@ func (x *comparison) replace(ctx context.Context, o *object) {
 	switch {
 	case o.Overwrites:
 		x.setStatements(o, &d, o.Create)
-		if p.phase == ddl.Cutover && !o.Secret {
+		if p.phase == ddl.Cutover {
 			d.Undo = []string{theirs.Create}
 		}
 	case o.Alter != "" && len(theirs.Signature) <= len(o.Signature) && slices.Equal(theirs.Signature, o.Signature[:len(theirs.Signature)]):
@@ -287,26 +271,5 @@ func (x *comparison) suspend(ctx context.Context, o *object) {
 		d := difference(o, ddl.Open, o.twin.Drop)
 		d.Suspends, d.Undo = true, transaction(append([]string{create}, creations(o.twin.parts)...)...)
 		x.differences = append(x.differences, d)
-	}
-}
-
-// compareCollations reports a target that sorts text differently, or that differs in knowing letters beyond ASCII.
-func (x *comparison) compareCollations() {
-	language := func(locale string) string {
-		name, _, _ := strings.Cut(strings.ToLower(locale), ".")
-		return strings.NewReplacer("-", "_", "posix", "c", "pg_unicode_fast", "c").Replace(name)
-	}
-	if ours, theirs := x.want.Collation, x.have.Collation; language(ours) != language(theirs) {
-		x.differences = append(x.differences, ddl.Difference{
-			Object: ddl.Object{Kind: "database collation", Name: ours}, Phase: ddl.Cutover,
-			Obstacle: fmt.Sprintf("the target sorts text by %s; to get the source's order, copy into a database that was created with that locale", theirs),
-		})
-	}
-	isASCII := func(locale string) bool { return locale == "C" || locale == "POSIX" }
-	if ours, theirs := x.want.Ctype, x.have.Ctype; isASCII(ours) != isASCII(theirs) {
-		x.differences = append(x.differences, ddl.Difference{
-			Object: ddl.Object{Kind: "database character type", Name: ours}, Phase: ddl.Cutover,
-			Obstacle: fmt.Sprintf("the target has %s, so lower and ILIKE treat letters beyond ASCII differently; copy into a database that was created with that locale", theirs),
-		})
 	}
 }

@@ -15,15 +15,17 @@ import (
 // Contents implements [ddl.Finisher]. The materialized views may read all that precedes them.
 func (c *Comparer) Contents(ctx context.Context) (differences []ddl.Difference, err error) {
 	err = c.compare(ctx, func(x *comparison) error {
-		for _, list := range []func(context.Context) ([]ddl.Difference, error){x.largeObjects, x.extensionRows, x.sequenceValues, x.refreshes} {
+		c.watches, c.sealing = nil, x.last
+		for _, list := range []func(context.Context) ([]ddl.Difference, error){
+			x.ownersAndPrivileges, x.largeObjects, x.extensionRows, x.sequenceValues, x.refreshes,
+		} {
 			some, err := list(ctx)
 			if err != nil {
 				return err
 			}
 			differences = append(differences, some...)
 		}
-		differences = append(differences, x.last...)
-		return nil
+		return x.err
 	})
 	return differences, err
 }
@@ -34,7 +36,7 @@ type sequenceState struct {
 	isCalled, descends bool
 }
 
-// sequenceValues makes each sequence give the source's next value. One that the target has used beyond that is not moved back.
+// sequenceValues makes each sequence give the source's next value.
 func (x *comparison) sequenceValues(ctx context.Context) (differences []ddl.Difference, err error) {
 	all := slices.DeleteFunc(slices.Clone(x.want.objects), func(o *object) bool {
 		return o.Kind != sequenceKind && o.Kind != identityKind || o.leftOut || o.twin == nil || o.twin.Relation != o.Relation
@@ -51,16 +53,51 @@ func (x *comparison) sequenceValues(ctx context.Context) (differences []ddl.Diff
 			return nil, err
 		}
 		for i, o := range some {
-			order := theirs[i].last.Cmp(ours[i].last)
-			isAhead := theirs[i].isCalled && order != 0 && (order < 0) == ours[i].descends
-			if !isAhead && (order != 0 || theirs[i].isCalled != ours[i].isCalled) {
-				d := difference(o, ddl.Cutover, setSequence(o.Relation, ours[i]))
-				d.Kind = "sequence value"
-				differences = append(differences, d)
+			if theirs[i].last.Cmp(ours[i].last) == 0 && theirs[i].isCalled == ours[i].isCalled {
+				continue
 			}
+			d := difference(o, ddl.Cutover, setSequence(o.Relation, ours[i]))
+			if d.Kind = "sequence value"; theirs[i].isCalled && ours[i].willGive(theirs[i].last) {
+				if d.Obstacle, err = x.ownValues(ctx, o, ours[i]); err != nil {
+					return nil, err
+				}
+			}
+			differences = append(differences, d)
 		}
 	}
 	return differences, nil
+}
+
+// willGive reports whether a value lies ahead of a sequence.
+func (s sequenceState) willGive(value *big.Int) bool {
+	order := value.Cmp(s.last)
+	return order == 0 && !s.isCalled || order != 0 && (order < 0) == s.descends
+}
+
+// ownValues returns the obstacle to moving a sequence of the target back, or "": it would give a value again that only the target has.
+func (x *comparison) ownValues(ctx context.Context, o *object, ours sequenceState) (string, error) {
+	for _, user := range append(slices.Clone(o.twin.dependents), o.twin) {
+		column := user.owner
+		if user.Kind != defaultKind && user.Kind != identityKind || column.top().Kind != ddl.Table || !isInteger(column.Base) && column.Base != "numeric" {
+			continue
+		}
+		query := fmt.Sprintf("SELECT trunc(%s(%s)::numeric) FROM %s", map[bool]string{false: "max", true: "min"}[ours.descends], column.Ident, column.From)
+		extreme, err := x.to.Value(ctx, query)
+		value, ok := new(big.Int).SetString(extreme, 10)
+		if err == nil && (!ok || !ours.willGive(value)) {
+			continue
+		}
+		var inSource string
+		if err == nil && column.twin != nil && !column.twin.leftOut {
+			inSource, err = x.from.Value(ctx, query)
+		}
+		if err != nil {
+			return "", fmt.Errorf("read the values of %s: %w", column.Name, err)
+		} else if inSource != extreme {
+			return fmt.Sprintf("the source's is at %d, and the target has used it up to %s in %s; advance the source's beyond that", ours.last, extreme, column.Name), nil
+		}
+	}
+	return "", nil
 }
 
 func setSequence(name string, s sequenceState) string {

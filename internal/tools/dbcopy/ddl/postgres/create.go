@@ -83,23 +83,42 @@ func (x *comparison) creation(ctx context.Context, o *object) (statements, obsta
 	}
 	unknownRole := slices.IndexFunc(o.Roles, func(role string) bool { return !slices.Contains(x.have.Roles, role) })
 	switch {
+	case o.Obstacle != "":
+		return "", o.Obstacle
 	case statements == "" && x.dump.problem != "":
 		return "", x.dump.problem
 	case statements == "":
 		return "", "pg_dump has not listed it; unless the source has just dropped it, create it yourself"
 	case unknownRole >= 0:
-		return "", "the target's server lacks a role that it names. Run there: CREATE ROLE " + quote(o.Roles[unknownRole])
-	case o.Kind == "extension" && !slices.Contains(x.have.Extensions, o.Name):
+		return "", lacksRole(o.Roles[unknownRole])
+	case o.Kind == extensionKind && x.have.Extensions[o.Name] == "":
 		return "", "it is not installed on the target's server; install its package there"
 	}
 	if o.Privileged && !x.have.Superuser {
-		const insufficientPrivilege = "42501"
 		_, err := x.try(ctx, statements, "")
-		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == insufficientPrivilege {
-			return "", fmt.Sprintf("the target's user may not create it (%s); let a superuser create it, as pg_dump --schema-only shows it", refusal.Message)
+		if why := refusalOf(err, insufficientPrivilege); why != "" {
+			return "", fmt.Sprintf("the target's user may not create it (%s); let a superuser create it, as pg_dump --schema-only shows it", why)
 		}
 	}
 	return transaction(x.vacate(o), statements, x.grants[o.Object])[0], ""
+}
+
+func lacksRole(name string) string {
+	return "the target's server lacks a role that it names. Run there: CREATE ROLE " + quote(name)
+}
+
+// Error codes of the server.
+const (
+	insufficientPrivilege = "42501"
+	invalidParameterValue = "22023"
+)
+
+// refusalOf returns the server's message if an error has one of some codes, or "".
+func refusalOf(err error, codes ...string) string {
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains(codes, refusal.Code) {
+		return refusal.Message
+	}
+	return ""
 }
 
 // withoutBodyChecks lets a function be created before what its body uses, which is not in pg_depend.
@@ -120,10 +139,21 @@ func (x *comparison) setStatements(o *object, d *ddl.Difference, statements ...s
 		c.alike[name] = made
 		return nil
 	}
-	if d.Statements, d.Then = statements, remember; o.Secret { // statements are shown in plans and errors
+	if d.Statements, d.Then = statements, remember; o.Secret {
+		run := c.secretly(statements[0])
 		d.Statements, d.Then = nil, func(ctx context.Context) error {
-			return c.connect(ctx, func(_, to *sqldb.DB) error { return errors.Unwrap(to.Exec(ctx, statements...)) })
+			if err := run(ctx); err != nil {
+				return err
+			}
+			return remember(ctx)
 		}
+	}
+}
+
+// secretly returns a step that runs a statement which may have a password. Those of a difference are shown in plans and errors.
+func (c *Comparer) secretly(statement string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return c.connect(ctx, func(_, to *sqldb.DB) error { return errors.Unwrap(to.Exec(ctx, statement)) })
 	}
 }
 
@@ -137,7 +167,7 @@ func (x *comparison) archive(ctx context.Context) archive {
 // entries returns pg_dump's statements for an object, or "".
 func (x *comparison) entries(ctx context.Context, o *object) string {
 	entries := x.archive(ctx)[o.Address]
-	if o.Kind == "view" && len(entries) > 0 { // where pg_dump defers its query, the entry only has a placeholder
+	if o.Kind == viewKind && len(entries) > 0 { // where pg_dump defers its query, the entry only has a placeholder
 		return o.Alter
 	}
 	var statements []string

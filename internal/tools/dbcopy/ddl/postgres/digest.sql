@@ -31,4 +31,5 @@ SELECT count(*) || ' ' || sum(hashtextextended(item, 0)) FROM (
 	UNION ALL SELECT xmin::text FROM pg_ts_config_map WHERE mapcfg >= 16384
 	UNION ALL SELECT xmin::text FROM pg_foreign_server
 	UNION ALL SELECT xmin::text FROM pg_foreign_table
+	UNION ALL SELECT concat_ws(' ', umid, umoptions) FROM pg_user_mappings
 ) items(item)

@@ -30,12 +30,13 @@ func (x *comparison) extensionRows(ctx context.Context) (differences []ddl.Diffe
 	rows, err := x.from.Rows(ctx, configurationQuery)
 	for _, row := range rows {
 		name := sqldb.Name{Schema: row[0], Table: row[1]}
-		if x.have.byName[ddl.Object{Kind: "extension", Name: row[5]}] == nil || row[2] != "t" && !x.selection.Includes(name) {
+		if x.have.byName[ddl.Object{Kind: extensionKind, Name: row[5]}] == nil || row[2] != "t" && !x.selection.Includes(name) {
 			continue
 		}
 		d := ddl.Difference{Object: ddl.Object{Kind: "extension rows", Name: name.String()}, Phase: ddl.Cutover}
 		var problem error
 		if table := (configuration{sqldb.PostgreSQL.Qualified(name), row[3], row[4]}); row[2] != "t" {
+			x.watchContents(ctx, d.Object, summary("SELECT "+table.digest()+" FROM "+table.name+" "+table.condition))
 			problem = x.compareRows(ctx, table, &d)
 		} else if states, readErr := readSequences(ctx, x.from, []string{table.name}); readErr == nil {
 			d.Statements = []string{setSequence(table.name, states[0])}

@@ -28,6 +28,10 @@ func (x *comparison) largeObjects(ctx context.Context) (differences []ddl.Differ
 		return nil, nil
 	}
 	all := ddl.Difference{Object: ddl.Object{Kind: "large objects", Name: x.from.Database}, Phase: ddl.Cutover}
+	// A page gets another xmin when it is written, which is far cheaper to read than its bytes.
+	x.watchContents(ctx, all.Object,
+		summary("SELECT oid::text FROM pg_largeobject_metadata UNION ALL SELECT concat_ws(' ', loid, pageno, xmin) FROM pg_largeobject"),
+		summary("SELECT concat_ws(' ', p.*) FROM ("+fmt.Sprintf(piecesQuery, "start, sha256(piece)", "SELECT oid FROM pg_largeobject_metadata")+") p"))
 	missing, different, err := compareLargeObjects(ctx, x.from, x.to)
 	switch {
 	case err != nil:
@@ -45,12 +49,12 @@ func (x *comparison) largeObjects(ctx context.Context) (differences []ddl.Differ
 	for some := range slices.Chunk(missing, objectsPerStep) {
 		all.Undo = append(all.Undo, "SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid IN ("+strings.Join(some, ",")+")")
 	}
-	c := x.Comparer
+	c, rights := x.Comparer, x.targetRights
 	all.Then = func(ctx context.Context) error {
 		return c.connect(ctx, func(from, to *sqldb.DB) (err error) {
 			for some := range slices.Chunk(missing, objectsPerStep) {
 				if err == nil {
-					err = copyLargeObjects(ctx, from, to, some)
+					err = copyLargeObjects(ctx, from, to, some, rights)
 				}
 			}
 			return err
@@ -102,7 +106,7 @@ func digestLargeObjects(ctx context.Context, db *sqldb.DB, ids []string) (map[st
 }
 
 // copyLargeObjects copies some in one transaction, and compares them.
-func copyLargeObjects(ctx context.Context, from, to *sqldb.DB, ids []string) error {
+func copyLargeObjects(ctx context.Context, from, to *sqldb.DB, ids []string, rights *rights) error {
 	list, writes := strings.Join(ids, ","), batch{db: to}
 	err := to.Exec(ctx, "BEGIN; SELECT lo_create(id) FROM unnest('{"+list+"}'::oid[]) id")
 	if err != nil {
@@ -119,13 +123,14 @@ func copyLargeObjects(ctx context.Context, from, to *sqldb.DB, ids []string) err
 	}
 	comments, err := from.Value(ctx, "SELECT string_agg(format('COMMENT ON LARGE OBJECT %s IS %L; ', objoid, description), '') FROM pg_description "+
 		"WHERE classoid = 'pg_largeobject'::regclass AND objoid IN ("+list+")")
+	grants, rightsErr := rights.forLargeObjects(ctx, from, list)
 	ours, sourceErr := digestLargeObjects(ctx, from, ids)
 	theirs, targetErr := digestLargeObjects(ctx, to, ids)
-	if err := errors.Join(err, sourceErr, targetErr); err != nil {
+	if err := errors.Join(err, rightsErr, sourceErr, targetErr); err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(ids, func(id string) bool { return ours[id] != theirs[id] }); i >= 0 {
 		return fmt.Errorf("%s has changed while it was copied; stop the source's writers", ids[i])
 	}
-	return to.Exec(ctx, comments+"COMMIT")
+	return to.Exec(ctx, comments+grants+"COMMIT")
 }

@@ -38,7 +38,7 @@ SELECT '2615/' || oid AS address, 'schema' AS kind, nspname AS name,
 	format('CREATE SCHEMA %I', nspname) AS create, format('DROP SCHEMA IF EXISTS %I', nspname) AS drop
 FROM spaces WHERE (2615, oid) NOT IN (SELECT * FROM members) ORDER BY nspname
 
-SELECT '3079/' || e.oid AS address, 'extension' AS kind, extname AS name, nspname AS definition, true AS privileged,
+SELECT '3079/' || e.oid AS address, 'extension' AS kind, extname AS name, nspname AS definition, extversion AS version, true AS privileged,
 	format('CREATE EXTENSION IF NOT EXISTS %I WITH SCHEMA %I', extname, nspname) AS create,
 	format('ALTER EXTENSION %I SET SCHEMA %I', extname, nspname) AS alter, format('DROP EXTENSION IF EXISTS %I', extname) AS drop
 FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace ORDER BY e.oid
@@ -71,7 +71,7 @@ SELECT '1255/' || p.oid AS address, CASE prokind WHEN 'p' THEN 'procedure' WHEN 
 FROM pg_proc p JOIN spaces n ON n.oid = pronamespace JOIN pg_language l ON l.oid = prolang JOIN grants ON address = '1255/' || p.oid
 WHERE (1255, p.oid) NOT IN (SELECT * FROM members) ORDER BY p.oid
 
--- Privileges are not copied, but without this one, anybody could run such a routine with the rights of the copy's user.
+-- Owners and privileges come only in the cutover. Without this one, anybody could run such a routine with the rights of the copy's user.
 SELECT '1255/' || p.oid AS owner, 'restriction' AS kind, 'of ' || replace(p.oid::regprocedure::text, '"', '') AS name,
 	format('REVOKE EXECUTE ON ROUTINE %s FROM PUBLIC', p.oid::regprocedure) AS create,
 	format('GRANT EXECUTE ON ROUTINE %s TO PUBLIC', p.oid::regprocedure) AS drop
@@ -101,11 +101,17 @@ FROM (SELECT *, replace((pg_identify_object(class, id, 0)).type, '-', ' ') AS ki
 	) o(class, id, definition) WHERE id >= 16384 AND (class::bigint, id) NOT IN (SELECT * FROM members)) o
 WHERE identity !~ '^"?pg_(temp|catalog)' ORDER BY id
 
-SELECT '1418/' || umid AS address, 'user mapping' AS kind, srvname || '.' || usename AS name, true AS secret,
+-- The server shows no options, rather than an error, to a user who may not read them.
+SELECT '1418/' || umid AS address, 'user mapping' AS kind, m.srvname || '.' || usename AS name, true AS secret,
+	CASE WHEN shown THEN ARRAY(SELECT unnest(umoptions) ORDER BY 1)::text END AS definition,
+	CASE WHEN NOT shown THEN 'the source''s user may not read its options; create it in the target yourself, and accept it' END AS obstacle,
 	CASE WHEN umuser <> 0 THEN ARRAY[usename] END AS roles, 'DROP USER MAPPING IF EXISTS ' || what AS drop,
 	format('CREATE USER MAPPING %s%s', what,
 		(SELECT ' OPTIONS (' || string_agg(format('%I %L', option_name, option_value), ', ') || ')' FROM pg_options_to_table(umoptions))) AS create
-FROM pg_user_mappings CROSS JOIN format('FOR %s SERVER %I', CASE umuser WHEN 0 THEN 'PUBLIC' ELSE quote_ident(usename) END, srvname) what
+FROM pg_user_mappings m JOIN pg_foreign_server s ON s.oid = srvid
+CROSS JOIN format('FOR %s SERVER %I', CASE umuser WHEN 0 THEN 'PUBLIC' ELSE quote_ident(usename) END, m.srvname) what
+CROSS JOIN LATERAL (SELECT umoptions IS NOT NULL OR current_setting('is_superuser')::bool OR CASE umuser WHEN 0 THEN pg_has_role(srvowner, 'USAGE')
+	ELSE usename = current_user AND has_server_privilege(srvid, 'USAGE') END) o(shown)
 
 SELECT address, 'sequence' AS kind, name, quoted AS relation, type || ' ' || options AS definition,
 	format('ALTER SEQUENCE %s AS %s %s RESTART', quoted, type, options) AS alter, format('DROP SEQUENCE IF EXISTS %s', quoted) AS drop
@@ -284,16 +290,20 @@ FROM pg_trigger t JOIN pg_trigger p ON p.oid = t.tgparentid JOIN rels r ON r.oid
 CROSS JOIN CAST('{"O": "ENABLE", "D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}' AS jsonb) states
 WHERE t.tgenabled <> p.tgenabled AND t.tgconstrrelid = 0 ORDER BY t.oid
 
--- These settings change what a statement does. The others belong to the server.
-SELECT 'database setting' AS kind, option_name AS name, option_value AS definition, 3 AS phase, 3 AS dropphase, true AS overwrites, true AS secret,
-	format('SELECT set_config(%L, %L, true); DO %L', option_name, option_value,
-		format('BEGIN EXECUTE format(%L, current_database()); END', format('ALTER DATABASE %%I SET %I FROM CURRENT', option_name))) AS create,
-	format('DO %L', format('BEGIN EXECUTE format(%L, current_database()); END', format('ALTER DATABASE %%I RESET %I', option_name))) AS drop
-FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase CROSS JOIN pg_options_to_table(setconfig)
-WHERE datname = current_database() AND setrole = 0 AND (option_name LIKE '%.%' OR lower(option_name) IN ('search_path', 'timezone', 'datestyle',
-	'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config', 'default_transaction_isolation', 'transform_null_equals',
-	'standard_conforming_strings', 'backslash_quote', 'array_nulls', 'xmloption', 'xmlbinary', 'timezone_abbreviations',
-	'lc_monetary', 'lc_numeric', 'lc_time'))
+-- A constraint acts through triggers, which DISABLE TRIGGER ALL switches too. Their names have OIDs, so they are found by their functions,
+-- among the constraints that stem from the one that the user has declared.
+SELECT r.address AS owner, ARRAY['2606/' || k.oid] AS needs, 'constraint state' AS kind, 3 AS phase, 3 AS dropphase, true AS implied, true AS overwrites,
+	format('%s.%s of %s (%s)', r.name, conname, declared.name, proname) AS name, tgenabled AS definition,
+	'DO ' || quote_literal(format(switch, '{"D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}'::jsonb ->> tgenabled::text, r.quoted, declared.quoted, conname, proname)) AS create,
+	'DO ' || quote_literal(format(switch, 'ENABLE', r.quoted, declared.quoted, conname, proname)) AS drop
+FROM (WITH RECURSIVE up AS (
+		SELECT DISTINCT tgrelid, tgfoid, tgenabled, tgconstraint AS id FROM pg_trigger WHERE tgisinternal AND tgenabled <> 'O'
+		UNION SELECT tgrelid, tgfoid, tgenabled, conparentid FROM up JOIN pg_constraint ON oid = id) SELECT * FROM up) t
+JOIN pg_constraint k ON k.oid = id AND conparentid = 0 AND contype <> 't' JOIN rels r ON r.oid = tgrelid JOIN rels declared ON declared.oid = conrelid
+JOIN pg_proc p ON p.oid = tgfoid CROSS JOIN CAST($$DECLARE t record; BEGIN FOR t IN WITH RECURSIVE down AS (
+		SELECT oid FROM pg_constraint WHERE conrelid = to_regclass(%3$L) AND conname = %4$L UNION SELECT k.oid FROM pg_constraint k JOIN down ON conparentid = down.oid)
+	SELECT tgname FROM pg_trigger JOIN down ON down.oid = tgconstraint JOIN pg_proc p ON p.oid = tgfoid WHERE tgrelid = to_regclass(%2$L) AND proname = %5$L
+	LOOP EXECUTE format('ALTER TABLE ONLY %%s %1$s TRIGGER %%I', %2$L, t.tgname); END LOOP; END$$ AS text) switch ORDER BY k.oid, r.oid, proname
 
 SELECT tableoid || '/' || oid AS address, 'event trigger' AS kind, evtname AS name, 3 AS phase, true AS privileged,
 	concat_ws(' ', evtevent, evtfoid::regproc, evtenabled, evttags) AS definition, format('DROP EVENT TRIGGER IF EXISTS %I', evtname) AS drop,

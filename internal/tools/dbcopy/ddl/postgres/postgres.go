@@ -20,7 +20,7 @@ import (
 //go:embed digest.sql
 var digestQuery string
 
-// Comparer is a [ddl.Finisher] for copies whose tables keep their names.
+// Comparer is a [ddl.Finisher] and a [ddl.Sealer] for copies whose tables keep their names.
 type Comparer struct {
 	source, target *sqldb.DB
 	selection      sqldb.Selection
@@ -30,6 +30,10 @@ type Comparer struct {
 	lastDump *dump
 	alike    map[ddl.Object]forms
 	grants   map[ddl.Object]string // of the objects that the target has had, in case they are dropped and created again
+
+	// Contents leaves these for Seal.
+	watches []watch
+	sealing []ddl.Difference
 }
 
 // New returns a comparer. It uses the connection to the source for digests, and opens others for the rest.

@@ -1,0 +1,96 @@
+package dbcopy
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+)
+
+// lentRights has a routine and a view whose owner sees one of two rows, and may read the table only through a group.
+const lentRights = `CREATE SCHEMA s; CREATE TABLE s.notes (id serial PRIMARY KEY, body text); CREATE TABLE s.secrets (id int PRIMARY KEY, other int);
+	ALTER TABLE s.notes ENABLE ROW LEVEL SECURITY; CREATE POLICY first ON s.notes USING (id = 1);
+	CREATE VIEW seen AS SELECT id FROM s.notes; GRANT SELECT ON seen TO PUBLIC;
+	CREATE FUNCTION run(q text, OUT r text) SECURITY DEFINER LANGUAGE plpgsql AS 'BEGIN EXECUTE q INTO r; END';`
+
+func withLentRights(t *testing.T, target database) (s *pgSchemas, lender string) {
+	t.Helper()
+	source := create(t, postgres)
+	lender, group := "lender"+source.name(), "readers"+source.name()
+	source.run(lentRights, "CREATE ROLE "+group, "CREATE ROLE "+lender+" IN ROLE "+group, "GRANT USAGE ON SCHEMA s TO "+group,
+		"GRANT SELECT ON s.notes TO "+group, "GRANT SELECT (id) ON s.secrets TO "+lender, "ALTER VIEW seen OWNER TO "+lender, "ALTER FUNCTION run OWNER TO "+lender,
+		"SELECT lo_from_bytea(70000, 'text')", "ALTER LARGE OBJECT 70000 OWNER TO "+lender)
+	s = newPGSchemas(t, source, target)
+	s.reach(ddl.Current)
+	for _, d := range []database{source, target} {
+		d.run("INSERT INTO s.notes VALUES (1), (2)")
+	}
+	return s, lender
+}
+
+func TestPostgresRoutineAndViewKeepTheirOwnersRights(t *testing.T) {
+	t.Parallel()
+	for name, hasRole := range map[string]bool{"with the role": true, "without it": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, lender := withLentRights(t, create(t, otherPostgres))
+			if hasRole {
+				s.target.run("CREATE ROLE " + lender)
+			}
+			s.cutOver()
+			s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+			s.target.has("SELECT viewowner || has_schema_privilege('"+lender+"', 's', 'USAGE') FROM pg_views WHERE viewname = 'seen'", "postgresfalse")
+			s.finish()
+			for query, want := range map[string]string{
+				"SELECT count(*) FROM seen": "1", "SELECT run('SELECT count(*) FROM s.notes')": "1", "SELECT run('SELECT current_user')": lender,
+				"SELECT run('SELECT count(id) FROM s.secrets')": "0", "SELECT run('SELECT other FROM s.secrets')": "permission denied",
+				"SELECT run('SELECT length(lo_get(70000))')": "4",
+			} {
+				s.sameFor("postgres", query, want)
+			}
+		})
+	}
+}
+
+func TestPostgresOwnerThatCannotBeKeptIsListedWhereItMatters(t *testing.T) {
+	t.Parallel()
+	target := create(t, otherPostgres).ownedByUser()
+	s, lender := withLentRights(t, target)
+	hasParts(t, s.cutOver(), "view public.seen: it runs as "+lender, "function public.run(text): it runs as "+lender, "the row security of s.notes")
+	s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+	s.source.run("GRANT CREATE ON SCHEMA public TO " + lender)
+	target.run("CREATE ROLE " + lender + " ROLE owner_of_" + target.name())
+	s.finish()
+	s.same("SELECT count(*) FROM seen")
+}
+
+func TestPostgresSchemaOfOneOwnerNeedsNoRole(t *testing.T) {
+	t.Parallel()
+	for name, target := range map[string]database{"superuser": create(t, otherPostgres), "owner": create(t, otherPostgres).ownedByUser()} {
+		source := create(t, postgres).ownedByUser()
+		source.run("SET ROLE owner_of_"+source.name(), lentRights, "CREATE TABLE s.lines (note int REFERENCES s.notes)", "CREATE TYPE s.e AS ENUM ()",
+			"CREATE DOMAIN s.d AS int", "CREATE TABLE s.n (id int GENERATED ALWAYS AS IDENTITY)", "CREATE MATERIALIZED VIEW m AS SELECT * FROM seen", "SELECT lo_create(0)")
+		s := newPGSchemas(t, source, target)
+		s.finish()
+		s.same("SELECT run('INSERT INTO s.notes DEFAULT VALUES RETURNING id')", "SELECT run('INSERT INTO s.lines VALUES (1) RETURNING note')", "SELECT id FROM seen")
+		if target.value("SELECT run('SELECT rolsuper FROM pg_roles WHERE rolname = current_user')") != "false" {
+			t.Errorf("%s: the routine runs as a superuser", name)
+		}
+	}
+}
+
+func TestPostgresUserMappings(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, postgres)
+	reader := "reader" + source.name()
+	source.run("CREATE USER "+reader, "CREATE FOREIGN DATA WRAPPER nothing", "CREATE SERVER far FOREIGN DATA WRAPPER nothing",
+		"CREATE USER MAPPING FOR PUBLIC SERVER far OPTIONS (password 'made up')", "CREATE USER MAPPING FOR "+reader+" SERVER far")
+	const mappings = "SELECT concat(usename, umoptions) FROM pg_user_mappings ORDER BY 1"
+	hasParts(t, newPGSchemas(t, source.asUser(reader), target).cutOver(), "user mapping far.public: the source's user may not read its options")
+	target.has(mappings, "")
+	s := newPGSchemas(t, source, target)
+	s.reach(ddl.Current)
+	source.run("ALTER USER MAPPING FOR PUBLIC SERVER far OPTIONS (SET password 'another')")
+	s.finish()
+	s.same(mappings)
+	hasParts(t, newPGSchemas(t, source.asUser(reader), target).cutOver(), "user mapping far.public: the source's user may not read its options")
+}
