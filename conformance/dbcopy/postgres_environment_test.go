@@ -78,6 +78,7 @@ func TestPostgresSettingNeedsTheOwnerOfTheDatabase(t *testing.T) {
 	source, target := create(t, postgres), create(t, otherPostgres)
 	guest := "guest" + target.name()
 	target.run("CREATE USER "+guest, "GRANT CREATE ON SCHEMA public TO "+guest)
+	source.run("CREATE USER "+guest, "ALTER ROLE "+guest+" SET bytea_output = escape") // it has nothing to do with this database
 	hasParts(t, newPGSchemas(t, source, target.asUser(guest)).reach(ddl.Cutover), "database setting TimeZone: the target has another value", "must be owner")
 	newPGSchemas(t, source, create(t, otherPostgres).ownedByUser()).finish()
 }

@@ -31,13 +31,13 @@ const settingsQuery = `WITH known AS MATERIALIZED (
 // a dot are the application's. Its parameter is the result of settingsQuery.
 const layersQuery = `WITH db AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
 names AS (SELECT unnest(string_to_array(%s, ' ')) AS name),
-holders AS (SELECT refobjid AS id FROM pg_shdepend, db WHERE refclassid = 1260 AND (dbid = db.oid OR classid = 1262 AND objid = db.oid))
-SELECT json_build_object('user', session_user, 'roles', ARRAY(SELECT rolname FROM pg_roles), 'layers', json_agg(l ORDER BY rank)) FROM (
-	SELECT 0 AS rank, '' AS role, name, reset_val AS value, false AS local, true AS used FROM pg_settings JOIN names USING (name)
+holders AS MATERIALIZED (SELECT DISTINCT refobjid AS id FROM pg_shdepend, db WHERE refclassid = 1260 AND (dbid = db.oid OR classid = 1262 AND objid = db.oid))
+SELECT json_build_object('user', session_user, 'roles', ARRAY(SELECT rolname FROM pg_roles), 'layers', json_agg(l ORDER BY rank),
+	'users', ARRAY(SELECT rolname FROM pg_roles r, db WHERE r.oid = datdba OR rolname = session_user
+		OR EXISTS (SELECT FROM holders WHERE id = r.oid OR NOT rolsuper AND pg_has_role(r.oid, id, 'MEMBER')))) FROM (
+	SELECT 0 AS rank, '' AS role, name, reset_val AS value, false AS local FROM pg_settings JOIN names USING (name)
 	WHERE source NOT IN ('client', 'user', 'database user', 'database')
-	UNION ALL SELECT 1 + (setdatabase <> 0)::int, coalesce(rolname, ''), option_name, option_value, setdatabase <> 0,
-		setdatabase <> 0 OR setrole IN (0, datdba) OR rolname = session_user
-			OR EXISTS (SELECT FROM holders WHERE id = setrole OR NOT rolsuper AND pg_has_role(setrole, id, 'MEMBER'))
+	UNION ALL SELECT 1 + (setdatabase <> 0)::int, coalesce(rolname, ''), option_name, option_value, setdatabase <> 0
 	FROM pg_db_role_setting LEFT JOIN pg_roles r ON r.oid = setrole CROSS JOIN db CROSS JOIN pg_options_to_table(setconfig)
 	WHERE setdatabase IN (0, db.oid) AND (option_name IN (SELECT * FROM names)
 		OR option_name LIKE '%%.%%' AND option_name NOT IN (SELECT name FROM pg_settings WHERE context <> 'user'))) l`
@@ -49,12 +49,12 @@ type layer struct {
 	settingKey
 	Value string
 	Local bool // it is set for this database alone
-	Used  bool // its role has to do with this database
 }
 
 type sessionSettings struct {
 	User   string
 	Roles  []string
+	Users  []string // the roles that have to do with this database
 	Layers []layer
 
 	values map[settingKey]layer
@@ -97,14 +97,14 @@ func (x *comparison) compareSettings(ctx context.Context) {
 		if key.Role != "" {
 			have = cmp.Or(have, common, theirs.values[settingKey{"", key.Name}])
 		}
-		isInTarget := key.Role == "" || slices.Contains(theirs.Roles, key.Role)
-		// A role that only the target has keeps its own values.
-		isInSource := key.Role == "" || slices.Contains(ours.Roles, key.Role)
-		switch {
-		case want == layer{}, !isInSource, !isInTarget && !want.Used:
-		case have != layer{} && meaningOf(key.Name, want.Value) == meaningOf(key.Name, have.Value):
-		default:
-			x.differences = append(x.differences, x.settingDifference(ctx, key, want.Value, theirs))
+		isOnlyInTarget := key.Role != "" && !slices.Contains(ours.Roles, key.Role)
+		if isOnlyInTarget || want == (layer{}) || have != (layer{}) && meaningOf(key.Name, want.Value) == meaningOf(key.Name, have.Value) {
+			continue
+		}
+		// A server has roles for other databases too, and those are no reason to refuse.
+		matters := key.Role == "" || ours.values[key].Local || slices.Contains(ours.Users, key.Role)
+		if d := x.settingDifference(ctx, key, want.Value, theirs); matters || d.Obstacle == "" {
+			x.differences = append(x.differences, d)
 		}
 	}
 }
