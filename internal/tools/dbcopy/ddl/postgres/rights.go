@@ -159,8 +159,19 @@ func (h *handover) give(o, schema *owned) {
 	o.twin.Grants = slices.DeleteFunc(o.twin.Grants, func(g grant) bool { return g.Role == user })
 }
 
-// grant adds the privileges that the target lacks. Memberships belong to the server, so an owner that has a privilege only through one
-// that the target lacks gets it directly.
+// withHeirs returns a role and the owners that have its privileges only in the source. Memberships belong to the server, so those get the
+// privileges directly.
+func (h *handover) withHeirs(name string) []string {
+	roles := []string{name}
+	for _, owner := range h.owners {
+		if name != "" && h.ours.acts(owner, name) && h.theirs.Roles[owner] != nil && !h.theirs.acts(owner, name) {
+			roles = append(roles, owner)
+		}
+	}
+	return roles
+}
+
+// grant adds the privileges that the target lacks.
 func (h *handover) grant(o, theirs *owned) {
 	if !h.theirs.acts(h.theirs.User, o.twin.Owner) {
 		return
@@ -168,13 +179,7 @@ func (h *handover) grant(o, theirs *owned) {
 	const withMaintain = 17
 	lacking := map[grant][]string{}
 	for _, g := range o.Grants {
-		roles := []string{g.Role}
-		for _, owner := range h.owners {
-			if g.Role != "" && h.ours.acts(owner, g.Role) && h.theirs.Roles[owner] != nil && !h.theirs.acts(owner, g.Role) {
-				roles = append(roles, owner)
-			}
-		}
-		for _, g.Role = range roles {
+		for _, g.Role = range h.withHeirs(g.Role) {
 			isNeeded := g.Role == "" || h.theirs.Roles[g.Role] != nil && !h.theirs.acts(g.Role, o.twin.Owner)
 			if isNeeded && !slices.Contains(theirs.Grants, g) && (g.Privilege != "MAINTAIN" || h.targetVersion >= withMaintain) {
 				key, privilege := grant{Role: g.Role, Passes: g.Passes}, g.Privilege

@@ -115,13 +115,7 @@ func (x *comparison) settingDifference(ctx context.Context, key settingKey, valu
 	if key.Role != "" {
 		d.Kind, d.Name, alter = "role setting", key.Role+"."+key.Name, "ALTER ROLE "+quote(key.Role)+" IN DATABASE "+quote(x.to.Database)
 	}
-	set := func(value string) string {
-		if key.Name == "search_path" { // as one literal, it would be one schema
-			return "SELECT set_config('search_path', " + literal(value) + ", true); " + alter + " SET search_path FROM CURRENT"
-		}
-		return alter + " SET " + quote(key.Name) + " = " + literal(value)
-	}
-	isSecret, statement := strings.Contains(key.Name, "."), set(value)
+	isSecret, statement := strings.Contains(key.Name, "."), assignment(alter, key.Name, value)
 	_, hasOwnPath := theirs.values[settingKey{theirs.User, "search_path"}]
 	switch {
 	case key.Role != "" && !slices.Contains(theirs.Roles, key.Role):
@@ -143,12 +137,20 @@ func (x *comparison) settingDifference(ctx context.Context, key settingKey, valu
 	if old := theirs.values[key]; !old.Local {
 		d.Undo = []string{alter + " RESET " + quote(key.Name)}
 	} else if !isSecret {
-		d.Undo = []string{set(old.Value)}
+		d.Undo = []string{assignment(alter, key.Name, old.Value)}
 	}
 	if d.Statements = []string{statement}; isSecret {
 		d.Statements, d.Then = nil, x.secretly(statement)
 	}
 	return d
+}
+
+// assignment completes an ALTER DATABASE or an ALTER ROLE.
+func assignment(alter, name, value string) string {
+	if name == "search_path" { // as one literal, it would be one schema
+		return "SELECT set_config('search_path', " + literal(value) + ", true); " + alter + " SET search_path FROM CURRENT"
+	}
+	return alter + " SET " + quote(name) + " = " + literal(value)
 }
 
 // meaningOf returns one text for the usual ways to write a value.
