@@ -185,10 +185,14 @@ func (u *commandUser) whileWriting(command string, flags ...string) copycmd.Resu
 	}
 }
 
-// finish accepts only the expressions, which another kind of server does not get.
+// finish accepts only the expressions, which another kind of server does not get, and the settings of a MySQL server that was started
+// with others.
 func (u *commandUser) finish() {
 	u.t.Helper()
 	var flags []string
+	if u.target.IsMySQL() && u.server != u.target.Server {
+		flags = []string{"--accept", "setting *"}
+	}
 	for _, t := range u.tables {
 		for _, c := range t.columns {
 			isComputed := strings.Contains(c.defaultValue, "(") && !strings.HasPrefix(c.defaultValue, "CURRENT_TIMESTAMP")
