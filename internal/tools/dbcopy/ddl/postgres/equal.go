@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -29,6 +30,36 @@ func (x *comparison) isEqual(ctx context.Context, o *object) bool {
 		x.alike[o.Object] = forms{o.Definition, theirs.Definition, true}
 	}
 	return equal
+}
+
+// quoted matches a name, a string, or all from the body of a routine on.
+var quoted = regexp.MustCompile(`(?s)(?:"[^"]*")+|'[^']*'|\$\w*\$.*`)
+
+// unquoteJSON gives the texts that are compared one spelling of json. Since version 17 it is a keyword, and that type is printed without
+// quotes even if all names have them. Every version reads it without them, also as the name of a column.
+func (o *object) unquoteJSON() {
+	unquote := func(text *string) {
+		if !strings.Contains(*text, `"json"`) {
+			return
+		}
+		*text = quoted.ReplaceAllStringFunc(*text, func(token string) string {
+			if token == `"json"` {
+				return "json"
+			}
+			return token
+		})
+	}
+	if unquote(&o.Type); o.Kind != commentKind {
+		unquote(&o.Definition)
+	}
+	for _, texts := range [][]string{o.Expressions, o.Signature} {
+		for i := range texts {
+			unquote(&texts[i])
+		}
+	}
+	for i := range o.Attributes {
+		unquote(&o.Attributes[i].Type)
+	}
 }
 
 // frame returns a definition without its expressions.

@@ -65,7 +65,7 @@ SELECT '1255/' || p.oid AS address, CASE prokind WHEN 'p' THEN 'procedure' WHEN 
 			aggminvtransfn, aggmfinalfn, aggfinalextra, aggsortop::regoperator, aggtranstype::regtype, agginitval, aggminitval, proparallel)
 		FROM pg_aggregate WHERE aggfnoid = p.oid) ELSE pg_get_functiondef(p.oid) END AS definition,
 	CASE WHEN prokind <> 'a' THEN pg_get_functiondef(p.oid) END AS alter,
-	ARRAY[concat_ws(' ', prokind, proretset, prorettype::regtype, proallargtypes::regtype[], proargmodes, proargnames)]
+	ARRAY[concat_ws(' ', prokind, proretset, prorettype::regtype, array_to_string(proallargtypes::regtype[], ','), proargmodes, proargnames)]
 		|| array_fill('default'::text, ARRAY[pronargdefaults::int]) AS signature,
 	proleakproof OR NOT lanpltrusted AND prokind <> 'a' AS privileged, grants
 FROM pg_proc p JOIN spaces n ON n.oid = pronamespace JOIN pg_language l ON l.oid = prolang JOIN grants ON address = '1255/' || p.oid
@@ -78,7 +78,7 @@ SELECT '1255/' || p.oid AS owner, 'restriction' AS kind, 'of ' || replace(p.oid:
 FROM pg_proc p JOIN spaces n ON n.oid = pronamespace
 WHERE prosecdef AND NOT has_function_privilege('public', p.oid, 'EXECUTE') AND (1255, p.oid) NOT IN (SELECT * FROM members) ORDER BY p.oid
 
-SELECT class || '/' || id AS address, kind, replace(identity, '"', '') AS name, definition, true AS privileged,
+SELECT class || '/' || id AS address, kind, replace(replace(identity, '"pg_catalog"."json"', 'json'), '"', '') AS name, definition, true AS privileged,
 	format('DROP %s IF EXISTS %s', upper(kind), identity) AS drop
 FROM (SELECT *, replace((pg_identify_object(class, id, 0)).type, '-', ' ') AS kind, (pg_identify_object(class, id, 0)).identity FROM (
 	SELECT tableoid, oid, concat_ws(' ', collprovider, collisdeterministic,
@@ -135,9 +135,9 @@ FROM cols JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_type b ON b.oid = t.ty
 LEFT JOIN pg_attrdef ON attgenerated <> '' AND adrelid = attrelid AND adnum = attnum WHERE relkind <> 'v' ORDER BY attrelid, attnum
 
 SELECT address, 'foreign table' AS kind, name, quoted AS relation, format('DROP FOREIGN TABLE IF EXISTS %s', quoted) AS drop, grants,
-	concat_ws(' ', srvname, ARRAY(SELECT unnest(ftoptions) ORDER BY 1), ARRAY(
+	concat_ws(' ', srvname, ARRAY(SELECT unnest(ftoptions) ORDER BY 1), array_to_string(ARRAY(
 		SELECT concat_ws(' ', attname, format_type(atttypid, atttypmod), attnotnull, ARRAY(SELECT unnest(attfdwoptions) ORDER BY 1))
-		FROM pg_attribute WHERE attrelid = r.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)) AS definition
+		FROM pg_attribute WHERE attrelid = r.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum), ', ')) AS definition
 FROM rels r JOIN pg_foreign_table ON ftrelid = r.oid JOIN pg_foreign_server s ON s.oid = ftserver JOIN grants USING (address) ORDER BY r.oid
 
 -- A default waits for Current, because rows that are older than their column must not get a later default.
@@ -213,7 +213,7 @@ SELECT '2606/' || conoid AS address, rel AS owner, name, ident, relation, key, p
 FROM indexes WHERE conoid IS NOT NULL ORDER BY indexrelid
 
 SELECT address, CASE relkind WHEN 'v' THEN 'view' ELSE 'materialized view' END AS kind, name, quoted AS relation, signature, grants,
-	concat_ws(' ', options, signature, 'EXISTS (' || query || ')') AS definition, ARRAY['EXISTS (' || query || ')'] AS expressions,
+	concat_ws(' ', options, array_to_string(signature, ', '), 'EXISTS (' || query || ')') AS definition, ARRAY['EXISTS (' || query || ')'] AS expressions,
 	CASE relkind WHEN 'v' THEN format('CREATE OR REPLACE VIEW %s%s AS %s', quoted, ' WITH (' || options || ')', query) END AS alter,
 	format('DROP %sVIEW IF EXISTS %s', CASE relkind WHEN 'm' THEN 'MATERIALIZED ' END, quoted) AS drop, relkind = 'm' AND relispopulated AS populated
 FROM (SELECT address, name, quoted, oid, relkind, relispopulated, rtrim(pg_get_viewdef(oid), ';') AS query,
@@ -312,7 +312,7 @@ SELECT tableoid || '/' || oid AS address, 'event trigger' AS kind, evtname AS na
 		'{"O": "ENABLE", "D": "DISABLE", "A": "ENABLE ALWAYS", "R": "ENABLE REPLICA"}'::jsonb ->> evtenabled::text) AS create
 FROM pg_event_trigger WHERE (tableoid::bigint, oid) NOT IN (SELECT * FROM members) ORDER BY oid
 
-SELECT concat_ws('/', classoid, objoid, nullif(objsubid, 0)) AS owner, 'comment' AS kind, 'on ' || type || ' ' || replace(identity, '"', '') AS name,
+SELECT concat_ws('/', classoid, objoid, nullif(objsubid, 0)) AS owner, 'comment' AS kind, 'on ' || type || ' ' || replace(replace(identity, '"pg_catalog"."json"', 'json'), '"', '') AS name,
 	true AS overwrites, description AS definition, format('COMMENT ON %s IS %L', what, description) AS create, format('COMMENT ON %s IS NULL', what) AS drop
 FROM (SELECT *, CASE WHEN objsubid > 0 THEN 'COLUMN ' || identity
 		WHEN type = 'domain constraint' THEN (SELECT format('CONSTRAINT %I ON DOMAIN %s', conname, contypid::regtype) FROM pg_constraint WHERE oid = objoid)

@@ -10,6 +10,7 @@ import (
 	_ "embed" // for the digest
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -111,7 +112,13 @@ func (x *comparison) read(ctx context.Context) error {
 	reading.Go(func() { x.want, sourceErr = readCatalog(ctx, x.from, x.settings(), x.selection) })
 	x.have, targetErr = readCatalog(ctx, x.to, x.settings(), x.selection)
 	reading.Wait()
-	return errors.Join(sourceErr, targetErr)
+	if err := errors.Join(sourceErr, targetErr); err != nil || !x.quotesAll {
+		return err
+	}
+	for _, o := range slices.Concat(x.want.objects, x.have.objects) {
+		o.unquoteJSON()
+	}
+	return nil
 }
 
 // settings makes a transaction print the same text in any database.
