@@ -53,7 +53,7 @@ func repositoryRules() Rules {
 			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/exact internal/schema/schemaformat internal/streamsmeta/grid"), in("streams/internal/", "capability fill host route untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/exact internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host route watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate internal/schema/connecttext internal/schema/exact"),
-			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/marks connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
+			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/marks connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/parquetfile internal/schema"),
 
 			// The ground imports only the ground: see TestGroundImportsNothingAboveIt.
 			"internal/cluster":     nil,
@@ -65,6 +65,7 @@ func repositoryRules() Rules {
 			"internal/kafka":       list("internal/cluster/extension internal/security/oauthtoken"),
 			"internal/logcopy":     list("internal/cluster/extension internal/kafka internal/redelivery/delayformat"),
 			"internal/objectstore": nil,
+			"internal/parquetfile": nil,
 			"internal/redelivery":  list("internal/kafka"),
 			"internal/schema":      list("internal/httpapi/rest internal/kafka internal/redelivery/unavailable internal/security/oauthtoken schema/data"),
 			"internal/security":    list("internal/redelivery"),
@@ -78,7 +79,7 @@ func repositoryRules() Rules {
 			"internal/tools/dbcopy": list("internal/schema/mysqljson internal/schema/sqlcatalog internal/schema/sqltypes internal/tools/admin/copystate internal/httpapi/rest internal/kafka"),
 			"internal/tools/mirror": list("internal/tools/admin/mirrorstate internal/cluster/extension internal/cut internal/httpapi/ops internal/kafka internal/logcopy"),
 			"internal/tools/reset":  list("internal/tools/admin/inspect internal/kafka internal/streamsmeta"),
-			"internal/tools/query":  list("internal/cut internal/kafka internal/logcopy internal/redelivery/unavailable internal/schema internal/streamsmeta schema/data"),
+			"internal/tools/query":  list("internal/cut internal/kafka internal/logcopy internal/parquetfile internal/redelivery/unavailable internal/schema internal/streamsmeta schema/data"),
 
 			// A checker shares no code that reads values with what it checks.
 			"internal/tools/dbcopy/sqldb":  list("internal/schema/sqlcatalog"),

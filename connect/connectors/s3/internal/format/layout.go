@@ -9,6 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/parquetfile"
 )
 
 const (
@@ -38,15 +39,6 @@ type node struct {
 	scale, size int
 	limit       *big.Int
 }
-
-// orderedGroup keeps the order of its fields, which a [parquet.Group] sorts by name.
-type orderedGroup struct {
-	parquet.Group
-	fields []parquet.Field
-}
-
-// Fields implements [parquet.Node].
-func (g orderedGroup) Fields() []parquet.Field { return g.fields }
 
 func newLayout(s *plugin.Schema, column string) (*Layout, error) {
 	if s.Kind != plugin.Object {
@@ -93,7 +85,7 @@ func (l *Layout) addChild(parent *node, s *plugin.Schema, required bool, depth i
 }
 
 func (l *Layout) addFields(n *node, depth int) (parquet.Node, error) {
-	g := orderedGroup{Group: parquet.Group{}}
+	g := parquetfile.NewGroup()
 	for _, f := range n.schema.Fields {
 		if g.Group[f.Name] != nil {
 			return nil, fmt.Errorf("two fields are named %s", f.Name)
@@ -103,8 +95,7 @@ func (l *Layout) addFields(n *node, depth int) (parquet.Node, error) {
 		if err != nil {
 			return nil, err
 		}
-		g.Group[f.Name] = typ
-		g.fields = append(g.fields, parquet.Group{f.Name: typ}.Fields()...)
+		g.Add(f.Name, typ)
 	}
 	return g, nil
 }

@@ -6,23 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
-	metadata "github.com/parquet-go/parquet-go/format"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/parquetfile"
 )
 
-const (
-	// maxSchemas bounds the caches of layouts.
-	maxSchemas = 1000
-	// pageBytes is the size of a page, which the writer buffers for each column.
-	pageBytes = 64 << 10
-)
+// maxSchemas bounds the caches of layouts.
+const maxSchemas = 1000
 
 // parquetFormat buffers a row as a sequence of cells. A Parquet writer for each open object would need too much memory.
 type parquetFormat struct {
@@ -95,59 +89,28 @@ func (f *parquetFormat) layoutOf(s *plugin.Schema) (*Layout, error) {
 	return l, nil
 }
 
-// Finish implements [Format]. It uses version 1 pages and the plain encoding, which every reader knows.
+// Finish implements [Format].
 func (f *parquetFormat) Finish(l *Layout, buffered []byte) ([]byte, error) {
+	extents := make([]parquetfile.Extent, len(l.kinds))
+	for cells := buffered; len(cells) > 0; {
+		v, rest := l.readCell(cells)
+		extents[v.Column()].Add(parquetfile.SizeOf(v), isNaN(v))
+		cells = rest
+	}
 	var out bytes.Buffer
-	w := parquet.NewWriter(&out, l.schema, parquet.Compression(f.codec), parquet.DataPageVersion(1),
-		parquet.DefaultEncoding(&parquet.Plain), parquet.PageBufferSize(pageBytes), parquet.DataPageStatistics(false))
-	columns := make([][]parquet.Value, len(l.kinds))
-	withNaN := map[int]bool{}
-	for len(buffered) > 0 {
+	w := parquetfile.NewWriter(&out, parquetfile.Options{Schema: l.schema, Extents: extents, Codec: f.codec, RowGroupBytes: parquetfile.RowGroupBytes})
+	for columns := make([][]parquet.Value, len(l.kinds)); len(buffered) > 0; {
 		buffered = l.readRows(columns, buffered)
-		for i, column := range w.ColumnWriters() {
-			if _, err := column.WriteRowValues(columns[i]); err != nil {
-				return nil, err
-			}
-			if kind := l.kinds[i]; (kind == parquet.Float || kind == parquet.Double) && slices.ContainsFunc(columns[i], isNaN) {
-				withNaN[i] = true
-			}
-			columns[i] = columns[i][:0]
+		if err := w.Write(columns); err != nil {
+			return nil, err
 		}
 	}
-	if err := w.Close(); err != nil || len(withNaN) == 0 {
-		return out.Bytes(), err
-	}
-	return removeBounds(out.Bytes(), withNaN)
+	err := w.Close()
+	return out.Bytes(), err
 }
 
 func isNaN(v parquet.Value) bool {
 	return v.Kind() == parquet.Float && math.IsNaN(float64(v.Float())) || v.Kind() == parquet.Double && math.IsNaN(v.Double())
-}
-
-// removeBounds rewrites the footer of a file so that some columns have no minimum and maximum, neither for a row group nor for
-// a page. Bounds leave NaN out, so a reader that trusts them skips its rows. [parquet.SkipPageBounds] would not do: it still
-// writes a column index, in which each page has the bounds 0 and 0.
-func removeBounds(file []byte, columns map[int]bool) ([]byte, error) {
-	const magic = "PAR1"
-	end := len(file) - len(magic) - 4 // the footer is followed by its length
-	start := end - int(binary.LittleEndian.Uint32(file[end:]))
-	var footer metadata.FileMetaData
-	if err := thrift.Unmarshal(new(thrift.CompactProtocol), file[start:end], &footer); err != nil {
-		return nil, err
-	}
-	for _, rowGroup := range footer.RowGroups {
-		for i := range columns {
-			c := &rowGroup.Columns[i]
-			c.MetaData.Statistics = metadata.Statistics{NullCount: c.MetaData.Statistics.NullCount}
-			c.ColumnIndexOffset, c.ColumnIndexLength = 0, 0
-		}
-	}
-	encoded, err := thrift.Marshal(new(thrift.CompactProtocol), &footer)
-	if err != nil {
-		return nil, err
-	}
-	file = binary.LittleEndian.AppendUint32(append(file[:start], encoded...), uint32(len(encoded)))
-	return append(file, magic...), nil
 }
 
 // levels are Parquet's repetition and definition levels, which place a value in nested data.
@@ -159,21 +122,27 @@ func appendCell(out []byte, column int, at levels, size int) []byte {
 	return binary.AppendUvarint(out, uint64(size+1))
 }
 
-// readRows adds about a page of whole rows to columns, and returns the remaining cells.
+// readCell returns the value of the first cell, and the remaining cells.
+func (l *Layout) readCell(cells []byte) (v parquet.Value, rest []byte) {
+	column, n := binary.Uvarint(cells)
+	size, m := binary.Uvarint(cells[n+2:])
+	if rest = cells[n+2+m:]; size > 0 {
+		v, rest = l.kinds[column].Value(rest[:size-1]), rest[size-1:]
+	}
+	return v.Level(int(cells[n]), int(cells[n+1]), int(column)), rest
+}
+
+// readRows fills columns with about a page of whole rows, and returns the remaining cells.
 func (l *Layout) readRows(columns [][]parquet.Value, cells []byte) []byte {
+	for i := range columns {
+		columns[i] = columns[i][:0]
+	}
 	for total := len(cells); len(cells) > 0; {
-		column, n := binary.Uvarint(cells)
-		at := levels{cells[n], cells[n+1]}
-		if column == 0 && at.repetition == 0 && total-len(cells) >= pageBytes {
+		v, rest := l.readCell(cells)
+		if v.Column() == 0 && v.RepetitionLevel() == 0 && total-len(cells) >= parquetfile.PageBytes {
 			break
 		}
-		size, m := binary.Uvarint(cells[n+2:])
-		cells = cells[n+2+m:]
-		var v parquet.Value
-		if size > 0 {
-			v, cells = l.kinds[column].Value(cells[:size-1]), cells[size-1:]
-		}
-		columns[column] = append(columns[column], v.Level(int(at.repetition), int(at.definition), int(column)))
+		columns[v.Column()], cells = append(columns[v.Column()], v), rest
 	}
 	return cells
 }
