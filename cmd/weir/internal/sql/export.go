@@ -80,7 +80,7 @@ func (f *exportFlags) run(ctx context.Context, s *session, names []string) error
 		for i := 0; i < len(tables) && err == nil; i++ {
 			files = append(files, &exported{Table: tables[i].String()})
 			var own []string
-			own, err = f.write(ctx, tables[i], files[i])
+			own, err = f.write(ctx, tables[i], files[i], progress.options.Limits.Memory)
 			warnings = append(warnings, own...)
 		}
 		warnings = append(warnings, catalog.Warnings()...)
@@ -113,7 +113,7 @@ func openTables(ctx context.Context, catalog *table.Catalog, names []string, end
 	return tables, catalog.FixEnds(ctx, tables, ends)
 }
 
-func (f *exportFlags) write(ctx context.Context, t *table.Table, file *exported) (warnings []string, err error) {
+func (f *exportFlags) write(ctx context.Context, t *table.Table, file *exported, memory int64) (warnings []string, err error) {
 	if file.File = f.to; !strings.HasSuffix(f.to, extension) {
 		file.File = filepath.Join(f.to, file.Table+extension)
 	}
@@ -125,7 +125,7 @@ func (f *exportFlags) write(ctx context.Context, t *table.Table, file *exported)
 	if err != nil {
 		return nil, err
 	}
-	report, err := export.Write(ctx, out, t, f.columns)
+	report, err := export.Write(ctx, out, t, f.columns, memory)
 	if info, statErr := out.Stat(); err == nil && statErr == nil {
 		file.Rows, file.Bytes, err = report.Rows, info.Size(), out.Sync()
 	}

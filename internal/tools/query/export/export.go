@@ -14,12 +14,13 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/parquetfile"
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/internal/tools/query/table"
 )
 
-// rowGroupBytes bounds the values of a row group, which waits in memory until it is complete.
-const rowGroupBytes = 32 << 20
+// rowGroupShare is the part of the memory limit that the values of a row group may take.
+const rowGroupShare = 8
 
 // Report describes a file.
 type Report struct {
@@ -27,8 +28,8 @@ type Report struct {
 	Warnings []string
 }
 
-// Write writes a table whose ends are fixed. It writes only the named columns, unless there are none.
-func Write(ctx context.Context, w io.Writer, t *table.Table, only []string) (report Report, err error) {
+// Write writes a table whose ends are fixed, within a limit of memory. It writes only the named columns, unless there are none.
+func Write(ctx context.Context, w io.Writer, t *table.Table, only []string, memory int64) (report Report, err error) {
 	var extents []extent
 	if _, err := t.Discover(ctx, func(column int, c cell.Cell) {
 		for len(extents) <= column {
@@ -44,12 +45,17 @@ func Write(ctx context.Context, w io.Writer, t *table.Table, only []string) (rep
 		return report, err
 	}
 	used := make([]bool, len(t.Columns()))
+	root := parquetfile.NewGroup()
+	file := parquetfile.Options{Codec: &parquet.Zstd, RowGroupBytes: min(memory/rowGroupShare, parquetfile.RowGroupBytes)}
 	for _, c := range columns {
 		used[c.index] = true
-		if why := c.chooseType(t, &extents[c.index]); why != "" {
+		if why := c.chooseType(t.Columns()[c.index], &extents[c.index]); why != "" {
 			report.Warnings = append(report.Warnings, fmt.Sprintf("%s of %s is written as text, because %s", c.name, t, why))
 		}
+		root.Add(c.name, parquet.Optional(c.node))
+		file.Extents = append(file.Extents, extents[c.index].inFile)
 	}
+	file.Schema = parquet.NewSchema("record", root)
 	if !t.HasRecords() {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("%s has no values, so its file lacks the columns of their fields", t))
 	}
@@ -58,7 +64,12 @@ func Write(ctx context.Context, w io.Writer, t *table.Table, only []string) (rep
 	defer scanner.Close()
 	rows := scanner.Scan(ctx, table.Everything())
 	defer rows.Close()
-	report.Rows, err = writeRows(newWriter(w, columns), columns, rows, make([]cell.Cell, len(used)))
+	report.Rows, err = writeRows(parquetfile.NewWriter(w, file), columns, rows, make([]cell.Cell, len(used)))
+	for _, c := range columns {
+		if c.mended > 0 {
+			report.Warnings = append(report.Warnings, fmt.Sprintf("%s of %s has U+FFFD in place of broken characters, such as half a surrogate pair; rows with one: %d", c.name, t, c.mended))
+		}
+	}
 	return report, err
 }
 
@@ -85,34 +96,9 @@ func chooseColumns(t *table.Table, only []string) (columns []*column, err error)
 	return chosen, nil
 }
 
-// orderedGroup keeps the order of its fields, which a [parquet.Group] sorts by name.
-type orderedGroup struct {
-	parquet.Group
-	fields []parquet.Field
-}
-
-// Fields implements [parquet.Node].
-func (g orderedGroup) Fields() []parquet.Field { return g.fields }
-
-func newWriter(w io.Writer, columns []*column) *parquet.GenericWriter[any] {
-	root := orderedGroup{Group: parquet.Group{}}
-	options := []parquet.WriterOption{
-		parquet.Compression(&parquet.Zstd), parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain), parquet.PageBufferSize(64 << 10),
-		parquet.DataPageStatistics(false),
-	}
-	for _, c := range columns {
-		root.Group[c.name] = parquet.Optional(c.node)
-		root.fields = append(root.fields, parquet.Group{c.name: root.Group[c.name]}.Fields()...)
-		if c.isUnbounded {
-			options = append(options, parquet.SkipPageBounds(c.name))
-		}
-	}
-	return parquet.NewGenericWriter[any](w, append(options, parquet.NewSchema("record", root))...)
-}
-
-func writeRows(w *parquet.GenericWriter[any], columns []*column, rows *table.Rows, cells []cell.Cell) (count int64, err error) {
-	batch := []parquet.Row{make(parquet.Row, len(columns))}
-	for size := 0; ; count++ {
+func writeRows(w *parquetfile.Writer, columns []*column, rows *table.Rows, cells []cell.Cell) (count int64, err error) {
+	row := make([]parquet.Value, len(columns))
+	for byColumn := slices.Collect(slices.Chunk(row, 1)); ; count++ {
 		if _, err := rows.Next(cells); errors.Is(err, io.EOF) {
 			return count, w.Close()
 		} else if err != nil {
@@ -120,15 +106,12 @@ func writeRows(w *parquet.GenericWriter[any], columns []*column, rows *table.Row
 		}
 		for i, c := range columns {
 			if value := cells[c.index]; value.Kind == cell.Null || value.Kind == cell.Unknown {
-				batch[0][i] = parquet.NullValue().Level(0, 0, i)
+				row[i] = parquet.NullValue().Level(0, 0, i)
 			} else {
-				batch[0][i], size = c.convert(value).Level(0, 1, i), size+len(value.Text)+4
+				row[i] = c.convert(value).Level(0, 1, i)
 			}
 		}
-		if _, err = w.WriteRows(batch); err == nil && size >= rowGroupBytes {
-			size, err = 0, w.Flush()
-		}
-		if err != nil {
+		if err := w.Write(byColumn); err != nil {
 			return count, err
 		}
 	}

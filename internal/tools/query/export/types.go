@@ -2,14 +2,17 @@ package export
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/weirstream/weir/internal/parquetfile"
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/internal/tools/query/table"
@@ -24,18 +27,20 @@ type extent struct {
 	whole, scale int  // the most digits before and after the point, also of a second
 	isFloat      bool // a number looks like a printed float
 	hasExponent  bool // or is not finite
-	hasNaN       bool
 
 	dates, instants, localTimes bool
 	isFar, isInfinite           bool // for nanoseconds in 64 bits, and for any unit
 	isNotClock                  bool // a text is no time of day
+
+	inFile parquetfile.Extent
 }
 
 func (e *extent) add(c cell.Cell) {
+	e.inFile.Add(len(c.Text), c.Kind == cell.Float && c.Text[0] == 'N')
 	switch {
 	case c.Kind.IsNumber():
 		whole, fraction, _ := bytes.Cut(bytes.TrimPrefix(c.Text, []byte("-")), []byte("."))
-		e.whole, e.scale, e.hasNaN = max(e.whole, len(bytes.TrimLeft(whole, "0"))), max(e.scale, len(fraction)), e.hasNaN || c.Text[0] == 'N'
+		e.whole, e.scale = max(e.whole, len(bytes.TrimLeft(whole, "0"))), max(e.scale, len(fraction))
 		e.hasExponent = e.hasExponent || bytes.ContainsAny(c.Text, "eENI")
 		e.isFloat = e.isFloat || c.Kind == cell.Float && (e.hasExponent || len(bytes.Trim(c.Text, "-0.")) > cell.ExactDigits+1)
 	case c.Kind == cell.Time:
@@ -82,14 +87,25 @@ func parseClock(text []byte) (time.Duration, bool) {
 
 // column is a column of a file.
 type column struct {
-	name        string
-	index       int // in the table
-	node        parquet.Node
-	convert     func(cell.Cell) parquet.Value
-	isUnbounded bool // a reader that trusts a minimum and a maximum would skip its NaN
+	name    string
+	index   int // in the table
+	node    parquet.Node
+	convert func(cell.Cell) parquet.Value
+	mended  int64 // the values that asJSON has changed
 }
 
 func asBytes(c cell.Cell) parquet.Value { return parquet.ByteArrayValue(c.Text) }
+
+// asJSON replaces what is no character with U+FFFD, as reading a string of the top level does. JSON's grammar allows half a surrogate pair,
+// which programs leave when they cut text, but DuckDB refuses the whole column for it.
+func (c *column) asJSON(v cell.Cell) parquet.Value {
+	if !bytes.Contains(v.Text, []byte(`\u`)) && utf8.Valid(v.Text) || jsontext.Value(v.Text).IsValid(jsontext.AllowDuplicateNames(true)) {
+		return asBytes(v)
+	}
+	text, _ := jsontext.AppendFormat(nil, v.Text, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // a cell is JSON otherwise
+	c.mended++
+	return parquet.ByteArrayValue(text)
+}
 
 func parseInt(c cell.Cell) int64 {
 	n, _ := strconv.ParseInt(string(c.Text), 10, 64)
@@ -130,8 +146,7 @@ func hasOnly(c table.Column, kinds ...data.Kind) bool {
 }
 
 // chooseType returns why the column has become text, or "".
-func (c *column) chooseType(t *table.Table, e *extent) (why string) {
-	source := t.Columns()[c.index]
+func (c *column) chooseType(source table.Column, e *extent) (why string) {
 	c.node, c.convert = parquet.String(), asBytes
 	switch kinds := kindsOf(source); {
 	case kinds.Only(cell.Bool):
@@ -141,15 +156,25 @@ func (c *column) chooseType(t *table.Table, e *extent) (why string) {
 	case kinds.Only(cell.Time):
 		return c.chooseTime(source, e)
 	case kinds.Only(cell.JSON):
-		c.node = parquet.JSON()
+		c.node, c.convert = parquet.JSON(), c.asJSON
 	case kinds.Has(cell.Bytes):
 		c.node = parquet.Leaf(parquet.ByteArrayType)
 	case kinds.Only(cell.Text) && source.Schema != nil && !e.isNotClock:
 		c.chooseTimeOfDay(source.Schema, e)
-	case t.Type(c.index) == cell.TextOrTimeType && source.Schema == nil && c.index >= table.FirstField:
-		return "only some of its values are times"
-	case t.Type(c.index) == cell.AnyType && kinds&^cell.Set(cell.Null, cell.Unknown) != 0:
+	default:
+		return c.whyText(source, kinds)
+	}
+	return ""
+}
+
+// whyText returns "" for a column that no other type was expected of.
+func (c *column) whyText(source table.Column, kinds cell.Kinds) string {
+	switch isWhole := c.index == table.Key || c.index == table.Value; {
+	case isWhole && (kinds.Has(cell.Text) || kinds.Has(cell.Time)): // among words, the key 42 is a word too
+	case kinds&^cell.Set(cell.Null, cell.Unknown, cell.Text, cell.Time) != 0:
 		return "its values have several types"
+	case kinds.Has(cell.Time) && source.Schema == nil:
+		return "only some of its values are times"
 	}
 	return ""
 }
@@ -157,7 +182,7 @@ func (c *column) chooseType(t *table.Table, e *extent) (why string) {
 func (c *column) chooseNumber(source table.Column, kinds cell.Kinds, e *extent) (why string) {
 	isDecimal := source.Schema != nil && retype.IsDecimal(source.Schema)
 	fitsFloat := kinds.Only(cell.Int, cell.Float)
-	switch c.isUnbounded = e.hasNaN; {
+	switch {
 	case c.index == table.Partition, hasOnly(source, data.Int8, data.Int16, data.Int32) && kinds.Only(cell.Int):
 		c.node, c.convert = parquet.Int(32), func(v cell.Cell) parquet.Value { return parquet.Int32Value(int32(parseInt(v))) }
 	case !isDecimal && kinds.Only(cell.Int, cell.LargeInt):
