@@ -1,190 +1,72 @@
-// Package marks reads and writes the topic in which sources say what their topics hold: the marks of a table that was sent again, for
-// sinks, and the origin of each topic, for repairs. See docs/internals/file-formats.md.
+// Package marks reads and writes the records of package marktopic for a connector, whose errors name their remedy.
 package marks
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
-	"slices"
-	"strconv"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
-// Topic is compacted, and has one partition. All workers of a Kafka cluster share it, since a sink may run on others than its source.
-const Topic = "_weir-marks"
+// Topic is [marktopic.Topic].
+const Topic = marktopic.Topic
 
-const version = 1
-
-// Mark says that each row of a table has a record in a range of a topic. A sink that has passed End in every partition deletes that
-// table's rows, within Scope, whose keys have no record from Start on. Records after End count too, so doing it late or twice is safe.
-//
-// A mark is written twice: without End before the first row is sent, and with End after the last one is committed. A source that
-// restarts in between replaces the open mark by a later one. A finished mark replaces an earlier one of the same table and scope.
-type Mark struct {
-	Topic     string `json:"topic"`
-	Log       string `json:"log"` // the kafka.LogID of Topic; the offsets mean nothing in another log
-	Connector string `json:"connector"`
-	Table     string `json:"table"` // as in the source, such as public.orders
-	// Shared says that other tables or writers are known to use the topic. Their rows must stay.
-	Shared bool `json:"shared,omitempty"`
-	// Start and End have an offset for each partition; one that was added later starts at 0. Both are end offsets: that of the next
-	// record. The offset before one usually belongs to a transaction marker.
-	Start []int64 `json:"start"`
-	End   []int64 `json:"end,omitempty"`
-	// Scope is nil for the whole table. Its fields are those of the records' rows.
-	Scope *sourcestate.Scope `json:"-"`
-}
-
-// Open reports whether rows are still being sent, or were when the source stopped.
-func (m *Mark) Open() bool { return m.End == nil }
-
-// Origin records who has first written to a topic.
-type Origin struct {
-	Topic     string `json:"topic"`
-	Log       string `json:"log"` // the kafka.LogID of Topic
-	Connector string `json:"connector"`
-	From      string `json:"from"` // the topic before the transforms, which stands for the table
-	// First says that this log was empty when the table first sent a record, and gets all of its rows. As long as nothing is removed
-	// from its start, it has the last record of every key that a copy can have.
-	First bool `json:"first,omitempty"`
-	// Shared says that another table or connector has written to it since.
-	Shared bool `json:"shared,omitempty"`
-	// Compacted says that the worker, and not the user, has chosen to compact it.
-	Compacted bool `json:"compacted,omitempty"`
-	// Partitions is the number with which the worker has compacted it, or 0 once it has more and keeps its tombstones.
-	Partitions int `json:"partitions,omitempty"`
-	// Resends says that the source sends the table's rows again after a migration, so a sink may discard values that it cannot convert.
-	// It follows the source's settings, and changes before the first record to which the change applies.
-	Resends bool `json:"resends,omitempty"`
-}
-
-// key is the key of a record.
-type key struct {
-	Kind      string `json:"kind"`
-	Topic     string `json:"topic"`
-	Connector string `json:"connector,omitempty"`
-	Table     string `json:"table,omitempty"`
-	Scope     string `json:"scope,omitempty"` // a hash
-}
-
-// The kinds of records.
-const (
-	kindOrigin = "origin"
-	kindOpen   = "open"
-	kindMark   = "mark"
+// The contents of the topic.
+type (
+	Mark   = marktopic.Mark
+	Scope  = marktopic.Scope
+	Entry  = marktopic.Entry
+	Origin = marktopic.Origin
 )
 
-// value is the value of a record. It has a mark or an origin.
-type value struct {
-	Version int          `json:"version"`
-	Mark    *Mark        `json:"mark,omitempty"`
-	Scope   *storedScope `json:"scope,omitempty"`
-	Origin  *Origin      `json:"origin,omitempty"`
+// Reader holds the current marks and origins.
+type Reader struct{ marktopic.Reader }
+
+// Refresh is [marktopic.Reader.Refresh].
+func (r *Reader) Refresh(ctx context.Context, cl *kgo.Client) error {
+	return explain(r.Reader.Refresh(ctx, cl), "Read")
 }
 
-// storedScope is a list of structs, as JsonConverter writes it.
-type storedScope struct {
-	Schema  json.RawMessage `json:"schema"`
-	Payload json.RawMessage `json:"payload"`
+// Write appends records to the topic, which it creates if necessary. cl has no transactional id.
+func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
+	replicas, err := kafka.MaxReplicas(ctx, cl, 3)
+	if err == nil {
+		_, err = kafka.EnsureTopic(ctx, cl, kafka.Topic{
+			Name: Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
+		})
+	}
+	if err == nil {
+		err = kafka.Produce(ctx, cl, records...)
+	}
+	return explain(err, "Create, Read and Write")
 }
 
-func storeScope(s *sourcestate.Scope) (*storedScope, error) {
-	schema := &plugin.Schema{Kind: plugin.List, Elem: &plugin.Schema{Kind: plugin.Object}}
-	for _, f := range s.Fields {
-		schema.Elem.Fields = append(schema.Elem.Fields, plugin.Field{Name: f.Name, Schema: f.Schema.OrNull()})
-	}
-	values := make([]any, len(s.Values))
-	for i, v := range s.Values {
-		values[i] = v
-	}
-	schemaText, schemaErr := connectjson.Codec{}.AppendSchema(nil, schema)
-	payload, err := connectjson.Codec{}.Append(nil, schema, values)
-	return &storedScope{Schema: schemaText, Payload: payload}, errors.Join(schemaErr, err)
+// Denied reports whether an error is due to a missing ACL on a topic.
+func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) }
+
+// ErrMissing says that the topic does not exist, and that the worker must not create it.
+var ErrMissing = errors.New("topic " + Topic + " does not exist")
+
+// Refused reports whether an error says that the connector may not use or create the topic.
+func Refused(err error) bool {
+	return Denied(err) || errors.Is(err, ErrMissing) || errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
-func (s *storedScope) load() (*sourcestate.Scope, error) {
-	schema, err := connectjson.Codec{}.ReadSchema(s.Schema)
-	if err != nil {
-		return nil, err
-	}
-	if schema == nil || schema.Kind != plugin.List || schema.Elem.Kind != plugin.Object {
-		return nil, errors.New("its scope is not a list of structs")
-	}
-	data, err := connectjson.Codec{}.Read(schema, s.Payload)
-	values, _ := data.([]any)
-	scope := &sourcestate.Scope{Fields: schema.Elem.Fields}
-	for _, v := range values {
-		fields, _ := v.(plugin.Struct)
-		scope.Values = append(scope.Values, fields)
-	}
-	return scope, err
-}
-
-// record returns the record of a key. A nil v deletes it.
-func record(k key, v *value) (r *kgo.Record, err error) {
-	r = &kgo.Record{Topic: Topic}
-	if r.Key, err = json.Marshal(k); err == nil && v != nil {
-		v.Version = version
-		r.Value, err = json.Marshal(v)
-	}
-	return r, err
-}
-
-// Records returns the records that store a mark. Those of a finished mark also remove the open one.
-func (m *Mark) Records() ([]*kgo.Record, error) {
-	v := &value{Mark: m}
-	k := key{Kind: kindMark, Topic: m.Topic, Connector: m.Connector, Table: m.Table}
-	if m.Scope != nil {
-		var err error
-		if v.Scope, err = storeScope(m.Scope); err != nil {
-			return nil, fmt.Errorf("the scope of the repair of %s: %w", m.Table, err)
-		}
-		sum := fnv.New64a()
-		_, _ = sum.Write(slices.Concat(v.Scope.Schema, v.Scope.Payload)) // a hash takes all
-		k.Scope = strconv.FormatUint(sum.Sum64(), 16)
-	}
-	if m.Open() {
-		r, err := record(m.openKey(), v)
-		return []*kgo.Record{r}, err
-	}
-	r, err := record(k, v)
-	return []*kgo.Record{r, m.Withdrawal()}, err
-}
-
-// openKey has no scope, since a connector has one repair at a time.
-func (m *Mark) openKey() key {
-	return key{Kind: kindOpen, Topic: m.Topic, Connector: m.Connector, Table: m.Table}
-}
-
-// Withdrawal returns the record that removes an open mark.
-func (m *Mark) Withdrawal() *kgo.Record {
-	r, _ := record(m.openKey(), nil) // a struct of strings can be encoded
-	return r
-}
-
-// Record returns the record that stores an origin.
-func (o *Origin) Record() *kgo.Record {
-	r, _ := record(key{Kind: kindOrigin, Topic: o.Topic}, &value{Origin: o}) // a struct of strings and flags can be encoded
-	return r
-}
-
-// parse reads the value of a record.
-func parse(text []byte) (v value, err error) {
-	if err := json.Unmarshal(text, &v); err != nil {
-		return v, err
-	}
+func explain(err error, operations string) error {
 	switch {
-	case v.Version != version:
-		return v, fmt.Errorf("it has version %d; upgrade this worker", v.Version)
-	case v.Mark != nil && v.Scope != nil:
-		v.Mark.Scope, err = v.Scope.load()
+	case Denied(err):
+		return &plugin.TaskError{
+			Code: "marks_denied", Cause: fmt.Errorf("topic %s: %w", Topic, err), Repair: plugin.Grant,
+			Remedy: "grant the connector's user " + operations + " on it",
+		}
+	case err != nil:
+		return fmt.Errorf("topic %s: %w", Topic, err)
 	}
-	return v, err
+	return nil
 }

@@ -130,8 +130,8 @@ func (r *run) openMark(state TopicState, shared bool) error {
 		Topic: p.topic.Name, Log: state.Log, Connector: r.engine.config.Task.Connector, Table: r.table.Name,
 		Shared: shared, Start: state.Ends,
 	}
-	if !p.widened {
-		p.mark.Scope = r.table.Scope
+	if scope := r.table.Scope; scope != nil && !p.widened {
+		p.mark.Scope = &marks.Scope{Fields: scope.Fields, Values: scope.Values}
 	}
 	err := r.writeMark(p.mark)
 	if marks.Refused(err) && !r.mustDelete() {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/reread"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/internal/sinksweep"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
@@ -138,11 +139,11 @@ func (s *Sink) resends(ctx context.Context, topic string) (bool, error) {
 // hasResent serves a [sinkstate.ResendUser]. It reads the marks only if the known ones say no.
 func (s *Sink) hasResent(ctx context.Context, p plugin.Place, offset int64) (bool, error) {
 	log := s.logOf(p.Topic)
-	if s.marks.Replaces(log, p, offset) {
+	if s.marks.Replaces(log, p.Topic, p.Partition, offset) {
 		return true, nil
 	}
 	err := s.refreshMarks(ctx)
-	return s.marks.Replaces(log, p, offset), err
+	return s.marks.Replaces(log, p.Topic, p.Partition, offset), err
 }
 
 // refreshMarks goes on without the marks if nobody may read them, since ACLs from before them must not stop a sink.
@@ -296,7 +297,10 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 		return nil
 	}
 	defer stall.Watch(ctx, "the deletion of the rows that the source no longer has")()
-	sweep := &sinkstate.Sweep{Topic: m.Topic, Table: m.Table, Deletions: deletions, Scope: m.Scope, Forced: s.StaleRows == "delete"}
+	sweep := &sinkstate.Sweep{Topic: m.Topic, Table: m.Table, Deletions: deletions, Forced: s.StaleRows == "delete"}
+	if m.Scope != nil {
+		sweep.Scope = &sourcestate.Scope{Fields: m.Scope.Fields, Values: m.Scope.Values}
+	}
 	err := s.describeSweep(ctx, sweep, m, partitions)
 	var deleted int64
 	if err == nil {

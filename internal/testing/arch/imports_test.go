@@ -113,10 +113,10 @@ func purePackages() (paths []string) {
 			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state tiered/format`,
 		"streams/": `processor serde internal/assign internal/capability internal/fill internal/graph internal/host internal/op/custom/timerqueue internal/watermark
 			internal/runtime/commit internal/runtime/global internal/route internal/runtime/job internal/runtime/retry internal/runtime/sorter internal/runtime/staleness internal/runtime/task internal/runtime/taskdb`,
-		"connect/":                           "internal/sinkorder internal/sinkposition internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/internal/change connectors/postgres/internal/continuity connectors/sql/internal/coerce connectors/sql/internal/history",
+		"connect/":                           "internal/sinkorder internal/sinkposition internal/sourcestate internal/sourcetxn connectors/postgres/internal/change connectors/postgres/internal/continuity connectors/sql/internal/coerce connectors/sql/internal/history",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `cluster/extension cluster/placement tools/backup/chain tools/bench/page jsontext kafka/rendezvous kafka/topicname logcopy/batch tools/mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/retrylog redelivery/unavailable
-			schema/connectjson schema/connecttext schema/exact schema/mysqljson schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/sqltypes schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
+			schema/connectjson schema/connecttext schema/exact schema/fill schema/mysqljson schema/lastsource schema/retype schema/schemaformat schema/schemaformat/avro schema/slab schema/sqltypes schema/toast security/acl security/acl/role streamsmeta/grid streamsmeta/topology`,
 		"": "consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {
 		paths = append(paths, in(prefix, names)...)

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/internal/lossy"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 // Builder builds the records of a task.

@@ -6,10 +6,10 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 // Amend adds to the schemas of a new shape what only the table's layout knows: the first defaults of the key, and the fills of added

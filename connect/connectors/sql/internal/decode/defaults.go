@@ -3,7 +3,7 @@ package decode
 import (
 	"math"
 
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 // SetDefault gives a field the default that the driver returned. Kafka's converters put a schema's own default in the place of a null,

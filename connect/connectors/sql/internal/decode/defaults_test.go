@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 func TestDefaultsSurviveAsText(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 // A column that is added to a source table with a default gives the existing rows that value, and sends no record for them. The

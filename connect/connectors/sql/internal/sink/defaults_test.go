@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 func TestSubstitutesForComputedDefaultsAreLeftOut(t *testing.T) {

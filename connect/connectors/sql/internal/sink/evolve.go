@@ -11,10 +11,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 // definer creates tables, and adds and widens their columns.

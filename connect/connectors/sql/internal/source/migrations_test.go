@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
-	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/fill"
 )
 
 func TestMigrationsOfRowsThatWereSent(t *testing.T) {

@@ -1,4 +1,4 @@
-package marks
+package marktopic
 
 import (
 	"reflect"
@@ -7,8 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/connect/internal/sourcestate"
-	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/schema/data"
 )
 
 func newReader() *Reader {
@@ -28,13 +27,13 @@ func TestAFinishedMarkReplacesTheOpenOneAndThoseOfItsScope(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	scope := func(parent any) *sourcestate.Scope {
-		return &sourcestate.Scope{
-			Fields: []plugin.Field{{Name: "parent", Schema: &plugin.Schema{Kind: plugin.Int64, Optional: true}}}, Values: []plugin.Struct{{parent}},
+	scope := func(parent any) *Scope {
+		return &Scope{
+			Fields: []data.Field{{Name: "parent", Schema: &data.Schema{Kind: data.Int64, Optional: true}}}, Values: []data.Struct{{parent}},
 		}
 	}
 	var all []Mark
-	for i, s := range []*sourcestate.Scope{nil, scope(int64(1) << 60), scope(nil), nil, nil} {
+	for i, s := range []*Scope{nil, scope(int64(1) << 60), scope(nil), nil, nil} {
 		m := Mark{Topic: "t", Log: "c/1", Connector: "c", Table: "orders", Start: []int64{int64(i)}, Scope: s}
 		if write(m); i < 4 {
 			m.End = []int64{int64(i + 1)}
@@ -56,7 +55,7 @@ func TestOnlyAFinishedMarkOfAWholeTableReplacesARecord(t *testing.T) {
 		"":                func(*Mark) {},
 		"open":            func(m *Mark) { m.End = nil },
 		"shared":          func(m *Mark) { m.Shared = true },
-		"with a scope":    func(m *Mark) { m.Scope = &sourcestate.Scope{} },
+		"with a scope":    func(m *Mark) { m.Scope = &Scope{} },
 		"of another log":  func(m *Mark) { m.Log = "before" },
 		"with the record": func(m *Mark) { m.Start[1] = 4 },
 		"of a partition":  func(m *Mark) { m.Start = m.Start[:1] },
@@ -64,7 +63,7 @@ func TestOnlyAFinishedMarkOfAWholeTableReplacesARecord(t *testing.T) {
 		r, m := newReader(), Mark{Log: "now", Start: []int64{9, 5}, End: []int64{9, 9}}
 		change(&m)
 		r.marks["t"] = map[key]Entry{{}: {Mark: m}}
-		if got := r.Replaces("now", plugin.Place{Topic: "t", Partition: 1}, 4); got != (name == "") {
+		if got := r.Replaces("now", "t", 1, 4); got != (name == "") {
 			t.Errorf("a mark %s: got %t", name, got)
 		}
 	}
@@ -92,7 +91,7 @@ func TestMarksWithAScopeBecomeObsolete(t *testing.T) {
 
 func TestAReaderStopsAtARecordThatItCannotRead(t *testing.T) {
 	for value, want := range map[string]string{
-		`{"version":2}`: "upgrade this worker", `{`: "offset 7",
+		`{"version":2}`: "upgrade this program", `{`: "offset 7",
 		`{"version":1,"mark":{},"scope":{"schema":{"type":"int8"},"payload":1}}`: "list of structs",
 	} {
 		r := newReader()

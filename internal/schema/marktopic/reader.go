@@ -1,4 +1,4 @@
-package marks
+package marktopic
 
 import (
 	"cmp"
@@ -13,47 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
-
-// Write appends records to the topic, which it creates if necessary. cl has no transactional id.
-func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
-	replicas, err := kafka.MaxReplicas(ctx, cl, 3)
-	if err == nil {
-		_, err = kafka.EnsureTopic(ctx, cl, kafka.Topic{
-			Name: Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
-		})
-	}
-	if err == nil {
-		err = kafka.Produce(ctx, cl, records...)
-	}
-	return explain(err, "Create, Read and Write")
-}
-
-// Denied reports whether an error is due to a missing ACL on a topic.
-func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) }
-
-// ErrMissing says that the topic does not exist, and that the worker must not create it.
-var ErrMissing = errors.New("topic " + Topic + " does not exist")
-
-// Refused reports whether an error says that the connector may not use or create the topic.
-func Refused(err error) bool {
-	return Denied(err) || errors.Is(err, ErrMissing) || errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.ClusterAuthorizationFailed)
-}
-
-func explain(err error, operations string) error {
-	switch {
-	case Denied(err):
-		return &plugin.TaskError{
-			Code: "marks_denied", Cause: fmt.Errorf("topic %s: %w", Topic, err), Repair: plugin.Grant,
-			Remedy: "grant the connector's user " + operations + " on it",
-		}
-	case err != nil:
-		return fmt.Errorf("topic %s: %w", Topic, err)
-	}
-	return nil
-}
 
 // Entry is a mark with its offset in [Topic], which orders the marks and identifies one.
 type Entry struct {
@@ -76,10 +37,6 @@ type Reader struct {
 func (r *Reader) Refresh(ctx context.Context, cl *kgo.Client) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return explain(r.refresh(ctx, cl), "Read")
-}
-
-func (r *Reader) refresh(ctx context.Context, cl *kgo.Client) error {
 	topics, err := kafka.DescribeTopics(ctx, cl, []string{Topic})
 	if err != nil || len(topics) == 0 || errors.Is(kerr.ErrorForCode(topics[0].ErrorCode), kerr.UnknownTopicOrPartition) {
 		return err
@@ -154,9 +111,9 @@ func (r *Reader) Marks(topic string) (found []Entry) {
 }
 
 // Replaces reports whether all rows of a topic's only table have been sent again after a record.
-func (r *Reader) Replaces(log string, p plugin.Place, offset int64) bool {
-	return slices.ContainsFunc(r.Marks(p.Topic), func(e Entry) bool {
-		return e.Log == log && !e.Open() && !e.Shared && e.Scope == nil && int(p.Partition) < len(e.Start) && offset < e.Start[p.Partition]
+func (r *Reader) Replaces(log, topic string, partition int32, offset int64) bool {
+	return slices.ContainsFunc(r.Marks(topic), func(e Entry) bool {
+		return e.Log == log && !e.Open() && !e.Shared && e.Scope == nil && int(partition) < len(e.Start) && offset < e.Start[partition]
 	})
 }
 

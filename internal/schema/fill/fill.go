@@ -1,4 +1,4 @@
-// Package fill tells a sink what the existing rows of a table got when a column was added. The database sends no records for them, so a
+// Package fill tells a sink or a query what the existing rows of a table got when a column was added. The database sends no records for them, so a
 // sink that adds the column to a copy must give its rows the same value.
 //
 // That is usually the default in the field's schema. Where it is not, as after DROP DEFAULT, a source states it in a parameter. Every
@@ -10,14 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/schema/data"
 )
 
 // Set states the value of the existing rows in a schema that is not in use yet. nil means that they are null, or that their values are
 // not known. It reports whether the value is valid for the schema.
-func Set(s *plugin.Schema, value any) bool {
+func Set(s *data.Schema, value any) bool {
 	text, err := connectjson.Codec{}.Append(nil, nullable(s), value)
 	if err != nil {
 		return false
@@ -29,7 +29,7 @@ func Set(s *plugin.Schema, value any) bool {
 }
 
 // Get returns the value that [Set] has stated. ok is false if there is none, or a transform has changed the field's type since.
-func Get(s *plugin.Schema) (value any, ok bool) {
+func Get(s *data.Schema) (value any, ok bool) {
 	text, ok := s.Params[schemaformat.DefaultParam]
 	if !ok {
 		return nil, false
@@ -40,7 +40,7 @@ func Get(s *plugin.Schema) (value any, ok bool) {
 
 // Value returns what the existing rows got for a field, or nil. Change capture describes a default such as now() or gen_random_uuid() by
 // the zero of its type, which would be an invented value. s may be nil.
-func Value(s *plugin.Schema) any {
+func Value(s *data.Schema) any {
 	if s == nil {
 		return nil
 	}
@@ -53,7 +53,7 @@ func Value(s *plugin.Schema) any {
 	return s.Default
 }
 
-func isSubstitute(s *plugin.Schema) bool {
+func isSubstitute(s *data.Schema) bool {
 	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")
 	switch value := s.Default.(type) {
 	case time.Time:
@@ -65,7 +65,7 @@ func isSubstitute(s *plugin.Schema) bool {
 	return isInstant && (s.Default == int32(0) || s.Default == int64(0))
 }
 
-func nullable(s *plugin.Schema) *plugin.Schema {
+func nullable(s *data.Schema) *data.Schema {
 	optional := *s
 	optional.Optional = true
 	return &optional
