@@ -13,11 +13,8 @@ import (
 	"github.com/weirstream/weir/schema/data"
 )
 
-// avroUnion is the name of a struct that has a field for each branch of a union.
-const avroUnion = "io.confluent.connect.avro.Union"
-
-// appendData appends a value of Connect's data model as JSON. Its schema may be nil.
-func appendData(dst []byte, s *data.Schema, v any) []byte {
+// AppendData appends a value of Connect's data model as JSON. Its schema may be nil.
+func AppendData(dst []byte, s *data.Schema, v any) []byte {
 	if text, ok := v.(json.RawMessage); ok {
 		return appendJSON(dst, s, bytes.TrimSpace(text))
 	}
@@ -33,7 +30,7 @@ func appendData(dst []byte, s *data.Schema, v any) []byte {
 	case []any:
 		dst = append(dst, '[')
 		for _, element := range v {
-			dst = appendData(jsontext.Comma(dst), s.Elem, element)
+			dst = AppendData(jsontext.Comma(dst), s.Elem, element)
 		}
 		return append(dst, ']')
 	case []data.Entry:
@@ -41,7 +38,7 @@ func appendData(dst []byte, s *data.Schema, v any) []byte {
 	case map[string]any:
 		dst = append(dst, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			dst = appendData(jsontext.Terminal.AppendKey(dst, name), s.Elem, v[name])
+			dst = AppendData(jsontext.Terminal.AppendKey(dst, name), s.Elem, v[name])
 		}
 		return append(dst, '}')
 	}
@@ -53,18 +50,18 @@ func appendEntries(dst []byte, s *data.Schema, entries []data.Entry) []byte {
 	if s.Key != nil && s.Key.Kind < data.List {
 		dst = append(dst, '{')
 		for _, e := range entries {
-			key := appendData(nil, s.Key, e.Key)
+			key := AppendData(nil, s.Key, e.Key)
 			if content, ok := Unquote(key); ok {
 				key = content
 			}
-			dst = appendData(jsontext.Terminal.AppendKey(dst, string(key)), s.Elem, e.Value)
+			dst = AppendData(jsontext.Terminal.AppendKey(dst, string(key)), s.Elem, e.Value)
 		}
 		return append(dst, '}')
 	}
 	dst = append(dst, '[')
 	for _, e := range entries {
-		dst = appendData(append(jsontext.Comma(dst), '['), s.Key, e.Key)
-		dst = append(appendData(append(dst, ','), s.Elem, e.Value), ']')
+		dst = AppendData(append(jsontext.Comma(dst), '['), s.Key, e.Key)
+		dst = append(AppendData(append(dst, ','), s.Elem, e.Value), ']')
 	}
 	return append(dst, ']')
 }
@@ -86,16 +83,19 @@ func appendPrimitive(dst []byte, v any) []byte {
 }
 
 func appendStruct(dst []byte, s *data.Schema, fields data.Struct) []byte {
-	if i := slices.IndexFunc(fields, func(v any) bool { return v != nil }); i >= 0 && s.Name == avroUnion {
-		return appendData(dst, s.Fields[i].Schema, fields[i])
+	if i := branchOf(s, fields); i >= 0 {
+		return appendBranch(dst, s, i, fields[i])
 	}
 	start := len(dst)
-	dst = append(dst, '{')
-	for i, f := range s.Fields[:min(len(s.Fields), len(fields))] {
-		dst = appendData(jsontext.Terminal.AppendKey(dst, f.Name), f.Schema, fields[i])
-	}
-	if dst = append(dst, '}'); retype.IsDecimal(s) {
+	if dst = append(appendFields(append(dst, '{'), s, fields), '}'); retype.IsDecimal(s) {
 		return appendVariableDecimal(dst[:start], bytes.Clone(dst[start:]))
+	}
+	return dst
+}
+
+func appendFields(dst []byte, s *data.Schema, fields data.Struct) []byte {
+	for i, f := range s.Fields[:min(len(s.Fields), len(fields))] {
+		dst = AppendData(jsontext.Terminal.AppendKey(dst, f.Name), f.Schema, fields[i])
 	}
 	return dst
 }

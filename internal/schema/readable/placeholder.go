@@ -37,16 +37,32 @@ func without(row []byte, drop func(name, value []byte) bool) (kept []byte, dropp
 // maxPlaceholder is more than the size of any form of [toast.DefaultPlaceholder]. The longest is an array of timestamps.
 const maxPlaceholder = 2048
 
-// isUnchanged reports whether a value stands for a long one that did not change.
-func isUnchanged(_, value []byte) bool {
+func isUnchanged(_, value []byte) bool { return IsPlaceholder(value) }
+
+// mayHavePlaceholder spares most values their decoding. They lack the start of the placeholder as text, in Base64 and in hexadecimal, and
+// are no array with a UUID, or with an item for each of its bytes.
+func mayHavePlaceholder(value []byte) bool {
+	if value[0] == '"' && strings.IndexByte("_X5{", value[1]) < 0 {
+		return false
+	}
+	if value[0] == '[' {
+		items := bytes.Count(value, []byte(",")) + 1
+		if items == len(toast.DefaultPlaceholder) || items == 1 && bytes.Count(value, []byte("-")) == 4 {
+			return true
+		}
+	}
+	return bytes.Contains(value, []byte("__debezium")) || bytes.Contains(value, []byte("X19kZWJl")) || bytes.Contains(value, []byte("5f5f6465"))
+}
+
+// IsPlaceholder reports whether a JSON value stands for a long one that did not change.
+func IsPlaceholder(value []byte) bool {
 	if len(value) < len(toast.DefaultPlaceholder) || len(value) > maxPlaceholder {
 		return false
 	}
 	var decoded any
 	switch value[0] {
 	case '"', '[', '{':
-		// Most strings need no decoding: these begin the placeholder as text, in Base64, in hexadecimal and as an hstore.
-		if value[0] == '"' && strings.IndexByte("_X5{", value[1]) < 0 || json.Unmarshal(value, &decoded) != nil {
+		if !mayHavePlaceholder(value) || json.Unmarshal(value, &decoded) != nil {
 			return false
 		}
 	default:
@@ -119,7 +135,7 @@ func (o *oldRow) mayBePlaceholder(name, value []byte) bool {
 	if s == nil {
 		return o.after == nil // any value may be a default; but an update seldom has an old row that is not complete
 	}
-	return s.Default != nil && bytes.Equal(value, appendData(nil, s, s.Default))
+	return s.Default != nil && bytes.Equal(value, AppendData(nil, s, s.Default))
 }
 
 // fieldSchema returns nil if s is nil or lacks the field.

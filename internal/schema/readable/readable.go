@@ -121,7 +121,11 @@ func (r *Reader) read(ctx context.Context, p schemajson.Part) (Value, error) {
 		return r.plain(p.Data), err
 	}
 	_, wasJSON := v.Data.(json.RawMessage)
-	return Value{Kind: JSON, Text: appendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data), Origin: "schema", schema: v.Schema, wasJSON: wasJSON}, nil
+	text := AppendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data)
+	if i := branchOf(v.Schema, v.Data); i >= 0 && v.Schema.Fields[i].Schema.Kind == data.Object {
+		v.Schema = v.Schema.Fields[i].Schema // its fields are those of the row
+	}
+	return Value{Kind: JSON, Text: text, Origin: "schema", schema: v.Schema, wasJSON: wasJSON}, nil
 }
 
 // plain reads data that names no schema of a registry.
@@ -156,11 +160,14 @@ func guess(b []byte) Value {
 		return Value{Kind: JSON, Text: strconv.AppendInt(nil, int64(bits), 10), Origin: "int64"}
 	case uuidSize:
 		if version, variant := b[6]>>4, b[8]>>6; version >= 1 && version <= 8 && variant == 2 {
-			return Value{Kind: Text, Text: appendUUID(nil, b), Origin: "uuid"}
+			return UUID(b)
 		}
 	}
 	return Value{Kind: Binary, Text: b}
 }
+
+// UUID returns 16 bytes as a UUID.
+func UUID(b []byte) Value { return Value{Kind: Text, Text: appendUUID(nil, b), Origin: "uuid"} }
 
 // IsText reports whether b is UTF-8 whose only control characters are line breaks and tabs.
 func IsText(b []byte) bool {

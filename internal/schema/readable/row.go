@@ -4,11 +4,12 @@ import "github.com/weirstream/weir/schema/data"
 
 // Row is the row of a table that a value stands for.
 type Row struct {
-	Operation string   // of a change event, as in [Change]; otherwise empty
-	Text      []byte   // a JSON object, or nil if the value has none
-	Unknown   []string // see [Change]
+	Operation string       // of a change event, as in [Change]; otherwise empty
+	Text      []byte       // a JSON object, or nil if the value has none
+	Unknown   []string     // see [Change]
+	Source    []byte       // of a change event: a JSON object that names its table
+	Schema    *data.Schema // of Text, or nil
 
-	schema  *data.Schema // of Text, or nil
 	wasJSON bool
 }
 
@@ -18,10 +19,10 @@ func (v *Value) Schema() *data.Schema { return v.schema }
 // FieldSchema returns the schema of a field that is probably at a position, or nil. That of a number or a string of JSON Schema says no
 // more than the value itself, which may be a decimal or a time, so it is nil too.
 func (r *Row) FieldSchema(position int, name []byte) (s *data.Schema) {
-	if r.schema != nil && position < len(r.schema.Fields) && r.schema.Fields[position].Name == string(name) {
-		s = r.schema.Fields[position].Schema
+	if r.Schema != nil && position < len(r.Schema.Fields) && r.Schema.Fields[position].Name == string(name) {
+		s = r.Schema.Fields[position].Schema
 	} else {
-		s = fieldSchema(r.schema, string(name))
+		s = fieldSchema(r.Schema, string(name))
 	}
 	if s != nil && r.wasJSON && s.Name == "" && (s.Kind == data.Float64 || s.Kind == data.String) {
 		return nil
@@ -38,13 +39,13 @@ func (v *Value) Row() Row {
 	if !ok && e.operation != "" && string(Member(e.source, "connector")) == `"mongodb"` { // a document is a string, and a delete has none
 		document, _ := Unquote(Member(v.Text, "after"))
 		if !isJSON(document) {
-			return Row{Operation: e.operation}
+			return Row{Operation: e.operation, Source: e.source}
 		}
-		return Row{Operation: e.operation, Text: object(document)}
+		return Row{Operation: e.operation, Source: e.source, Text: object(document)}
 	}
 	if !ok {
-		return Row{Text: v.Text, schema: v.schema, wasJSON: v.wasJSON}
+		return Row{Text: v.Text, Schema: v.schema, wasJSON: v.wasJSON}
 	}
 	row, unknown := v.row(&e)
-	return Row{e.operation, row, unknown, fieldSchema(v.schema, "after"), v.wasJSON}
+	return Row{e.operation, row, unknown, e.source, fieldSchema(v.schema, "after"), v.wasJSON}
 }

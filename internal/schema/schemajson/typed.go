@@ -20,7 +20,7 @@ type typedReader func(payload []byte) (data.Value, error)
 func newTypedReader(s schemaformat.Schema) typedReader {
 	switch s := s.(type) {
 	case *avro.Schema:
-		if r, err := avrodata.NewReader(s, avrodata.Options{KeepNulls: true, KeepLogicalTypes: true}); err == nil {
+		if r, err := avrodata.NewReader(s, avrodata.Options{KeepNulls: true, KeepLogicalTypes: true, KeepResolution: true}); err == nil {
 			return r.Read
 		}
 	case *protobuf.Schema:

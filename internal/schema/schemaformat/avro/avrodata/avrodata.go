@@ -23,10 +23,15 @@ type Options struct {
 	// KeepLogicalTypes records a logical type that Connect lacks, such as timestamp-micros, in the parameter
 	// io.confluent.connect.avro.logicalType.
 	KeepLogicalTypes bool
+	// KeepResolution records how a field reads older records: its aliases in [AliasesParam], and its default even if it is optional.
+	KeepResolution bool
 	// Values, unless nil, makes the values that are read. All readers and writers with these options must then be used by one goroutine
 	// at a time, and may keep state between calls.
 	Values *slab.Values
 }
+
+// AliasesParam has the former names of a field, separated by commas.
+const AliasesParam = "weir.avro.aliases"
 
 // Names of schemas and of their parameters.
 const (

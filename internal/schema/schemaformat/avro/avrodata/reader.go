@@ -341,7 +341,11 @@ func (c *compiler) field(t shape, f avro.Field) *data.Schema {
 	if c.DiscardTypeDoc && f.Doc != nil {
 		s.Doc = *f.Doc
 	}
-	if f.Default == nil || s.Optional {
+	if c.KeepResolution && len(f.Aliases) > 0 {
+		s.Params = maps.Clone(s.Params)
+		setParam(&s, AliasesParam, strings.Join(f.Aliases, ","))
+	}
+	if f.Default == nil || s.Optional && (!c.KeepResolution || s.Default != nil) {
 		return &s
 	}
 	hadDefault := s.Default != nil
