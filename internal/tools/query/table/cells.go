@@ -2,95 +2,24 @@ package table
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/schema/data"
 )
-
-// format says how the keys or the values of a topic are read. Package readable guesses for each record whether four or eight bytes are text,
-// an integer or a float. That would give a column a few values of the wrong type, so a sample decides for all.
-type format struct {
-	width    int // of a binary number, or 0
-	isFloat  bool
-	isOpaque bool // a store's own format
-}
-
-// formatOf returns the format of a sample.
-func formatOf(ctx context.Context, reader *readable.Reader, parts []schemajson.Part) (f format) {
-	origins, total := map[string]int{}, 0
-	for _, p := range parts {
-		if p.Data == nil {
-			continue
-		}
-		if total++; total > 1 && len(p.Data) != f.width || len(p.Data) != 4 && len(p.Data) != 8 {
-			return format{}
-		}
-		f.width = len(p.Data)
-		if v, _ := reader.Read(ctx, p); slices.Max(p.Data) > 0 { // zero fits every type
-			origins[v.Origin]++
-		} else {
-			origins["zero"]++
-		}
-	}
-	if numbers := origins["int32"] + origins["int64"] + origins["float64"] + origins["zero"]; 2*numbers <= total {
-		return format{}
-	}
-	f.isFloat = origins["float64"] > origins["int64"]
-	return f
-}
-
-func (f format) number(b []byte) readable.Value {
-	switch {
-	case f.width == 4:
-		return readable.Value{Kind: readable.JSON, Text: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Origin: "int32"}
-	case f.isFloat:
-		return readable.Value{Kind: readable.JSON, Text: strconv.AppendFloat(nil, math.Float64frombits(binary.BigEndian.Uint64(b)), 'g', -1, 64), Origin: "float64"}
-	}
-	return readable.Value{Kind: readable.JSON, Text: strconv.AppendInt(nil, int64(binary.BigEndian.Uint64(b)), 10), Origin: "int64"}
-}
-
-func (f format) read(ctx context.Context, reader *readable.Reader, p schemajson.Part) (readable.Value, error) {
-	if f.width > 0 && len(p.Data) == f.width {
-		return f.number(p.Data), nil
-	}
-	v, err := reader.Read(ctx, p)
-	switch {
-	case f.isOpaque && (err != nil || v.Origin != "schema"):
-		return unread(p), nil //nolint:nilerr // its bytes only seem to name a schema
-	case v.Window != nil || slices.Contains([]string{"schema", "envelope", "uuid"}, v.Origin):
-		return v, err
-	case v.Kind == readable.JSON && v.Origin == "" && utf8.Valid(p.Data):
-		return v, err
-	case v.Origin != "" && p.HasSchema() && reader.Decode == nil: // a short record with a schema is not a number, if the others are not
-		err = readable.ErrNoRegistry
-	}
-	return unread(p), err
-}
-
-// unread returns data as it is.
-func unread(p schemajson.Part) readable.Value {
-	if utf8.Valid(p.Data) && bytes.IndexByte(p.Data, 0) < 0 {
-		return readable.Value{Kind: readable.Text, Text: p.Data}
-	}
-	return readable.Value{Kind: readable.Binary, Text: p.Data}
-}
 
 func whyNotJSON(value []byte) error {
 	if !utf8.Valid(value) {
@@ -106,7 +35,7 @@ func partCell(v *readable.Value, p schemajson.Part) cell.Cell {
 		return cell.Cell{Kind: cell.Bytes, Text: v.Text}
 	case v.Kind == readable.Text:
 		return textCell(v.Text)
-	case v.Origin == "float64":
+	case v.Origin == "float64", v.Origin == "float32":
 		return cell.Cell{Kind: cell.Float, Text: v.Text}
 	}
 	// A key such as 1.10 or null is a word, and must not become equal to another.
@@ -183,6 +112,32 @@ func stringCell(quoted []byte, s *data.Schema) cell.Cell {
 		return cell.Cell{Kind: cell.Time, Text: text}
 	}
 	return textCell(text)
+}
+
+// exactValues returns the values that the fields of a record are too narrow for, or nil.
+func exactValues(r *kgo.Record) map[string]string {
+	for _, h := range r.Headers {
+		if h.Key == exact.Row {
+			return exact.Parse(exact.Unseal(h.Value, r.Value))
+		}
+	}
+	return nil
+}
+
+// refine returns a timestamp or a number with all its digits, from a value of [exactValues]. Other cells stay as they are.
+func refine(c cell.Cell, s *data.Schema, value string) cell.Cell {
+	switch _, unit := retype.TimeType(s); {
+	case c.Kind == cell.Time:
+		if _, err := time.Parse(time.RFC3339Nano, value); err != nil {
+			return c
+		} else if !bytes.HasSuffix(c.Text, []byte("Z")) {
+			value = strings.TrimSuffix(value, "Z")
+		}
+		return cell.Cell{Kind: cell.Time, Text: []byte(value)}
+	case c.Kind.IsNumber() && unit == 0 && !isFloat(s) && strings.Trim(value, "-.0123456789") == "" && json.Valid([]byte(value)):
+		return jsonCell([]byte(value), s)
+	}
+	return c
 }
 
 // appendHeaders appends an object, in which a name that several headers have has an array.

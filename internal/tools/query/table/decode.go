@@ -30,17 +30,22 @@ type decoder struct {
 	object              readable.Object
 	text                []byte // of a cell
 	firstFailure        string
+	tracker
 
 	// These are about the last record.
 	row       []byte
 	key       readable.Value
 	operation string
 	isDeleted bool
-	eventTime int64 // of a change event, in nanoseconds, or 0
+	at        moment
+	source    *source           // of a change event, or nil
+	fields    []byte            // the row as a JSON object, or nil
+	exact     map[string]string // see [exactValues]
+	replaced  []string          // the fields for which a [rule] has given the cell
 }
 
 func (t *Table) newDecoder(used []bool) *decoder {
-	d := &decoder{table: t, shape: t.shape.clone(), used: used}
+	d := &decoder{table: t, shape: t.shape.clone(), used: used, tracker: newTracker(t.history)}
 	d.usesKey = t.IsLatest || d.uses(Key) || d.uses(WindowStart) || d.uses(WindowEnd)
 	d.usesFields = used == nil || slices.Contains(used[FirstField:], true)
 	return d
@@ -48,6 +53,11 @@ func (t *Table) newDecoder(used []bool) *decoder {
 
 func (d *decoder) uses(column int) bool {
 	return d.used == nil || column < len(d.used) && d.used[column]
+}
+
+// observes reports whether the decoder learns the type of a column.
+func (d *decoder) observes(column int) bool {
+	return column >= len(d.used) || column >= 0 && d.used[column]
 }
 
 func (d *decoder) add(column int, c cell.Cell, schema *data.Schema) {
@@ -89,7 +99,8 @@ func splitRow(row []byte) (id int64, cells []byte) {
 
 func (d *decoder) decode(ctx context.Context, r *kgo.Record) error {
 	d.row = binary.AppendUvarint(d.row[:0], uint64(r.Offset)*uint64(len(d.table.topic.Leaders))+uint64(r.Partition))
-	d.key, d.operation, d.isDeleted, d.eventTime = readable.Value{}, "", r.Value == nil, 0
+	d.key, d.operation, d.isDeleted, d.source, d.fields, d.exact = readable.Value{}, "", r.Value == nil, nil, nil, nil
+	d.at = momentOf(r)
 	d.addInt(Partition, int64(r.Partition))
 	d.addInt(Offset, r.Offset)
 	if d.uses(Timestamp) && r.Timestamp.UnixMilli() != -1 {
@@ -140,6 +151,7 @@ func (d *decoder) decodeValue(ctx context.Context, r *kgo.Record) error {
 		position++
 	}
 	if d.isPlainObject(part) && d.object.Members(visit) {
+		d.fields = part.Data
 		return nil
 	}
 	v, err := d.table.values.read(ctx, d.table.catalog.Reader, part)
@@ -162,13 +174,45 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	row := v.Row()
 	d.shape.lacksTypes = d.shape.lacksTypes || v.Origin == "schema" && v.Schema() == nil && row.Text != nil
 	if d.isDeleted = v.Origin == "envelope" && string(v.Text) == "null"; row.Operation != "" {
-		d.operation, d.isDeleted, d.eventTime = row.Operation, row.Operation == "delete", eventTime(v.Text)
+		d.operation, d.isDeleted, d.at.eventTime = row.Operation, row.Operation == "delete", eventTime(v.Text)
 		d.add(Operation, cell.Cell{Kind: cell.Text, Text: append(d.text[:0], row.Operation...)}, nil)
 	}
-	if d.addFields(row); d.table.IsLatest && row.Operation == "update" && row.Text == nil {
+	if d.table.IsLatest {
+		d.source = d.sourceOf(row.Source)
+	}
+	d.fields, d.exact = row.Text, exactValues(r)
+	stale := d.applyRules(&row)
+	switch d.addFields(&row); {
+	case d.table.IsLatest && row.Operation == "update" && row.Text == nil:
 		return d.fail(r, "value", errors.New("the update has only the changes of its document"))
+	case stale != "":
+		return d.fail(r, "value", fmt.Errorf("it is older than a migration of the column %s, and does not tell what that has now; "+
+			"wait until the source has sent the row again, or take a snapshot", stale))
 	}
 	return nil
+}
+
+// applyRules adds the cells that the row has by the topic's other schemas. It returns a column in use for which that is unknown, or "".
+func (d *decoder) applyRules(row *readable.Row) (stale string) {
+	d.replaced = d.replaced[:0]
+	for _, rule := range d.rulesFor(row) {
+		column := d.columnOf([]byte(rule.name))
+		if !d.observes(column) {
+			continue
+		}
+		switch text, schema, verdict := rule.apply(row, &d.at); verdict {
+		case kept:
+			continue
+		case replaced:
+			d.add(column, jsonCell(text, schema), schema)
+		case outdated:
+			if d.uses(column) {
+				stale = rule.name
+			}
+		}
+		d.replaced = append(d.replaced, rule.name)
+	}
+	return stale
 }
 
 // isPlainObject reports whether d.object has the members of a value, and nothing more is needed.
@@ -177,21 +221,23 @@ func (d *decoder) isPlainObject(part schemajson.Part) bool {
 		d.table.catalog.Reader.Scan(&d.object, part.Data) && d.object.Member("op") == nil
 }
 
-func (d *decoder) addFields(row readable.Row) {
+func (d *decoder) addFields(row *readable.Row) {
 	position := 0
 	for name, text := range readable.Members(row.Text) {
-		d.addField(position, name, text, row.FieldSchema(position, name))
+		if len(d.replaced) == 0 || !slices.Contains(d.replaced, string(name)) {
+			d.addField(position, name, text, row.FieldSchema(position, name))
+		}
 		position++
 	}
 	for _, name := range row.Unknown {
-		if column := d.columnOf([]byte(name)); column >= 0 && row.Operation != "delete" {
-			d.add(column, cell.Cell{Kind: cell.Unknown}, nil)
+		if column := d.columnOf([]byte(name)); column >= 0 && row.Operation != "delete" && !slices.Contains(d.replaced, name) {
+			d.add(column, cell.Cell{Kind: cell.Unknown}, row.FieldSchema(0, []byte(name)))
 		}
 	}
 }
 
 func (d *decoder) addField(position int, name, text []byte, schema *data.Schema) {
-	if position == len(d.positions) {
+	for position >= len(d.positions) {
 		d.positions = append(d.positions, -1)
 	}
 	column := d.positions[position]
@@ -199,7 +245,13 @@ func (d *decoder) addField(position int, name, text []byte, schema *data.Schema)
 		column = d.columnOf(name)
 		d.positions[position] = column
 	}
-	if isNew := column >= len(d.used); column >= 0 && (isNew || d.used[column]) {
+	switch {
+	case !d.observes(column):
+	case d.table.IsLatest && d.table.store == nil && d.operation == "" && readable.IsPlaceholder(text): // of a flattened event
+		d.add(column, cell.Cell{Kind: cell.Unknown}, schema)
+	case schema != nil && d.exact[string(name)] != "":
+		d.add(column, refine(jsonCell(text, schema), schema, d.exact[string(name)]), schema)
+	default:
 		d.add(column, jsonCell(text, schema), schema)
 	}
 }

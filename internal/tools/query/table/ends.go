@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/logcopy/committed"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
@@ -35,11 +37,26 @@ var ErrNoApp = errors.New("no app is named")
 func (c *Catalog) FixEnds(ctx context.Context, tables []*Table, e Ends) error {
 	err := c.chooseEnds(ctx, tables, e)
 	for _, t := range tables {
-		if err == nil && !t.HasRecords() {
-			err = t.sampleValues(ctx)
+		if e.App != "" && t.IsLatest {
+			t.history = nil // the sample may have a migration that follows the end
+		}
+		if err == nil {
+			err = t.completeSample(ctx)
 		}
 	}
 	return err
+}
+
+// completeSample reads what the sample has left open, and the marks up to the table's ends.
+func (t *Table) completeSample(ctx context.Context) error {
+	err := t.readMarks(ctx)
+	if err == nil && !t.HasRecords() {
+		err = t.sampleValues(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return cmp.Or(t.decideFormat(ctx, Key, &t.keys, t.keyOf), t.decideFormat(ctx, Value, &t.values, schemajson.Value))
 }
 
 func (c *Catalog) chooseEnds(ctx context.Context, tables []*Table, e Ends) error {

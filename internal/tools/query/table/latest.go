@@ -15,20 +15,47 @@ import (
 	"github.com/weirstream/weir/internal/tools/query/scratch"
 )
 
-// version is the last record of a key in one partition.
+// moment is the place of a record in its topic.
 //
-// A key is in several partitions after partitions were added. Offsets say nothing about the order then, and the later time wins.
-type version struct {
+// A key is in several partitions after partitions were added, and a migration concerns all. Offsets say nothing about the order then, and it
+// is that of sending, as in Weir's sinks: a source's epoch rises with each start, whatever its clock does.
+type moment struct {
 	partition int32
-	isDeleted bool
+	epoch     int16
+	producer  int64 // negative outside of a transaction, where a retry may get a later epoch than its successors
 	offset    int64
 	time      int64 // the record's timestamp
-	eventTime int64 // of a change event; it orders those of one millisecond
-	row       []byte
+	eventTime int64 // of a change event, in nanoseconds, or 0
 }
 
-func compareTimes(a, b version) int {
+func momentOf(r *kgo.Record) moment {
+	m := moment{partition: r.Partition, producer: -1, offset: r.Offset, time: r.Timestamp.UnixMilli()}
+	if r.Attrs.IsTransactional() {
+		m.producer, m.epoch = r.ProducerID, r.ProducerEpoch
+	}
+	return m
+}
+
+// compare returns 0 if the order is unknown.
+func (a *moment) compare(b *moment) int {
+	switch {
+	case a.partition == b.partition:
+		return cmp.Compare(a.offset, b.offset)
+	case a.producer >= 0 && a.producer == b.producer && a.epoch != b.epoch:
+		return cmp.Compare(a.epoch, b.epoch)
+	case a.eventTime != 0 && b.eventTime != 0:
+		return cmp.Or(cmp.Compare(a.eventTime, b.eventTime), cmp.Compare(a.time, b.time))
+	}
 	return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.eventTime, b.eventTime))
+}
+
+// version is the last record of a key in one partition.
+type version struct {
+	moment
+	source    int32 // see [source.id]
+	isDeleted bool
+	isSwept   bool // a mark shows that the row is gone, unless it has a later record, which may need its long values
+	row       []byte
 }
 
 // latest finds the last record of each key. If the keys outgrow their memory, it spreads them over files by their hash, and then
@@ -45,13 +72,17 @@ type latest struct {
 // outcome is what all levels of a [latest] share.
 type outcome struct {
 	rows        *scratch.Spool
-	truncations map[int32]version // the last one in each partition
-	spread      int64             // the keys that are in several partitions
+	truncations map[truncation]moment // the last ones
+	keyless     int64
+	spread      int64 // the keys that are in several partitions
 }
+
+// truncation is that of a source table, in a partition.
+type truncation struct{ source, partition int32 }
 
 // The memory of a key beside its bytes, and the number of files.
 const (
-	keyBytes    = 160
+	keyBytes    = 176
 	bucketCount = 32
 )
 
@@ -61,26 +92,13 @@ func (t *Table) newLatest(o *outcome) *latest {
 
 // readLatest returns the rows of the keys that are not deleted.
 func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, error) {
-	d, l := t.newDecoder(used), t.newLatest(&outcome{rows: t.catalog.Disk.NewSpool(), truncations: map[int32]version{}})
-	defer t.shape.merge(&d.shape)
-	defer l.close()
-	var key []byte
-	keyless := 0
-	err := t.read(ctx, Everything(), true, func(r *kgo.Record) error {
-		if err := d.decode(ctx, r); err != nil {
-			return err
-		}
-		v := version{r.Partition, d.isDeleted, r.Offset, r.Timestamp.UnixMilli(), d.eventTime, d.row}
-		switch {
-		case d.operation == "truncate":
-			l.truncations[r.Partition] = v
-		case r.Key == nil:
-			keyless++
-		default:
-			key = d.appendIdentity(key[:0], r)
-			return l.add(key, v)
-		}
-		return nil
+	o, sweeps := &outcome{rows: t.catalog.Disk.NewSpool()}, t.sweeps()
+	l := t.newLatest(o)
+	defer func() { l.close() }()
+	err := t.settle(used, func(d *decoder) error {
+		l.close()
+		l, o.truncations, o.keyless = t.newLatest(o), map[truncation]moment{}, 0
+		return l.read(ctx, d, sweeps)
 	})
 	if err == nil {
 		err = l.finish(ctx)
@@ -89,13 +107,39 @@ func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, er
 		l.rows.Close()
 		return nil, err
 	}
-	if keyless > 0 {
-		t.catalog.warn("keyless "+t.String(), "records without a key, which %s leaves out: %d", t, keyless)
+	if l.keyless > 0 {
+		t.catalog.warn("keyless "+t.String(), "records without a key, which %s leaves out: %d", t, l.keyless)
 	}
 	if l.spread > 0 {
 		t.catalog.warn("spread "+t.String(), "keys that are in several partitions, so that %s has chosen their row by its time: %d", t, l.spread)
 	}
 	return l.rows, nil
+}
+
+func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
+	var key []byte
+	err := l.table.read(ctx, Everything(), true, func(r *kgo.Record) error {
+		if err := d.decode(ctx, r); err != nil {
+			return err
+		}
+		v := version{moment: d.at, isDeleted: d.isDeleted}
+		if d.source != nil {
+			v.source = d.source.id
+		}
+		switch {
+		case d.operation == "truncate":
+			l.truncations[truncation{v.source, r.Partition}] = d.at
+		case r.Key == nil:
+			l.keyless++
+		default:
+			v.isSwept = sweeps.sweep(d, r)
+			key, v.row = d.appendIdentity(key[:0], r), d.row
+			return l.add(key, v)
+		}
+		return nil
+	})
+	l.table.warnOfCapture(d)
+	return err
 }
 
 // appendIdentity appends what makes two keys the same. That is not their schema, which may have a new id or version.
@@ -114,7 +158,7 @@ func (l *latest) add(key []byte, v version) error {
 	versions := l.byKey[string(key)]
 	i := slices.IndexFunc(versions, func(old version) bool { return old.partition == v.partition })
 	if i < 0 {
-		i, versions = len(versions), append(versions, version{isDeleted: true, offset: -1})
+		i, versions = len(versions), append(versions, version{isDeleted: true, moment: moment{offset: -1}})
 		l.byKey[string(key)], l.bytes = versions, l.bytes+keyBytes+int64(len(key))
 	}
 	old := &versions[i]
@@ -171,7 +215,9 @@ func (l *latest) spill() error {
 	for key, versions := range l.byKey {
 		for _, v := range versions {
 			encoded = kbin.AppendInt32(kbin.AppendBool(cell.AppendRow(encoded[:0], []byte(key)), v.isDeleted), v.partition)
-			encoded = append(kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(encoded, v.offset), v.time), v.eventTime), v.row...)
+			encoded = kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(encoded, v.offset), v.time), v.eventTime)
+			encoded = kbin.AppendVarint(kbin.AppendInt16(kbin.AppendVarlong(encoded, v.producer), v.epoch), v.source)
+			encoded = append(kbin.AppendBool(encoded, v.isSwept), v.row...)
 			if err := l.buckets[maphash.String(l.seed, key)%bucketCount].Add(encoded); err != nil {
 				return err
 			}
@@ -185,7 +231,9 @@ func (l *latest) spill() error {
 func (l *latest) addSpilled(encoded []byte) error {
 	key, rest := cell.NextRow(encoded)
 	in := kbin.Reader{Src: rest}
-	v := version{isDeleted: in.Bool(), partition: in.Int32(), offset: in.Int64(), time: in.Int64(), eventTime: in.Int64()}
+	v := version{isDeleted: in.Bool()}
+	v.moment = moment{partition: in.Int32(), offset: in.Int64(), time: in.Int64(), eventTime: in.Int64(), producer: in.Varlong(), epoch: in.Int16()}
+	v.source, v.isSwept = in.Varint(), in.Bool()
 	v.row = in.Src
 	return l.add(key, v)
 }
@@ -223,13 +271,13 @@ func (l *latest) writeRows() error {
 		if len(versions) > 1 {
 			l.spread++
 			slices.SortFunc(versions, func(a, b version) int {
-				return cmp.Or(compareTimes(a, b), cmp.Compare(a.partition, b.partition))
+				return cmp.Or(a.compare(&b.moment), cmp.Compare(a.partition, b.partition))
 			})
 			for i := 1; i < len(versions); i++ {
 				versions[i].row = fillUnknown(versions[i].row, versions[i-1].row)
 			}
 		}
-		if v := &versions[len(versions)-1]; !v.isDeleted && !l.isTruncated(v) {
+		if v := &versions[len(versions)-1]; !v.isDeleted && !v.isSwept && !l.isTruncated(v) {
 			current = append(current, v)
 		}
 	}
@@ -249,8 +297,8 @@ func (l *latest) writeRows() error {
 }
 
 func (l *latest) isTruncated(v *version) bool {
-	for partition, t := range l.truncations {
-		if partition == v.partition && t.offset > v.offset || partition != v.partition && compareTimes(t, *v) > 0 {
+	for t, at := range l.truncations {
+		if (t.source == v.source || t.source == 0 || v.source == 0) && at.compare(&v.moment) > 0 {
 			return true
 		}
 	}

@@ -35,6 +35,8 @@ type Table struct {
 	keys, values format
 	hasObjects   bool // many values of the sample are JSON objects, so one that is not JSON is damaged
 	shape        shape
+	history      history
+	capture      capture
 	spans        []span // by partition
 	badSample    string // the first failure to decode a record of the sample
 }
@@ -64,6 +66,9 @@ func (t *Table) HasRecords() bool { return t.shape.columns[Value].Kinds != 0 }
 // sample reads the first and the last records of a few partitions.
 func (t *Table) sample(ctx context.Context) error {
 	const maxPartitions, maxOffsets, maxBytes = 3, 200, 1 << 20
+	if err := t.readMarks(ctx); err != nil {
+		return err
+	}
 	var records []*kgo.Record
 	spans := slices.DeleteFunc(slices.Clone(t.spans), func(s span) bool { return s.from >= s.log.Stable })
 	for _, s := range spans[:min(len(spans), maxPartitions)] {
@@ -106,15 +111,15 @@ func (t *Table) sampleValues(ctx context.Context) error {
 
 func (t *Table) learnFrom(ctx context.Context, records []*kgo.Record) error {
 	t.chooseFormats(ctx, records)
-	d := t.newDecoder(nil)
-	defer t.shape.merge(&d.shape)
-	for _, r := range records {
-		if err := d.decode(ctx, r); err != nil {
-			return err
+	return t.settle(nil, func(d *decoder) error {
+		for _, r := range records {
+			if err := d.decode(ctx, r); err != nil {
+				return err
+			}
 		}
-	}
-	t.badSample = d.firstFailure
-	return nil
+		t.badSample = d.firstFailure
+		return nil
+	})
 }
 
 // WhyNoFields returns why a record could not be decoded if no field was found, and otherwise "".
@@ -131,12 +136,18 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	return &clone
 }
 
+// keyOf returns a record's key without the window of a store.
+func (t *Table) keyOf(r *kgo.Record) schemajson.Part {
+	key := schemajson.Key(r)
+	t.store.cutWindow(&key)
+	return key
+}
+
 func (t *Table) chooseFormats(ctx context.Context, records []*kgo.Record) {
 	var keys, values []schemajson.Part
 	for _, r := range records {
-		if key := schemajson.Key(r); r.Value != nil {
-			t.store.cutWindow(&key)
-			keys, values = append(keys, key), append(values, schemajson.Value(r))
+		if r.Value != nil {
+			keys, values = append(keys, t.keyOf(r)), append(values, schemajson.Value(r))
 		}
 	}
 	t.keys, t.values = formatOf(ctx, t.catalog.Reader, keys), formatOf(ctx, t.catalog.Reader, values)
@@ -154,16 +165,16 @@ func (t *Table) chooseFormats(ctx context.Context, records []*kgo.Record) {
 // Discover reads all records, so that the columns and their types are complete, and calls visit for each cell. It reports whether
 // there are any records.
 func (t *Table) Discover(ctx context.Context, visit func(column int, c cell.Cell)) (hasRecords bool, err error) {
-	d := t.newDecoder(nil)
-	defer t.shape.merge(&d.shape)
-	err = t.read(ctx, Everything(), false, func(r *kgo.Record) error {
-		hasRecords = true
-		err := d.decode(ctx, r)
-		_, cells := splitRow(d.row)
-		for column, c := range cell.All(cells) {
-			visit(column, c)
-		}
-		return err
+	err = t.settle(nil, func(d *decoder) error {
+		return t.read(ctx, Everything(), false, func(r *kgo.Record) error {
+			hasRecords = true
+			err := d.decode(ctx, r)
+			_, cells := splitRow(d.row)
+			for column, c := range cell.All(cells) {
+				visit(column, c)
+			}
+			return err
+		})
 	})
 	return hasRecords, err
 }
