@@ -16,6 +16,7 @@ import (
 const (
 	attributesAt     = 21
 	firstTimestampAt = 27
+	producerEpochAt  = 51
 	codecMask        = 0x07
 	logAppendTime    = 0x08
 )
@@ -26,7 +27,7 @@ type Decoder struct {
 	record       kgo.Record
 }
 
-// Each calls visit for the records of a checked batch with offsets in [from, to).
+// Each calls visit for the records of a checked batch with offsets in [from, to). Outside of a transaction, their producer is -1.
 func (d *Decoder) Each(p logcopy.Partition, b batch.Batch, from, to int64, visit func(*kgo.Record) error) (err error) {
 	attributes, records := binary.BigEndian.Uint16(b[attributesAt:]), []byte(b[batch.HeaderSize:])
 	if codec := kgo.CompressionCodecType(attributes & codecMask); codec != kgo.CodecNone && b.Count() > 0 {
@@ -38,7 +39,10 @@ func (d *Decoder) Each(p logcopy.Partition, b batch.Batch, from, to int64, visit
 		}
 	}
 	r, all := &d.record, kbin.Reader{Src: records}
-	r.Topic, r.Partition = p.Topic, p.Index
+	r.Topic, r.Partition, r.ProducerID, r.ProducerEpoch = p.Topic, p.Index, -1, -1
+	if b.IsTransactional() {
+		r.ProducerID, r.ProducerEpoch = b.ProducerID(), int16(binary.BigEndian.Uint16(b[producerEpochAt:]))
+	}
 	for range b.Count() {
 		in := kbin.Reader{Src: all.VarintBytes()}
 		in.Int8() // the attributes are not used

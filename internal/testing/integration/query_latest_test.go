@@ -3,16 +3,20 @@
 package integration_test
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,6 +25,10 @@ import (
 	"github.com/weirstream/weir/internal/schema/exact"
 	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
+	"github.com/weirstream/weir/internal/tools/query"
+	"github.com/weirstream/weir/internal/tools/query/cell"
+	querytable "github.com/weirstream/weir/internal/tools/query/table"
 	"github.com/weirstream/weir/registry/registrytest"
 )
 
@@ -127,19 +135,22 @@ func TestLatestRowsKeepLongValuesOfFlatRecords(t *testing.T) {
 	)
 }
 
+func (q *querier) log(topic string) string {
+	ids, err := kafka.LogIDs(q.Context(), q.Client, []string{topic})
+	q.must(err)
+	return ids[topic].String()
+}
+
+// mark says that the table public.orders was sent again.
+func (q *querier) mark(topic, log, members, scope string) {
+	q.fill("_weir-marks", pairs(fmt.Sprintf(`{"kind":"mark","topic":%q}={"version":1,"mark":{"topic":%[1]q,"log":%q,"table":"public.orders",%s}%s}`,
+		topic, log, members, scope))...)
+}
+
 func TestLatestRowsObeyMarks(t *testing.T) {
 	q := newQuerier(t)
 	orders, other := capturedTable{"orders", []string{column("parent", "int32", nullable)}}, capturedTable{name: "other"}
 	row := func(id int) string { return orders.event(id, fmt.Sprint(`,"parent":`, id/2)) }
-	log := func(topic string) string {
-		ids, err := kafka.LogIDs(t.Context(), q.Client, []string{topic})
-		q.must(err)
-		return ids[topic].String()
-	}
-	mark := func(topic, log, members, scope string) {
-		q.fill("_weir-marks", pairs(fmt.Sprintf(`{"kind":"mark","topic":%q}={"version":1,"mark":{"topic":%[1]q,"log":%q,"table":"public.orders",%s}%s}`,
-			topic, log, members, scope))...)
-	}
 	const finished = `"start":[2,2],"end":[3,2]`
 	const scope = `,"scope":{"schema":{"type":"array","items":{"type":"struct","fields":[{"field":"parent","type":"int64"}]}},"payload":[{"parent":0}]}`
 	for topic, c := range map[string][3]string{
@@ -151,22 +162,22 @@ func TestLatestRowsObeyMarks(t *testing.T) {
 		"doubtful": {finished + `,"shared":true`, "", "error: doubtful-0, offset 1: …may have been deleted…"},
 	} {
 		q.fill(topic, pairs(row(0), row(1), row(2), row(3), row(0), row(5))...)
-		mark(topic, log(topic), c[0], c[1])
+		q.mark(topic, q.log(topic), c[0], c[1])
 		q.expect("select id from latest."+topic+" order by id", c[2], "select count(*) from "+topic, "6")
 	}
 	q.fill("shared", pairs(row(0), other.event(2, ""), row(0))...)
-	mark("shared", log("shared"), `"start":[2,0],"end":[3,0],"shared":true`, "")
+	q.mark("shared", q.log("shared"), `"start":[2,0],"end":[3,0],"shared":true`, "")
 	q.fill("plain", pairs(`a={"id":1}`, `b={"id":2}`)...)
-	mark("plain", log("plain"), `"start":[1,0],"end":[2,0]`, "")
+	q.mark("plain", q.log("plain"), `"start":[1,0],"end":[2,0]`, "")
 	q.fill("reborn", pairs(row(0))...)
-	mark("reborn", "former/log", `"start":[1,0],"end":[1,0]`, "")
+	q.mark("reborn", "former/log", `"start":[1,0],"end":[1,0]`, "")
 	q.expect("select id from latest.shared order by id", "0; 2", "select id from latest.plain", "2", "select id from latest.reborn", "0")
 	q.fill("trimmed", pairs(row(0), row(2))...)
 	q.origin("trimmed", "")
 	_, err := kafka.Check(kadm.NewClient(q.Client).DeleteRecords(t.Context(), kadm.Offsets{"trimmed": {0: {Topic: "trimmed", At: 1}}}))
 	q.must(err)
 	q.expect("select id from latest.trimmed", "2; warning: …no longer has its first records…")
-	mark("trimmed", log("trimmed"), `"start":[1,0],"end":[2,0]`, "")
+	q.mark("trimmed", q.log("trimmed"), `"start":[1,0],"end":[2,0]`, "")
 	q.expect("select id from latest.trimmed", "2")
 	q.fill("_weir-marks", pairs(`{"kind":"mark"}={"version":2}`)...)
 	q.expect("select id from latest.plain", "error: …_weir-marks…version 2…")
@@ -177,6 +188,68 @@ func TestLatestRowsOfOtherTablesOutlastATruncation(t *testing.T) {
 	a, b := capturedTable{name: "a"}, capturedTable{name: "b"}
 	q.fill("t", pairs(a.event(0, ""), a.event(1, ""), b.event(2, ""), b.event(3, ""), `={"op":"t","source":{"schema":"public","table":"a"}}`, a.event(5, ""))...)
 	q.expect("select id from latest.t order by id", "2; 3; 5")
+}
+
+func TestLatestRowsFollowTheEpochOfTheirSource(t *testing.T) {
+	q := newQuerier(t)
+	q.fill("t")
+	for i, r := range pairs("1/a=old", "a=new") { // after a restart, the clock is behind
+		source, err := kgo.NewClient(append(q.Client.Opts(), kgo.TransactionalID("source"))...)
+		q.must(err)
+		r.Topic, r.Timestamp = "t", queryTime.Add(-time.Duration(i)*time.Minute)
+		q.must(source.BeginTransaction())
+		q.must(source.ProduceSync(t.Context(), r).FirstErr())
+		q.must(source.EndTransaction(t.Context(), kgo.TryCommit))
+		source.Close()
+	}
+	for got := ""; got != "2"; got = q.answer("select count(*) from t") { // the commit's marker follows its response
+		if strings.HasPrefix(got, "error") {
+			t.Fatal(got)
+		}
+	}
+	q.expect("select value from latest.t", "new; warning: keys that are in several partitions…")
+}
+
+func TestLatestRowsWarnOfMarksThatMayNotBeRead(t *testing.T) {
+	t.Parallel()
+	cluster := logintest.Start(t, "reader")
+	cluster.CreateTopics("captured", "plain")
+	cluster.Allow("reader", "Read", "captured", "plain")
+	q := &querier{t, query.Options{Client: cluster.Client, Reader: &readable.Reader{}, Limits: query.Limits{Memory: 64 << 20, Disk: 1 << 30}}}
+	q.fill("captured", pairs(capturedTable{name: "t"}.event(0, ""))...)
+	q.fill("plain", pairs(`a={"id":1}`)...)
+	reader, err := kafka.FromProperties(cluster.Broker.Properties("reader"), nil)
+	q.must(err)
+	q.Client, err = reader.Client(t.Context())
+	q.must(err)
+	t.Cleanup(q.Client.Close)
+	q.expect("select id from latest.captured", "0; warning: …needs Read on the topic _weir-marks", "select id from latest.plain", "1")
+}
+
+func TestLatestRowsObeyMarksBeyondTheirMemory(t *testing.T) {
+	q := newQuerier(t)
+	var texts []string
+	for id := range 200 {
+		texts = append(texts, capturedTable{name: fmt.Sprint("t", id%2)}.event(id, ""))
+	}
+	q.fill("t", pairs(append(texts, `1/={"op":"t","source":{"schema":"public","table":"t1"}}`)...)...)
+	q.mark("t", q.log("t"), `"start":[90,0],"end":[100,0]`, "")
+	count := 0
+	err := query.Within(t.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, catalog *querytable.Catalog) error {
+		catalog.Memory = 4000
+		latest, err := catalog.Open(ctx, "latest.t", nil)
+		q.must(err)
+		scanner := latest.NewScanner(make([]bool, len(latest.Columns())), false)
+		defer scanner.Close()
+		for rows := scanner.Scan(ctx, querytable.Everything()); ; count++ {
+			if _, err := rows.Next(make([]cell.Cell, querytable.FirstField)); err != nil {
+				return err
+			}
+		}
+	})
+	if !errors.Is(err, io.EOF) || count != 10 {
+		t.Errorf("got %d rows, want 10: %v", count, err)
+	}
 }
 
 func TestQueryPrefersExactValues(t *testing.T) {

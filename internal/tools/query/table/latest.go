@@ -29,11 +29,7 @@ type moment struct {
 }
 
 func momentOf(r *kgo.Record) moment {
-	m := moment{partition: r.Partition, producer: -1, offset: r.Offset, time: r.Timestamp.UnixMilli()}
-	if r.Attrs.IsTransactional() {
-		m.producer, m.epoch = r.ProducerID, r.ProducerEpoch
-	}
-	return m
+	return moment{partition: r.Partition, epoch: r.ProducerEpoch, producer: r.ProducerID, offset: r.Offset, time: r.Timestamp.UnixMilli()}
 }
 
 // compare returns 0 if the order is unknown.
