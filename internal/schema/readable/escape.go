@@ -2,6 +2,7 @@ package readable
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -43,9 +44,15 @@ func isLayoutControl(r rune) bool {
 	return unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp) || r >= 0x206a && r <= 0x206f || r >= 0xfff9 && r <= 0xfffb
 }
 
+var signedNumber = regexp.MustCompile(`^[+-][\d.,]*\d([eE][+-]?\d+)?$`)
+
 // DefuseFormulas puts an apostrophe before each character that could begin a formula in a spreadsheet. That is not only the first one:
-// where the list separator is a semicolon or a tab, a spreadsheet splits our cells there, and at their line breaks.
+// where the list separator is a semicolon or a tab, a spreadsheet splits our cells there, and at their line breaks. A cell that is
+// only a number is no formula, even with a sign.
 func DefuseFormulas(cell string) string {
+	if signedNumber.MatchString(cell) {
+		return cell
+	}
 	var out strings.Builder
 	atStart := true
 	for _, r := range cell {

@@ -21,3 +21,14 @@ func TestTextDoesNotChangeItsNeighbors(t *testing.T) {
 		}
 	}
 }
+
+func TestANumberIsNoFormula(t *testing.T) {
+	for text, want := range map[string]string{
+		"-9.99": "", "+4930123": "", "-1.234,50": "", "-1e-07": "", "-.5": "",
+		"-1+2": "'-1+2", "-": "'-", "-E1": "'-E1", "-1;=2": "'-1;'=2", "-1\n=2": "'-1\n'=2", "=1": "'=1",
+	} {
+		if got := readable.DefuseFormulas(text); got != cmp.Or(want, text) {
+			t.Errorf("%q: got %q", text, got)
+		}
+	}
+}
