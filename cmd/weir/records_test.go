@@ -147,7 +147,7 @@ func TestProduceReadsWhatConsumeWrote(t *testing.T) {
 	s.expect("\xff\xfea\x00", "produce one", "", "line 1: it is UTF-16")
 	s.expect("a\x00", "produce one", "", "line 1 has a NUL")
 	s.expect(lines, "produce one --input json -k :", "", "omit --key")
-	s.expect(lines, "produce one --input xml", "", "want text or json")
+	s.expect(lines, "produce one --input xml", "", "want text, csv, objects or json")
 	s.expect("{}\n\n[]\n", "produce one --input json", "", "line 3: ")
 }
 
@@ -170,6 +170,10 @@ func TestProduceAndBlankLines(t *testing.T) {
 		{"a\n\n \nb\n\n  \n", "", "=a,=,= ,=b,", "from line 5 on, are not sent\n4 records"},
 		{"a\rb\r", "", "=a\rb,", "only LF and CRLF end a line"},
 		{"\n", "", "=,", "1 record"},
+		{"\na\n", "", "=,=a,", "2 records"},
+		{"\n{}\n \n\uFEFF{}\n\n", "", "={},={},", "2 records"},
+		{"{}\n\n", "--tombstone", "={},=,", "2 records"},
+		{"{\"cut\":\n[INFO] a,\n", "", "={\"cut\":,=[INFO] a,,", "2 records"},
 		{"a\n\n", "--tombstone", "=a,=,", "2 records"},
 	} {
 		topic := fmt.Sprint("t", i)
