@@ -24,8 +24,8 @@ func textResult(catalog *table.Catalog, columns []string, rows [][]string) (*Res
 	return result, nil
 }
 
-func showTables(catalog *table.Catalog, s *statement) (*Result, error) {
-	if len(s.tokens) != 2 || !s.mentions("tables") {
+func showTables(catalog *table.Catalog, tokens []token) (*Result, error) {
+	if len(tokens) != 2 || !strings.EqualFold(tokens[1].text, "tables") {
 		return nil, errors.New("write SHOW TABLES")
 	}
 	var rows [][]string
@@ -39,19 +39,18 @@ func showTables(catalog *table.Catalog, s *statement) (*Result, error) {
 }
 
 // describe lists the columns of a table's sample.
-func describe(ctx context.Context, catalog *table.Catalog, s *statement) (*Result, error) {
-	if len(s.tokens) < 2 {
+func describe(ctx context.Context, catalog *table.Catalog, name string) (*Result, error) {
+	if len(tokenize(name)) == 0 {
 		return nil, errors.New("write DESCRIBE and a table")
 	}
-	catalog.Mentions = func(string) bool { return false }
-	t, err := catalog.Open(ctx, TableName(s.text[s.tokens[1].start:]), nil)
+	t, err := catalog.Open(ctx, TableName(OneLine(name)), nil)
 	if err != nil {
 		return nil, err
 	}
 	var rows [][]string
 	for i, names := range t.Names() {
 		if names != nil {
-			rows = append(rows, []string{quote(names[0]), string(t.Type(i))})
+			rows = append(rows, []string{quote(names[0]), t.Type(i).String()})
 		}
 	}
 	result, err := textResult(catalog, []string{"column", "type"}, rows)
@@ -63,7 +62,7 @@ func describe(ctx context.Context, catalog *table.Catalog, s *statement) (*Resul
 
 // TableName removes the quotes from the name of a table, for [table.Catalog.Open].
 func TableName(text string) string {
-	if !strings.ContainsAny(text, "\"`[") {
+	if !strings.Contains(text, `"`) {
 		return strings.TrimSpace(text)
 	}
 	var name strings.Builder

@@ -1,4 +1,5 @@
-// Package query answers a SQL statement over topics, once. SQLite runs it; the tables and their offsets are ours.
+// Package query answers a SQL statement over topics, once. It has PostgreSQL's meaning: package translate types it, and SQLite runs
+// it. The tables and their offsets are ours.
 package query
 
 import (
@@ -6,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -14,10 +16,11 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/tools/query/cell"
-	"github.com/weirstream/weir/internal/tools/query/exact"
+	"github.com/weirstream/weir/internal/tools/query/function"
 	"github.com/weirstream/weir/internal/tools/query/scratch"
 	"github.com/weirstream/weir/internal/tools/query/sqlite"
 	"github.com/weirstream/weir/internal/tools/query/table"
+	"github.com/weirstream/weir/internal/tools/query/translate"
 )
 
 // Limits bound a query.
@@ -28,9 +31,9 @@ type Limits struct {
 
 // The shares of [Limits.Memory]. The rest is for fetched batches, and for the garbage of Go's parts.
 const (
-	sqliteShare  = 2 // a half
-	keysShare    = 8
-	numbersShare = 8
+	sqliteShare    = 2 // a half
+	keysShare      = 8
+	aggregateShare = 4
 )
 
 // Options configure a query.
@@ -110,10 +113,8 @@ func Within(ctx context.Context, o Options, mentions func(name string) bool, f f
 		return context.Cause(ctx)
 	case ctx.Err() != nil: // it was retrying
 		return fmt.Errorf("%v: %w", context.Cause(ctx), err) //nolint:errorlint // a higher limit would not help
-	case errors.Is(err, sqlite.ErrMemory):
+	case errors.Is(err, sqlite.ErrMemory), errors.Is(err, function.ErrMemory):
 		return &LimitError{"memory", memory}
-	case errors.Is(err, exact.ErrTooMany):
-		return &LimitError{"memory", memory + ", because " + err.Error()}
 	case errors.Is(err, scratch.ErrFull):
 		return &LimitError{"disk", "the query needs more than its " + humanize.IBytes(uint64(o.Limits.Disk)) + " of temporary disk"}
 	}
@@ -122,20 +123,29 @@ func Within(ctx context.Context, o Options, mentions func(name string) bool, f f
 
 // Run answers one statement: a SELECT, SHOW TABLES or DESCRIBE. The caller must close the result.
 func Run(ctx context.Context, o Options, text string) (result *Result, err error) {
-	s, err := parse(text)
-	if err != nil {
+	if text, err = oneStatement(text); err != nil {
 		return nil, err
 	}
-	err = Within(ctx, o, s.mentions, func(ctx context.Context, catalog *table.Catalog) (err error) {
-		switch s.verb() {
-		case "show":
-			result, err = showTables(catalog, s)
-		case "describe":
-			result, err = describe(ctx, catalog, s)
-		default:
-			r := runner{Options: o, catalog: catalog, statement: s, numbers: exact.NewNumbers(o.Limits.Memory / numbersShare), now: catalog.Clock.Now()}
-			result, err = r.answer(ctx)
+	tokens, mentions := tokenize(text), func(string) bool { return false }
+	var answer func(context.Context, *table.Catalog) (*Result, error)
+	switch verb := strings.ToLower(tokens[0].text); verb {
+	case "show":
+		answer = func(_ context.Context, catalog *table.Catalog) (*Result, error) { return showTables(catalog, tokens) }
+	case "describe":
+		answer = func(ctx context.Context, catalog *table.Catalog) (*Result, error) {
+			return describe(ctx, catalog, text[len(verb):])
 		}
+	case "select", "with", "values", "table", "(":
+		r := &runner{Options: o, text: text}
+		r.statement, r.syntaxError = translate.Parse(text)
+		if answer = r.answer; r.syntaxError == nil {
+			mentions = r.statement.Mentions
+		}
+	default:
+		return nil, fmt.Errorf("%.40s is refused; %w", strings.ToUpper(verb), translate.ErrNotSelect)
+	}
+	err = Within(ctx, o, mentions, func(ctx context.Context, catalog *table.Catalog) (err error) {
+		result, err = answer(ctx, catalog)
 		return err
 	})
 	return result, err

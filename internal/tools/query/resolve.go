@@ -1,8 +1,8 @@
 package query
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,68 +10,30 @@ import (
 
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/tools/query/cell"
-	"github.com/weirstream/weir/internal/tools/query/sqlite"
 	"github.com/weirstream/weir/internal/tools/query/table"
+	"github.com/weirstream/weir/internal/tools/query/translate"
 )
 
-var missingColumn = regexp.MustCompile(`(?s)^(?:no such column: "(.*)" - should this be|no such column: (.*)$|cannot join using column (.*) - column not)`)
-
-// resolve opens the table or finds the column that SQLite lacks, or returns the error for the user.
-func (r *runner) resolve(ctx context.Context, mistake *sqlite.Error) error {
-	if name := mistake.MissingTable(); name != "" {
-		return r.openTable(ctx, name)
-	}
-	hint := ""
-	if m := missingColumn.FindStringSubmatch(mistake.Text); m != nil {
-		written := cmp.Or(m[1], m[2], m[3])
-		if found, err := r.findColumn(ctx, written); found || err != nil {
-			return err
+// open returns the table with a name, which it samples the first time.
+func (r *runner) open(ctx context.Context, parts []string) (*table.Table, error) {
+	key := fmt.Sprintf("%q", parts)
+	if r.tables[key] == nil {
+		t, err := r.catalog.OpenParts(ctx, parts)
+		if err != nil {
+			return nil, err
 		}
-		if hint = r.columnHint(written); m[1] != "" {
-			mistake.Text, hint = "no such column: "+written, hint+" A string has single quotes."
-		}
-	} else if strings.HasSuffix(mistake.Text, "syntax error") {
-		hint = r.quotingHint()
+		r.tables[key], r.opened, r.hasEnds = t, append(r.opened, t), false
 	}
-	if s := r.statement; hint == "" && (s.mentions("interval") || s.mentions("now")) {
-		hint = "ago('1h') is the time an hour before the query"
-	}
-	return fmt.Errorf("%s%s", strings.TrimSuffix(mistake.Text+"; "+hint, "; "), locate(r.statement.text, mistake))
-}
-
-func (r *runner) openTable(ctx context.Context, name string) error {
-	t, err := r.catalog.Open(ctx, name, r.tables)
-	if err != nil {
-		return err
-	}
-	spelled := slices.DeleteFunc(r.catalog.Topics(), func(topic string) bool {
-		return !strings.EqualFold(topic, t.Name) || !slices.ContainsFunc(r.statement.tokens, func(t token) bool { return t.name() == topic })
-	})
-	if len(spelled) > 1 {
-		return fmt.Errorf("SQL cannot tell the topics %s apart; use weir export for one of them", strings.Join(spelled, " and "))
-	}
-	r.tables, r.hasEnds = append(r.tables, t), false
-	return nil
-}
-
-// columnIn returns the column of a name that may have its table before it.
-func (r *runner) columnIn(written string) string {
-	for !r.statement.mentions(written) && strings.Contains(written, ".") {
-		_, written, _ = strings.Cut(written, ".")
-	}
-	return written
+	return r.tables[key], nil
 }
 
 // findColumn reads the tables, one at a time, until one has a field that its sample lacks. It reports whether to try the statement again.
-func (r *runner) findColumn(ctx context.Context, written string) (found bool, err error) {
-	name := r.columnIn(written)
+func (r *runner) findColumn(ctx context.Context, mistake *translate.Error) (found bool, err error) {
+	name := mistake.Missing
 	lacksIt := func(t *table.Table) bool {
 		return !slices.ContainsFunc(t.Columns(), func(c table.Column) bool { return strings.EqualFold(c.Name, name) })
 	}
-	if r.discovered == nil {
-		r.discovered = map[*table.Table]bool{}
-	}
-	for _, t := range r.tables {
+	for _, t := range r.opened {
 		if _, isDone := r.discovered[t]; isDone || !lacksIt(t) {
 			continue
 		}
@@ -79,13 +41,13 @@ func (r *runner) findColumn(ctx context.Context, written string) (found bool, er
 			return false, err
 		}
 		if t.IsLarge() {
-			r.say("a sample of %s has no field %s, so all its records are searched; %s", t, name, r.columnHint(written))
+			r.say("a sample of %s has no field %s, so all its records are searched; %s", t, name, r.columnHint(mistake))
 		}
 		if r.discovered[t], err = t.Discover(ctx, func(int, cell.Cell) {}); err != nil || !lacksIt(t) {
 			return true, err
 		}
 	}
-	for _, t := range r.tables { // a query that is right must also work before the first record
+	for _, t := range r.opened { // a query that is right must also work before the first record
 		if hasRecords, isDone := r.discovered[t]; isDone && !hasRecords && lacksIt(t) && config.DidYouMean(name, r.columnNames()) == "" {
 			t.AddField(name)
 			r.warnings = append(r.warnings, fmt.Sprintf("%s has no records, so it is unknown whether it has the column %s", t, name))
@@ -95,22 +57,50 @@ func (r *runner) findColumn(ctx context.Context, written string) (found bool, er
 	return false, nil
 }
 
+// explain adds to a refusal its place, and the advice that needs the catalog.
+func (r *runner) explain(err error) error {
+	mistake, ok := errors.AsType[*translate.Error](err)
+	if !ok {
+		return err
+	}
+	hint := ""
+	switch {
+	case strings.ContainsAny(tokenAt(r.text, mistake.Offset), "\u00a0\u202f") || mistake.IsSyntax && strings.ContainsAny(r.text, "\u00a0\u202f"):
+		hint = "the statement has a no-break space; write a plain one"
+	case mistake.IsSyntax:
+		hint = r.quotingHint(mistake.Offset)
+	case mistake.Missing != "" && strings.HasPrefix(tokenAt(r.text, mistake.Offset), `"`) && mistake.Qualifier == "":
+		hint = r.columnHint(mistake) + " A string has single quotes."
+	case mistake.Missing != "":
+		hint = r.columnHint(mistake)
+	}
+	return fmt.Errorf("%s%s", strings.TrimSuffix(mistake.Text+"; "+hint, "; "), locate(r.text, mistake.Offset))
+}
+
+// tokenAt returns the token that begins at an offset, or "".
+func tokenAt(text string, offset int) string {
+	if offset < 0 {
+		return ""
+	}
+	return tokenPattern.FindString(text[offset:])
+}
+
 func (r *runner) columnNames() (names []string) {
-	for _, t := range r.tables {
+	for _, t := range r.opened {
 		names = append(names, slices.Concat(t.Names()...)...)
 	}
 	return names
 }
 
-func (r *runner) columnHint(written string) string {
-	name, known := r.columnIn(written), r.columnNames()
-	if parent, found := strings.CutSuffix(written, "."+name); found && slices.Contains(known, parent) {
-		return fmt.Sprintf("write %s ->> '%s' for a field of an object.", parent, name)
+func (r *runner) columnHint(mistake *translate.Error) string {
+	known := r.columnNames()
+	if slices.Contains(known, mistake.Qualifier) {
+		return fmt.Sprintf("write %s ->> '%s' for a field of an object.", mistake.Qualifier, mistake.Missing)
 	}
-	if hint := config.DidYouMean(name, known); hint != "" || len(r.tables) == 0 {
+	if hint := config.DidYouMean(mistake.Missing, known); hint != "" && !slices.Contains(known, mistake.Missing) {
 		return hint
 	}
-	for _, t := range r.tables {
+	for _, t := range r.opened {
 		if why := t.WhyNoFields(); why != "" {
 			return why + "."
 		}
@@ -125,17 +115,21 @@ func quote(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
-	return sqlite.Quote(name)
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-// quotingHint finds the longest name in the statement that lacks its quotes.
-func (r *runner) quotingHint() (hint string) {
+// quotingHint finds the longest name of a table that lacks its quotes at the place of a syntax error. Or that may be a reserved word.
+func (r *runner) quotingHint(offset int) (hint string) {
+	if word := tokenAt(r.text, offset); word == "`" || plainName.MatchString(word) {
+		hint = "a name that is a reserved word needs double quotes"
+	}
 	names, longest := r.catalog.Topics(), ""
 	for _, store := range r.catalog.Stores() {
 		names = append(names, store.Schema, store.Table)
 	}
 	for _, name := range names {
-		if quote(name) != name && strings.Contains(r.statement.text, name) && !r.statement.mentions(name) && len(name) > len(longest) {
+		around := r.text[max(offset-len(name)+1, 0):min(max(offset, 0)+len(name), len(r.text))]
+		if quote(name) != name && len(name) > len(longest) && strings.Contains(around, name) {
 			longest, hint = name, "write "+quote(name)+" in double quotes"
 		}
 	}

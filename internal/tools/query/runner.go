@@ -1,31 +1,36 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/query/cell"
-	"github.com/weirstream/weir/internal/tools/query/exact"
 	"github.com/weirstream/weir/internal/tools/query/function"
 	"github.com/weirstream/weir/internal/tools/query/sqlite"
 	"github.com/weirstream/weir/internal/tools/query/table"
+	"github.com/weirstream/weir/internal/tools/query/translate"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
 // runner answers a SELECT.
 //
-// It learns the tables from SQLite's errors, and begins with the columns of their samples. If the records then show that a column has
-// another type, or that * has more columns, it runs the statement again on the same offsets.
+// It begins with the columns of the tables' samples. If the records then show that a column has a wider type, or that there are more columns,
+// it translates and runs the statement again, on the same offsets.
 type runner struct {
 	Options
-	catalog   *table.Catalog
-	statement *statement
-	numbers   *exact.Numbers
-	now       time.Time
+	text        string
+	statement   *translate.Statement
+	syntaxError error // its advice may need the catalog
+	catalog     *table.Catalog
+	now         time.Time
 
-	tables     []*table.Table
+	tables     map[string]*table.Table // by their names as they were written
+	opened     []*table.Table
 	hasEnds    bool
 	discovered map[*table.Table]bool // all its records were read; true if there are any
 	warnings   []string
@@ -42,19 +47,24 @@ func (r *runner) say(format string, args ...any) {
 	}
 }
 
-func (r *runner) answer(ctx context.Context) (*Result, error) {
+func (r *runner) answer(ctx context.Context, catalog *table.Catalog) (*Result, error) {
+	r.catalog, r.now, r.tables, r.discovered = catalog, catalog.Clock.Now(), map[string]*table.Table{}, map[*table.Table]bool{}
+	if r.syntaxError != nil {
+		return nil, r.explain(r.syntaxError)
+	}
 	for runs := 0; runs < maxRuns; {
 		a, err := r.prepare(ctx)
-		if mistake, ok := errors.AsType[*sqlite.Error](err); ok {
-			if err = r.resolve(ctx, mistake); err == nil {
+		if mistake, ok := errors.AsType[*translate.Error](err); ok && mistake.Missing != "" {
+			if found, err := r.findColumn(ctx, mistake); err != nil {
+				return nil, err
+			} else if found {
 				continue
 			}
 		}
 		if err != nil {
-			return nil, err
+			return nil, r.explain(err)
 		}
-		result, err := r.run(ctx, a)
-		if a.close(); !errors.Is(err, errRunAgain) {
+		if result, err := r.run(ctx, a); !errors.Is(err, errRunAgain) {
 			return result, err
 		}
 		runs++
@@ -62,65 +72,31 @@ func (r *runner) answer(ctx context.Context) (*Result, error) {
 	return nil, fmt.Errorf("the types of the columns have changed in each of %d runs; use weir export", maxRuns)
 }
 
-// attempt is a statement that is prepared with the columns that are known so far.
+// attempt is a statement that is translated with the columns that are known so far.
 type attempt struct {
-	conn      *sqlite.Conn
-	statement *sqlite.Statement
-	columns   []string
-	tables    []*sqlite.Table // like those of the runner
+	*translate.Plan
+	sources map[*translate.Table]*table.Table
+	misread error // the first value that its column's type does not hold, perhaps only yet
 }
 
-func (a *attempt) close() {
-	if a.statement != nil {
-		a.statement.Close()
-	}
-	a.conn.Close()
-}
-
-func (r *runner) prepare(ctx context.Context) (_ *attempt, err error) {
-	a, memory := &attempt{}, r.Limits.Memory/sqliteShare
-	a.conn, err = sqlite.Open(sqlite.Options{
-		Memory: memory, Disk: r.catalog.Disk, Numbers: r.numbers, Functions: function.All(r.now, sqlite.MaxValueBytes(memory)), Interrupted: ctx.Err,
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range r.tables {
-		declared := &sqlite.Table{Schema: t.Schema, Name: t.Name, Columns: columnsOf(t)}
-		if a.tables = append(a.tables, declared); err == nil {
-			err = a.conn.AddTable(declared)
+func (r *runner) prepare(ctx context.Context) (a *attempt, err error) {
+	a = &attempt{sources: map[*translate.Table]*table.Table{}}
+	described := map[*table.Table]*translate.Table{}
+	functions := function.NewCatalog(r.now, sqlite.MaxValueBytes(r.Limits.Memory/sqliteShare), r.Limits.Memory/aggregateShare)
+	a.Plan, err = r.statement.Translate(func(name []string) (*translate.Table, error) {
+		t, err := r.open(ctx, name)
+		if err == nil && described[t] == nil {
+			described[t] = &translate.Table{Columns: columnsOf(t)}
+			a.sources[described[t]] = t
 		}
-	}
-	if err == nil {
-		err = r.compile(a)
-	}
-	if err != nil {
-		a.close()
-		return nil, err
-	}
-	return a, nil
+		return described[t], err
+	}, functions)
+	return a, err
 }
 
-// compile first checks the statement as it was written. That gives the place of a mistake and the names of the result's columns, and refuses
-// one that is nested too deeply to rewrite.
-func (r *runner) compile(a *attempt) (err error) {
-	if a.columns, err = a.conn.Check(r.statement.text); err != nil {
-		return err
-	}
-	text, err := r.statement.rewrite(r.numbers, slices.ContainsFunc(r.tables, hasDecimals))
-	if err == nil {
-		a.statement, err = a.conn.Prepare(text)
-	}
-	return err
-}
-
-func hasDecimals(t *table.Table) bool {
-	return slices.ContainsFunc(t.Columns(), func(c table.Column) bool { return c.Kinds.Has(cell.Decimal) })
-}
-
-func columnsOf(t *table.Table) (columns []sqlite.Column) {
+func columnsOf(t *table.Table) (columns []translate.Column) {
 	for i, names := range t.Names() {
-		columns = append(columns, sqlite.Column{Names: names, Type: t.Type(i), Narrows: t.Narrows(i), FewValues: i == table.Partition})
+		columns = append(columns, translate.Column{Names: names, Type: t.Type(i), IsRecord: i <= table.Timestamp})
 	}
 	return columns
 }
@@ -130,7 +106,7 @@ func (r *runner) fixEnds(ctx context.Context) error {
 		return nil
 	}
 	r.hasEnds = true
-	return r.catalog.FixEnds(ctx, r.tables, r.Ends)
+	return r.catalog.FixEnds(ctx, r.opened, r.Ends)
 }
 
 var errEnoughRows = errors.New("enough rows")
@@ -139,75 +115,79 @@ func (r *runner) run(ctx context.Context, a *attempt) (*Result, error) {
 	if err := r.fixEnds(ctx); err != nil {
 		return nil, err
 	}
-	result := &Result{Columns: a.columns, rows: r.catalog.Disk.NewSpool()}
-	err := r.execute(ctx, a, func(row []cell.Cell) error {
+	result, cells := &Result{rows: r.catalog.Disk.NewSpool()}, make([]cell.Cell, len(a.Columns))
+	err := r.execute(ctx, a, func(row []value.Value) error {
 		if result.Truncated = r.MaxRows > 0 && result.Count == r.MaxRows; result.Truncated {
 			return errEnoughRows
 		}
-		return result.add(row)
+		for i, column := range a.Columns {
+			if column.Type == value.Bool && !column.IsStored { // a condition is shown as 1 or 0
+				column.Type = value.Int4
+			}
+			cells[i] = column.Type.Cell(row[i])
+		}
+		return result.add(cells)
 	})
 	if errors.Is(err, errEnoughRows) {
 		err = nil
 	}
-	// An error too may come from a column whose type was not known.
-	if why := r.whyRunAgain(a); why != "" && ctx.Err() == nil && !errors.As(err, new(table.UndecodableError)) {
-		if slices.ContainsFunc(r.tables, (*table.Table).IsLarge) {
-			r.say("%s, so the query runs again", why)
-		}
-		err = errRunAgain
+	if ctx.Err() == nil && !errors.As(err, new(table.UndecodableError)) { // an error too may come from a type that was not known
+		err = cmp.Or(r.checkColumns(a), a.misread, err)
 	}
 	if err != nil {
 		result.Close()
 		return nil, err
 	}
-	result.Warnings = slices.Concat(r.warnings, r.statementWarnings(a), r.columnWarnings(a), r.catalog.Warnings())
+	for _, column := range a.Columns {
+		result.Columns = append(result.Columns, column.Heading)
+	}
+	result.Warnings = slices.Concat(r.warnings, r.columnWarnings(a), r.catalog.Warnings())
 	return result, nil
 }
 
-func (r *runner) execute(ctx context.Context, a *attempt, visit func([]cell.Cell) error) error {
-	references := 0
-	for _, declared := range a.tables {
-		references += declared.References
-	}
-	for i, declared := range a.tables {
-		scanner := r.tables[i].NewScanner(declared.Used, references > 1)
-		defer scanner.Close()
-		declared.Scan = func(conditions []sqlite.Condition) sqlite.Rows {
-			bounds := table.Everything()
-			for _, c := range conditions {
-				bounds.Narrow(c.Column, c.Value, c.Lower, c.Upper)
+// checkColumns returns [errRunAgain] or a refusal if a run has found what makes its result wrong.
+func (r *runner) checkColumns(a *attempt) error {
+	for _, before := range a.Tables {
+		t := a.sources[before]
+		if name := t.Rival(); name != "" {
+			return fmt.Errorf("some records of %s have a field %s, so that name has two meanings; write _%[2]s for the record's, and _value ->> '%[2]s' for the field", t, name)
+		}
+		if why := r.change(before, t); why != "" {
+			if t.IsLarge() {
+				r.say("later records of %s have %s, so the query runs again", t, why)
 			}
-			return scanner.Scan(ctx, bounds)
+			return errRunAgain
 		}
 	}
-	return a.statement.Each(visit)
+	return nil
 }
 
-// whyRunAgain returns what a run has found that makes its result wrong, or "".
-func (r *runner) whyRunAgain(a *attempt) (why string) {
-	if r.numbers.Separate() {
-		why = "some numbers differ only after 15 digits"
-	}
-	for i, before := range a.tables {
-		now := columnsOf(r.tables[i])
-		takesAll := r.statement.mentions("natural") || r.statement.mentions("*") && usesAll(before)
-		for j, column := range now {
-			switch isNew, name := j >= len(before.Columns), r.tables[i].Columns()[j].Name; {
-			case isNew && (takesAll || r.statement.mentions(name)), !isNew && takesAll && !slices.Equal(column.Names, before.Columns[j].Names):
-				return fmt.Sprintf("later records of %s have the column %s", r.tables[i], name)
-			case !isNew && before.Used[j] && column.Type != before.Columns[j].Type:
-				return fmt.Sprintf("later records of %s have another type in %s", r.tables[i], name)
-			}
+func (r *runner) change(before *translate.Table, t *table.Table) string {
+	takesAll := before.TakesAll || r.statement.Mentions("natural")
+	for i, column := range columnsOf(t) {
+		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {
+		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !slices.Equal(column.Names, before.Columns[i].Names):
+			return "the column " + name
+		case !isNew && before.Used[i] && column.Type != before.Columns[i].Type:
+			return "another type in " + name
 		}
 	}
-	return why
+	return ""
 }
 
-func usesAll(t *sqlite.Table) bool {
-	for i, column := range t.Columns {
-		if column.Names != nil && !t.Used[i] {
-			return false
+// columnWarnings says where the columns fall short of the records.
+func (r *runner) columnWarnings(a *attempt) (warnings []string) {
+	for _, described := range a.Tables {
+		t := a.sources[described]
+		for i, c := range t.Columns()[:len(described.Columns)] {
+			switch names := described.Columns[i].Names; {
+			case i >= table.FirstField && r.statement.Mentions(c.Name) && !r.statement.Mentions(names[0]) && strings.HasPrefix(names[0], c.Name):
+				warnings = append(warnings, fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, names[0]))
+			case slices.Contains([]int{table.WindowStart, table.WindowEnd, table.Operation}, i) && described.Used[i] && !described.TakesAll && c.Kinds == 0 && t.HasRecords():
+				warnings = append(warnings, fmt.Sprintf("no record of %s has %s, so it is null", t, c.Name))
+			}
 		}
+		warnings = append(warnings, t.Warnings(described.TakesAll)...)
 	}
-	return true
+	return warnings
 }

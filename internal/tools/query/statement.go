@@ -4,19 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/config/textfile"
-	"github.com/weirstream/weir/internal/tools/query/sqlite"
 )
 
 // MaxStatementBytes bounds the text of a statement.
 const MaxStatementBytes = 256 << 10
 
-// tokenPattern matches a comment, a string or a quoted name, which may lack their ends, a number, a word, or any other character.
-var tokenPattern = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?(?:\*/|$)|(?:'[^']*(?:'|$))+|(?:"[^"]*(?:"|$))+|` + "(?:`[^`]*(?:`|$))+" +
-	`|\[[^\]]*\]?|\d*\.?\d[\w.]*|[\w$\x{80}-\x{10ffff}]+|\S`)
+// tokenPattern matches a comment, a string or a quoted name, which may lack their ends, a word, or any other character. It finds the ends
+// of statements in a script that may be incomplete, which the parser's scanner refuses.
+var tokenPattern = regexp.MustCompile(`(?s)--[^\r\n]*|/\*.*?(?:\*/|$)|[eE]'(?:[^'\\]|\\.?|'')*(?:'|$)|(?:'[^']*(?:'|$))+|(?:"[^"]*(?:"|$))+|` +
+	`\$\$.*?(?:\$\$|$)|[\w$\x{80}-\x{10ffff}]+|\S`)
 
 type token struct {
 	text  string
@@ -34,11 +34,8 @@ func tokenize(text string) (tokens []token) {
 
 // name returns what a word or a quoted name stands for.
 func (t token) name() string {
-	switch quote := t.text[:1]; quote {
-	case `"`, "`":
-		return strings.ReplaceAll(strings.TrimSuffix(t.text[1:], quote), quote+quote, quote)
-	case "[":
-		return strings.TrimSuffix(t.text[1:], "]")
+	if quoted, isQuoted := strings.CutPrefix(t.text, `"`); isQuoted {
+		return strings.ReplaceAll(strings.TrimSuffix(quoted, `"`), `""`, `"`)
 	}
 	return t.text
 }
@@ -77,62 +74,34 @@ func OneLine(statement string) string {
 	return line.String()
 }
 
-// statement is one statement. Only SQLite parses it.
-type statement struct {
-	text   string
-	tokens []token
-	names  map[string]bool // in lower case
-
-	inExpressionList []bool // by token
-}
-
-func parse(text string) (*statement, error) {
+// oneStatement returns a statement without its semicolon.
+func oneStatement(text string) (string, error) {
 	switch {
 	case len(text) > MaxStatementBytes:
-		return nil, fmt.Errorf("the statement is longer than %d KiB", MaxStatementBytes>>10)
+		return "", fmt.Errorf("the statement is longer than %d KiB", MaxStatementBytes>>10)
 	case strings.Contains(text, "\x00"):
-		return nil, errors.New("the statement has a NUL character; save it as UTF-8")
+		return "", errors.New("the statement has a NUL character; save it as UTF-8")
+	case !utf8.ValidString(text):
+		return "", errors.New("the statement is not UTF-8; save it in that encoding")
 	}
 	all, rest := Split(string(textfile.Decode([]byte(text))) + "\n;")
 	if rest != "" {
 		all = append(all, strings.TrimSuffix(rest, "\n;"))
 	}
 	if len(all) != 1 {
-		return nil, fmt.Errorf("want one statement, got %d", len(all))
+		return "", fmt.Errorf("want one statement, got %d", len(all))
 	}
-	s := &statement{text: strings.TrimSpace(all[0]), names: map[string]bool{}}
-	s.tokens = tokenize(s.text)
-	s.inExpressionList = s.findExpressionLists()
-	for _, t := range s.tokens {
-		s.names[strings.ToLower(t.name())] = true
-	}
-	if slices.Contains(strings.Fields("alter analyze attach begin commit create delete detach drop end insert pragma reindex release replace "+
-		"rollback savepoint update vacuum"), s.verb()) {
-		return nil, fmt.Errorf("%s is refused; %w", strings.ToUpper(s.verb()), sqlite.ErrNotReadOnly)
-	}
-	return s, s.checkCasts()
+	return strings.TrimSpace(all[0]), nil
 }
 
-// word returns a token in lower case, or "" beyond the statement's ends.
-func (s *statement) word(i int) string {
-	if i < 0 || i >= len(s.tokens) {
-		return ""
-	}
-	return strings.ToLower(s.tokens[i].text)
-}
-
-func (s *statement) verb() string { return s.word(0) }
-
-func (s *statement) mentions(name string) bool { return s.names[strings.ToLower(name)] }
-
-// locate adds to an error of SQLite the line with the mistake, and a mark below it.
-func locate(text string, e *sqlite.Error) string {
-	if e.Offset < 0 || e.Offset >= len(text) {
+// locate returns the line that has an offset, and a mark below that.
+func locate(text string, offset int) string {
+	if offset < 0 || offset >= len(text) {
 		return ""
 	}
 	const around = 40
-	before, after := []rune(text[strings.LastIndexByte(text[:e.Offset], '\n')+1:e.Offset]), []rune(text[e.Offset:])
+	before, after := []rune(text[strings.LastIndexAny(text[:offset], "\r\n")+1:offset]), []rune(text[offset:])
 	before = before[max(len(before)-around, 0):]
-	line, _, _ := strings.Cut(string(before)+string(after[:min(len(after), around)]), "\n")
-	return "\n  " + strings.ReplaceAll(strings.TrimRight(line, "\r"), "\t", " ") + "\n  " + strings.Repeat(" ", len(before)) + "^"
+	line, _, _ := strings.Cut(strings.ReplaceAll(string(before)+string(after[:min(len(after), around)]), "\r", "\n"), "\n")
+	return "\n  " + strings.ReplaceAll(line, "\t", " ") + "\n  " + strings.Repeat(" ", len(before)) + "^"
 }

@@ -1,4 +1,4 @@
-// Package cell has the values of a query's rows, the types of its columns, and the encoding in which rows wait in memory or on disk.
+// Package cell has the values of a query's rows as records have them, and the encoding in which rows wait in memory or on disk.
 package cell
 
 import (
@@ -111,48 +111,6 @@ func (s Kinds) Has(k Kind) bool { return s&(1<<k) != 0 }
 func (s Kinds) Only(kinds ...Kind) bool {
 	s &^= Set(Null, Unknown)
 	return s != 0 && s&^Set(kinds...) == 0
-}
-
-// Type is the type of a column.
-type Type string
-
-// The types.
-const (
-	AnyType        Type = "any" // its values have several types, or are all null
-	BoolType       Type = "boolean"
-	IntegerType    Type = "integer"
-	RealType       Type = "real"
-	NumberType     Type = "number" // like real, but its large integers stay integers
-	TextType       Type = "text"
-	TimeType       Type = "time"
-	TextOrTimeType Type = "text or time"
-	JSONType       Type = "json"
-	BytesType      Type = "blob"
-)
-
-// Type returns the type that holds the kinds.
-func (s Kinds) Type() Type {
-	switch {
-	case s.Only(Bool):
-		return BoolType
-	case s.Only(Int, LargeInt, HugeInt):
-		return IntegerType
-	case s.Only(Int, Decimal, Float):
-		return RealType
-	case s.Only(Int, LargeInt, HugeInt, Decimal, Float):
-		return NumberType
-	case s.Only(Time):
-		return TimeType
-	case s.Only(Text):
-		return TextType
-	case s.Only(Text, Time):
-		return TextOrTimeType
-	case s.Only(JSON):
-		return JSONType
-	case s.Only(Bytes):
-		return BytesType
-	}
-	return AnyType
 }
 
 // Append appends a cell to an encoded row. A row has its cells in any order, and a column without one is null.

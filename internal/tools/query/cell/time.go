@@ -2,8 +2,6 @@ package cell
 
 import (
 	"bytes"
-	"regexp"
-	"strconv"
 	"time"
 )
 
@@ -23,21 +21,16 @@ func LooksLikeTime(text []byte) bool {
 	return len(text) >= dateLength && text[4] == '-' && text[7] == '-' && text[0] <= '9'
 }
 
-var milliseconds = regexp.MustCompile(`^\d{11,15}$`)
-
-// ParseTime reads a date or a timestamp as ISO 8601 and SQL write them, or milliseconds since 1970. Without an offset it is in UTC.
+// ParseTime reads a date or a timestamp as ISO 8601 and SQL write them. Without an offset it is in UTC.
 func ParseTime(text []byte) (t time.Time, hasOffset, ok bool) {
-	if t, hasOffset, ok = parseISO(text); ok {
-		return t, hasOffset, true
+	if local, offset, hasOffset, ok := ParseISO(text); ok {
+		return local.Add(-offset), hasOffset, true
 	}
-	switch {
-	case string(text) == Infinity:
+	switch string(text) {
+	case Infinity:
 		return time.Unix(farSeconds, 0).UTC(), true, true
-	case string(text) == NegativeInfinity:
+	case NegativeInfinity:
 		return time.Unix(-farSeconds, 0).UTC(), true, true
-	case milliseconds.Match(text): // fewer digits would more likely be seconds, or a date without its hyphens
-		ms, _ := strconv.ParseInt(string(text), 10, 64)
-		return time.UnixMilli(ms).UTC(), true, true
 	}
 	return t, false, false
 }
@@ -67,9 +60,17 @@ func (s *timeScanner) number(digits, limit int) (n int) {
 	return n
 }
 
+// short reads a number of one or two digits.
+func (s *timeScanner) short(limit int) int {
+	if len(s.rest) > 1 && s.rest[1]-'0' <= 9 {
+		return s.number(2, limit)
+	}
+	return s.number(1, limit)
+}
+
 // clock reads HH:MM[:SS[.FRACTION]].
 func (s *timeScanner) clock() time.Duration {
-	d := time.Duration(s.number(2, 23)) * time.Hour
+	d := time.Duration(s.short(23)) * time.Hour
 	s.failed = !s.skip(':') || s.failed
 	if d += time.Duration(s.number(2, 59)) * time.Minute; !s.skip(':') {
 		return d
@@ -83,8 +84,12 @@ func (s *timeScanner) clock() time.Duration {
 	return d
 }
 
-// offset reads Z or ±HH[[:]MM].
+// offset reads Z, UTC or ±HH[[:]MM], which may follow a space.
 func (s *timeScanner) offset() (d time.Duration, found bool) {
+	if s.skip(' '); string(s.rest) == "UTC" {
+		s.rest = nil
+		return 0, true
+	}
 	isWest := s.skip('-')
 	if !isWest && !s.skip('+') {
 		return 0, s.skip('Z')
@@ -98,66 +103,24 @@ func (s *timeScanner) offset() (d time.Duration, found bool) {
 	return d, true
 }
 
-func parseISO(text []byte) (t time.Time, hasOffset, ok bool) {
+// ParseISO returns a finite date or timestamp as it is written, and its offset.
+func ParseISO(text []byte) (t time.Time, offset time.Duration, hasOffset, ok bool) {
 	const maxYearDigits = 9
 	s, yearDigits := timeScanner{rest: text}, bytes.IndexByte(text, '-')
 	if yearDigits < 4 || yearDigits > maxYearDigits {
-		return t, false, false
+		return t, 0, false, false
 	}
 	year := s.number(yearDigits, 1e9)
 	s.skip('-')
-	month := s.number(2, 12)
+	month := s.short(12)
 	s.failed = !s.skip('-') || s.failed
-	day := s.number(2, 31)
+	day := s.short(31)
 	if t = time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC); month == 0 || t.Day() != day {
-		return t, false, false
+		return t, 0, false, false
 	}
 	if s.skip('T') || s.skip(' ') {
-		var offset time.Duration
 		t = t.Add(s.clock())
 		offset, hasOffset = s.offset()
-		t = t.Add(-offset)
 	}
-	return t, hasOffset, !s.failed && len(s.rest) == 0
-}
-
-// CompareText compares the texts that are times as those, and others by their bytes. To be consistent, it compares a time with other text as
-// if it were written in UTC with a space. Digits are milliseconds only beside a time.
-func CompareText(a, b []byte) int {
-	if AreAlike(a, b) {
-		return bytes.Compare(a, b)
-	}
-	var bufferA, bufferB [40]byte
-	if !LooksLikeTime(a) && !LooksLikeTime(b) {
-		return bytes.Compare(a, b)
-	}
-	return bytes.Compare(normalize(bufferA[:0], a), normalize(bufferB[:0], b))
-}
-
-// AreAlike reports whether two times are written in the same way and with the same offset, so that their bytes are in their order.
-func AreAlike(a, b []byte) bool {
-	if len(a) != len(b) || !LooksLikeTime(a) || !LooksLikeTime(b) {
-		return false
-	}
-	inOffset := false
-	for i := dateLength; i < len(a); i++ {
-		isDigit := a[i]-'0' <= 9 && b[i]-'0' <= 9
-		if inOffset = inOffset || a[i] == '+' || a[i] == '-'; a[i] != b[i] && (inOffset || !isDigit) {
-			return false
-		}
-	}
-	return true
-}
-
-func normalize(buffer, text []byte) []byte {
-	t, _, ok := ParseTime(text)
-	switch {
-	case !ok && LooksLikeTime(text) && len(text) > dateLength && text[dateLength] == 'T': // the beginning of a time, as in 2026-05-17T08
-		return append(append(append(buffer, text[:dateLength]...), ' '), text[dateLength+1:]...)
-	case !ok || string(text) == Infinity || string(text) == NegativeInfinity: // their bytes are in order too
-		return text
-	case t.Year() > 9999:
-		buffer = append(buffer, ':') // it follows the digits
-	}
-	return t.AppendFormat(buffer, time.DateTime+".000000000")
+	return t, offset, hasOffset, !s.failed && len(s.rest) == 0
 }

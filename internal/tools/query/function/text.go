@@ -1,117 +1,223 @@
 package function
 
 import (
-	"bytes"
+	"crypto/md5" //nolint:gosec // it is a function of SQL
+	"encoding/hex"
 	"errors"
-	"fmt"
-	"regexp"
-	"regexp/syntax"
-	"strconv"
+	"slices"
+	"strings"
+	"unicode"
 	"unicode/utf8"
 
-	"github.com/weirstream/weir/internal/tools/query/cell"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
-// Nothing can stop a statement within a call. SQLite's instr, replace and trim take the product of their arguments' lengths, so they are replaced.
-
-// maxSteps bounds that product where it remains.
+// maxSteps bounds the product of a text's length and a pattern's, since nothing can stop a statement within a call.
 const maxSteps = 1 << 28
 
 var errTooLong = errors.New("the text and the pattern are too long for each other")
 
-func (s *state) find(arguments []cell.Cell) (cell.Cell, error) {
-	text := arguments[0].Text
-	at := bytes.Index(text, arguments[1].Text)
-	if at > 0 && (arguments[0].Kind != cell.Bytes || arguments[1].Kind != cell.Bytes) {
-		at = utf8.RuneCount(text[:at])
-	}
-	s.buffer = strconv.AppendInt(s.buffer[:0], int64(at+1), 10)
-	return cell.Cell{Kind: cell.Int, Text: s.buffer}, nil
-}
+func length(text string) int64 { return int64(utf8.RuneCountInString(text)) }
 
-func (s *state) replace(arguments []cell.Cell) (cell.Cell, error) {
-	text, old, replacement := arguments[0].Text, arguments[1].Text, arguments[2].Text
-	if len(old) == 0 {
-		return cell.Cell{Kind: cell.Text, Text: text}, nil
-	}
-	if int64(len(text)+bytes.Count(text, old)*(len(replacement)-len(old))) > s.maxBytes {
-		return cell.Cell{}, fmt.Errorf("the result has more than %d bytes", s.maxBytes)
-	}
-	return cell.Cell{Kind: cell.Text, Text: bytes.ReplaceAll(text, old, replacement)}, nil
-}
-
-func trimmer(trim func(text []byte, characters string) []byte) func([]cell.Cell) (cell.Cell, error) {
-	return func(arguments []cell.Cell) (cell.Cell, error) {
-		if len(arguments[0].Text)*len(arguments[1].Text) > maxSteps {
-			return cell.Cell{}, errTooLong
+// offsetOf returns how many bytes the first characters have.
+func offsetOf(text string, characters int64) int {
+	for i := range text {
+		if characters <= 0 {
+			return i
 		}
-		return cell.Cell{Kind: cell.Text, Text: trim(arguments[0].Text, string(arguments[1].Text))}, nil
+		characters--
+	}
+	return len(text)
+}
+
+func left(text string, n int64) string {
+	if n < 0 {
+		n += length(text)
+	}
+	return text[:offsetOf(text, n)]
+}
+
+func right(text string, n int64) string {
+	if n < 0 {
+		return text[offsetOf(text, -max(n, -1<<62)):]
+	}
+	return text[offsetOf(text, length(text)-n):]
+}
+
+func (c *Catalog) substring(text string, from, count int64) string {
+	if count < 0 {
+		c.fail("the length of a substring is negative")
+	}
+	from, count = min(max(from, -1<<40), 1<<40), min(count, 1<<41)
+	return left(text[offsetOf(text, from-1):], max(count+min(from-1, 0), 0))
+}
+
+func (c *Catalog) addText() {
+	t, n := c.text, c.int8
+	add2(c, "||", t, t, t, func(a, b string) string { return a + b })
+	add2(c, "||", c.bytes, c.bytes, c.bytes, func(a, b string) string { return a + b })
+	add1(c, "lower", t, t, strings.ToLower)
+	add1(c, "upper", t, t, strings.ToUpper)
+	add1(c, "initcap", t, t, initials)
+	add1(c, "length", t, c.int4, length)
+	c.alias("length", "char_length", "character_length")
+	add2(c, "left", t, n, t, left)
+	add2(c, "right", t, n, t, right)
+	add3(c, "substr", t, n, n, t, c.substring)
+	add2(c, "substr", t, n, t, func(text string, from int64) string { return text[offsetOf(text, max(from, 1)-1):] })
+	c.alias("substr", "substring")
+	add2(c, "strpos", t, t, c.int4, func(text, part string) int64 {
+		before, _, found := strings.Cut(text, part)
+		if !found {
+			return 0
+		}
+		return length(before) + 1
+	})
+	c.alias("strpos", "position")
+	add2(c, "starts_with", t, t, c.bool, strings.HasPrefix)
+	add3(c, "split_part", t, t, n, t, c.splitPart)
+	add1(c, "reverse", t, t, func(text string) string { runes := []rune(text); slices.Reverse(runes); return string(runes) })
+	add1(c, "ascii", t, c.int4, func(text string) int64 { first, _ := utf8.DecodeRuneInString(text + "\x00"); return int64(first) })
+	add1(c, "chr", n, t, func(code int64) string {
+		if code <= 0 || code > unicode.MaxRune || !utf8.ValidRune(rune(code)) {
+			c.fail("no character has the code %d", code)
+		}
+		return string(rune(code))
+	})
+	for _, data := range []codec[string]{t, c.bytes} {
+		add1(c, "octet_length", data, c.int4, func(s string) int64 { return int64(len(s)) })
+		add1(c, "md5", data, t, func(s string) string { sum := md5.Sum([]byte(s)); return hex.EncodeToString(sum[:]) }) //nolint:gosec // see above
+	}
+	add1(c, "length", c.bytes, c.int4, func(s string) int64 { return int64(len(s)) })
+	c.addEdits()
+	for _, name := range []string{"concat", "concat_ws", "decimal"} {
+		c.byName[name] = nil
 	}
 }
 
-// pattern is a regular expression with about the size of its program.
-type pattern struct {
-	*regexp.Regexp
-	size int
+func (c *Catalog) addEdits() {
+	t, n := c.text, c.int8
+	add3(c, "replace", t, t, t, t, func(text, old, replacement string) string {
+		if old == "" || !c.fits(float64(len(text)+strings.Count(text, old)*(len(replacement)-len(old)))) {
+			return text
+		}
+		return strings.ReplaceAll(text, old, replacement)
+	})
+	add3(c, "translate", t, t, t, t, translate)
+	add2(c, "repeat", t, n, t, c.repeat)
+	for name, trim := range map[string]func(text, characters string) string{"btrim": strings.Trim, "ltrim": strings.TrimLeft, "rtrim": strings.TrimRight} {
+		add1(c, name, t, t, func(text string) string { return trim(text, " ") })
+		add2(c, name, t, t, t, func(text, characters string) string {
+			if len(text)*len(characters) > maxSteps {
+				c.check(errTooLong)
+				return ""
+			}
+			return trim(text, characters)
+		})
+	}
+	for name, isLeft := range map[string]bool{"lpad": true, "rpad": false} {
+		pad := func(text string, width int64, fill string) string {
+			text = left(text, max(width, 0))
+			missing := max(width, 0) - length(text)
+			if fill = left(c.repeat(fill, missing/max(length(fill), 1)+1), missing); isLeft {
+				return fill + text
+			}
+			return text + fill
+		}
+		add3(c, name, t, n, t, t, pad)
+		add2(c, name, t, n, t, func(text string, width int64) string { return pad(text, width, " ") })
+	}
 }
 
-func sizeOf(tree *syntax.Regexp) int {
-	size := 1
-	if tree.Op == syntax.OpLiteral {
-		size = len(tree.Rune)
+func (c *Catalog) repeat(text string, count int64) string {
+	if count <= 0 || !c.fits(float64(count)*float64(len(text))) {
+		return ""
 	}
-	for _, part := range tree.Sub {
-		size += sizeOf(part)
-	}
-	return size * max(tree.Min, tree.Max, 1)
+	return strings.Repeat(text, int(count))
 }
 
-func compile(expression string) (p pattern, err error) {
-	const maxSize = 2500
-	tree, err := syntax.Parse(expression, syntax.Perl)
-	if err != nil {
-		return p, err
-	}
-	if p.size = sizeOf(tree); p.size > maxSize {
-		return p, errors.New("the pattern is too large; repeat less")
-	}
-	p.Regexp, err = regexp.Compile(expression)
-	return p, err
+func initials(text string) string {
+	inWord := false
+	return strings.Map(func(r rune) rune {
+		if r = unicode.ToLower(r); !inWord {
+			r = unicode.ToUpper(r)
+		}
+		inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
+		return r
+	}, text)
 }
 
-// patternFor returns the regular expression with which a text is searched.
-func (s *state) patternFor(expression, text []byte) (pattern, error) {
-	p, err := cached(s.patterns, expression, compile)
-	if err == nil && p.size*len(text) > maxSteps {
-		err = errTooLong
-	}
-	return p, err
-}
-
-// matches is what SQLite calls for text REGEXP pattern.
-func (s *state) matches(arguments []cell.Cell) (cell.Cell, error) {
-	pattern, err := s.patternFor(arguments[0].Text, arguments[1].Text)
-	if err != nil {
-		return cell.Cell{}, err
-	}
-	s.buffer = strconv.AppendBool(s.buffer[:0], pattern.Match(arguments[1].Text))
-	return cell.Cell{Kind: cell.Bool, Text: s.buffer}, nil
-}
-
-// extract returns a group of the first match, by default all of it. It returns null without a match.
-func (s *state) extract(arguments []cell.Cell) (cell.Cell, error) {
-	pattern, err := s.patternFor(arguments[1].Text, arguments[0].Text)
-	if err != nil {
-		return cell.Cell{}, err
-	}
-	group := 0
-	if len(arguments) > 2 {
-		if group, err = strconv.Atoi(string(arguments[2].Text)); err != nil || group < 0 || group > pattern.NumSubexp() {
-			return cell.Cell{}, fmt.Errorf("the pattern has no group %.20s", arguments[2].Text)
+func translate(text, from, to string) string {
+	replacements, targets := map[rune]rune{}, []rune(to)
+	for i, r := range slices.Backward([]rune(from)) {
+		if replacements[r] = -1; i < len(targets) {
+			replacements[r] = targets[i]
 		}
 	}
-	if found := pattern.FindSubmatchIndex(arguments[0].Text); found != nil && found[2*group] >= 0 {
-		return cell.Cell{Kind: cell.Text, Text: arguments[0].Text[found[2*group]:found[2*group+1]]}, nil
+	return strings.Map(func(r rune) rune {
+		if replacement, found := replacements[r]; found {
+			return replacement
+		}
+		return r
+	}, text)
+}
+
+func (c *Catalog) splitPart(text, separator string, n int64) string {
+	if n == 0 {
+		c.fail("split_part counts from 1, or from -1")
 	}
-	return cell.Cell{}, nil
+	if separator == "" && (n == 1 || n == -1) {
+		return text
+	} else if separator == "" {
+		return ""
+	} else if n < 0 {
+		n += int64(strings.Count(text, separator)) + 2
+	}
+	for part := range strings.SplitSeq(text, separator) {
+		if n--; n == 0 {
+			return part
+		}
+	}
+	return ""
+}
+
+// genericText has the functions that take the text of any value.
+func (c *Catalog) genericText(name string, types []value.Type) *Function {
+	switch {
+	case name == "concat" && len(types) > 0:
+		f := c.scalar(name, value.Text, func(v []value.Value) value.Value { return c.join(types, v, "") }, types...)
+		f.TakesNulls = true
+		return f
+	case name == "concat_ws" && len(types) > 1 && types[0] == value.Text:
+		f := c.scalar(name, value.Text, func(v []value.Value) value.Value {
+			c.isNull = v[0].IsNull()
+			return c.join(types[1:], v[1:], v[0].Text)
+		}, types...)
+		f.TakesNulls = true
+		return f
+	case name == "decimal" && len(types) == 1:
+		return c.scalar(name, value.Numeric, func(v []value.Value) value.Value {
+			return c.must(value.Numeric.Parse(strings.Trim(c.format(types[0], v[0]), `"`)))
+		}, types...)
+	}
+	return nil
+}
+
+func (c *Catalog) join(types []value.Type, values []value.Value, separator string) value.Value {
+	var parts []string
+	size := 0
+	for i, v := range values {
+		if v.IsNull() {
+			continue
+		}
+		text := c.format(types[i], v)
+		if types[i] == value.Bool {
+			text = text[:1]
+		}
+		parts, size = append(parts, text), size+len(text)+len(separator)
+	}
+	if !c.fits(float64(size)) {
+		return value.Value{}
+	}
+	return value.OfText(strings.Join(parts, separator))
 }

@@ -14,32 +14,18 @@ import (
 	"modernc.org/libc"
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/weirstream/weir/internal/tools/query/exact"
 	"github.com/weirstream/weir/internal/tools/query/function"
 	"github.com/weirstream/weir/internal/tools/query/scratch"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
 // ErrMemory means that SQLite needs more memory than it may take.
 var ErrMemory = errors.New("SQLite has reached its limit of memory")
 
-// ErrNotReadOnly is the error of a statement that does anything but read.
-var ErrNotReadOnly = errors.New("a query can only read: write a SELECT")
-
-// Error is an error of SQLite about a statement.
-type Error struct {
-	Text   string
-	Offset int // of the mistake in the statement, or -1
-}
-
-// Error returns the text.
-func (e *Error) Error() string { return e.Text }
-
 // Options configure a connection.
 type Options struct {
-	Memory    int64
-	Disk      *scratch.Disk
-	Numbers   *exact.Numbers
-	Functions []function.Function
+	Memory int64
+	Disk   *scratch.Disk
 	// Interrupted is called often. An error ends the statement.
 	Interrupted func() error
 }
@@ -59,12 +45,12 @@ type Conn struct {
 	failure error // the first one in a callback
 	trusted bool  // the running statement is ours
 
-	schemas   []string
-	tables    []*Table
-	cursors   handles[*cursor]
-	files     handles[*scratch.File]
-	sums      handles[*exact.Sum]
-	functions functionState
+	tables     []*Table
+	functions  []*function.Function
+	cursors    handles[*cursor]
+	files      handles[*scratch.File]
+	aggregates handles[*function.Aggregate]
+	row        []value.Value // the arguments of a call
 }
 
 // at returns the variable at an address in C's memory.
@@ -138,7 +124,7 @@ func Open(o Options) (*Conn, error) {
 		return nil, errAllocator
 	}
 	tls := libc.NewTLS()
-	c := &Conn{Options: o, tls: tls, thread: tls.ID, schemas: []string{"main"}}
+	c := &Conn{Options: o, tls: tls, thread: tls.ID}
 	sqliteConnections.add(c)
 	out := store(c, uintptr(0))
 	code := lib.Xsqlite3_open_v2(c.tls, c.cString(":memory:"), out, lib.SQLITE_OPEN_READWRITE|lib.SQLITE_OPEN_NOMUTEX, c.registerVFS())
@@ -160,18 +146,15 @@ func (c *Conn) configure() error {
 	const stepsBetweenChecks = 2000
 	lib.Xsqlite3_progress_handler(c.tls, c.db, stepsBetweenChecks, callback(progress), 0)
 	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_LENGTH, int32(MaxValueBytes(c.Memory)))
-	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000)
 	lib.Xsqlite3_limit(c.tls, c.db, lib.SQLITE_LIMIT_WORKER_THREADS, 0) // the callbacks know only this thread
 	return cmp.Or(
-		// Otherwise a misspelled column in double quotes would be a string.
-		c.check(lib.Xsqlite3_db_config(c.tls, c.db, lib.SQLITE_DBCONFIG_DQS_DML, c.arguments(int32(0), uintptr(0)))),
 		c.check(lib.Xsqlite3_set_authorizer(c.tls, c.db, callback(authorize), 0)),
 		// The size of the cache is also that of the runs of a sort, which are fastest if they fit the processor's cache.
 		c.exec("PRAGMA page_size = 8192; PRAGMA temp_store = FILE; PRAGMA cache_size = -2048"),
-		c.registerModule(), c.registerFunctions())
+		c.registerModule(), c.registerCollations())
 }
 
-// Close closes the connection, whose statements must be closed.
+// Close closes the connection.
 func (c *Conn) Close() {
 	lib.Xsqlite3_close_v2(c.tls, c.db)
 	lib.Xsqlite3_vfs_unregister(c.tls, c.vfs)
@@ -204,10 +187,8 @@ func (c *Conn) check(code int32) error {
 		return ErrMemory
 	case code == lib.SQLITE_OK || code == lib.SQLITE_ROW || code == lib.SQLITE_DONE:
 		return nil
-	case code == lib.SQLITE_AUTH:
-		return ErrNotReadOnly
 	}
-	return &Error{libc.GoString(lib.Xsqlite3_errmsg(c.tls, c.db)), int(lib.Xsqlite3_error_offset(c.tls, c.db))}
+	return errors.New("SQLite cannot run this form of a statement: " + libc.GoString(lib.Xsqlite3_errmsg(c.tls, c.db)))
 }
 
 // isStopped reports whether the statement is to end.
@@ -234,6 +215,3 @@ func authorize(tls *libc.TLS, _ uintptr, action int32, _, name, _, _ uintptr) in
 	}
 	return lib.SQLITE_OK
 }
-
-// Quote quotes a name.
-func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"unsafe"
@@ -13,88 +12,45 @@ import (
 	"modernc.org/libc"
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/weirstream/weir/internal/tools/query/cell"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
 // Table is a table that Go provides.
 type Table struct {
-	Schema, Name string
-	Columns      []Column
-	// Scan returns at least the rows that meet the conditions, with the cells of the columns that are used.
-	Scan func([]Condition) Rows
-
-	// [Conn.Prepare] sets these.
-	Used       []bool // by column
-	References int    // how many places of the statement read the table
-
-	address uintptr // of its sqlite3_vtab
+	Name    string
+	Columns []Column
+	// Scan returns at least the rows that meet the conditions.
+	Scan func([]Condition) (Rows, error)
 }
 
-// Column is a column of a [Table].
+// Column is a column of a [Table]. It has no affinity, so SQLite converts none of its values.
 type Column struct {
-	Names []string // none if it is not offered
-	Type  cell.Type
+	Name string
 	// Narrows is set if a condition on it can shorten a scan. FewValues allows a scan for each value of an IN.
 	Narrows, FewValues bool
+	// IsArgument makes the table a function. Each scan has a condition with the argument's value.
+	IsArgument bool
 }
 
 // Condition bounds a column. The bounds are inclusive, whatever the statement's operator.
 type Condition struct {
 	Column       int
 	Lower, Upper bool
-	Value        cell.Cell
+	Value        value.Value // valid during the call
 }
 
 // Rows is a scan of a [Table].
 type Rows interface {
-	// Next fills the cells, and returns a number that only this row has, in any scan. It returns [io.EOF] at the end.
-	Next(cells []cell.Cell) (id int64, err error)
+	// Next returns a number that only this row has, in any scan. It returns [io.EOF] at the end.
+	Next() (id int64, err error)
+	Value(column int) value.Value
 	Close()
 }
 
-// The declared types, which give a column its affinity, and tell a result how to show it.
-const (
-	declaredBool = "BOOLEAN"
-	declaredJSON = "JSON TEXT"
-)
-
-// missingPrefix precedes the name of a table that main lacks, while another schema has it.
-const missingPrefix = "missing "
-
-// MissingTable returns the name of the table that a statement lacks, with its schema if it has one there, or "".
-func (e *Error) MissingTable() string {
-	name, found := strings.CutPrefix(e.Text, "no such table: ")
-	if !found {
-		return ""
-	}
-	return strings.TrimPrefix(name, "main."+missingPrefix)
-}
-
 // AddTable makes a table known.
-//
-// SQLite builds no index on a virtual table, and would scan it for each row of a join. So the statement gets a view of it, whose rows
-// SQLite copies into an indexed table where that helps; see [Conn.Prepare].
 func (c *Conn) AddTable(t *Table) error {
-	var statements, selected []string
-	if !slices.ContainsFunc(c.schemas, func(known string) bool { return strings.EqualFold(known, t.Schema) }) {
-		c.schemas, statements = append(c.schemas, t.Schema), append(statements, "ATTACH ':memory:' AS "+Quote(t.Schema))
-	}
-	for i, column := range t.Columns {
-		for _, name := range column.Names {
-			selected = append(selected, fmt.Sprintf("c%d AS %s", i, Quote(name)))
-		}
-	}
-	// SQLite would take a name without a schema for a table of any schema, unless main has it.
-	statements = append(statements, fmt.Sprintf("CREATE VIEW IF NOT EXISTS main.%s AS SELECT * FROM %s", Quote(t.Name), Quote(missingPrefix+t.Name)))
-	if strings.EqualFold(t.Schema, "main") {
-		statements = append(statements, "DROP VIEW main."+Quote(t.Name))
-	}
-	number := len(c.tables)
 	c.tables = append(c.tables, t)
-	return c.exec(strings.Join(append(statements,
-		fmt.Sprintf(`CREATE VIRTUAL TABLE %s."weir %d" USING weir(%[2]d)`, Quote(t.Schema), number),
-		fmt.Sprintf(`CREATE VIEW %s.%s AS SELECT %s FROM "weir %d"`, Quote(t.Schema), Quote(t.Name), strings.Join(selected, ", "), number),
-	), "; "))
+	return c.exec(fmt.Sprintf("CREATE VIRTUAL TABLE %s USING weir(%d)", t.Name, len(c.tables)-1))
 }
 
 // virtualTable extends sqlite3_vtab.
@@ -113,7 +69,6 @@ type virtualCursor struct {
 type cursor struct {
 	table *Table
 	rows  Rows // nil between scans
-	cells []cell.Cell
 }
 
 func (c *Conn) registerModule() error {
@@ -122,7 +77,7 @@ func (c *Conn) registerModule() error {
 		FxBestIndex: callback(planScan), FxOpen: callback(openCursor), FxClose: callback(closeCursor), FxFilter: callback(startScan),
 		FxNext: callback(nextRow), FxEof: callback(isAtEnd), FxColumn: callback(readColumn), FxRowid: callback(readRowID),
 	})
-	return cmp.Or(c.check(lib.Xsqlite3_drop_modules(c.tls, c.db, store(c, [...]uintptr{c.cString("json_each"), c.cString("json_tree"), 0}))),
+	return cmp.Or(c.check(lib.Xsqlite3_drop_modules(c.tls, c.db, 0)),
 		c.check(lib.Xsqlite3_create_module_v2(c.tls, c.db, c.cString("weir"), module, 0, 0)))
 }
 
@@ -134,16 +89,11 @@ func createTable(tls *libc.TLS, db, aux uintptr, count int32, arguments, out, me
 func connectTable(tls *libc.TLS, db, _ uintptr, count int32, arguments, out, _ uintptr) int32 {
 	c := connOf(tls)
 	number, _ := strconv.Atoi(libc.GoString(unsafe.Slice(at[uintptr](arguments), count)[count-1]))
-	t, declarations := c.tables[number], []string{}
-	declared := map[cell.Type]string{
-		cell.BoolType: declaredBool, cell.IntegerType: "INTEGER", cell.RealType: "REAL", cell.TextType: "TEXT", cell.TimeType: "TEXT COLLATE " + timeCollation,
-		cell.TextOrTimeType: "TEXT COLLATE " + TextOrTimeCollation, cell.JSONType: declaredJSON,
+	var declarations []string
+	for _, column := range c.tables[number].Columns {
+		declarations = append(declarations, column.Name+map[bool]string{true: " HIDDEN"}[column.IsArgument])
 	}
-	for i, column := range t.Columns {
-		declarations = append(declarations, fmt.Sprintf("c%d %s", i, declared[column.Type]))
-	}
-	t.address = store(c, virtualTable{number: number})
-	*at[uintptr](out) = t.address
+	*at[uintptr](out) = store(c, virtualTable{number: number})
 	wasTrusted := c.trusted
 	c.trusted = true
 	defer func() { c.trusted = wasTrusted }()
@@ -170,13 +120,16 @@ func planScan(tls *libc.TLS, table, infoAt uintptr) int32 {
 			lib.SQLITE_INDEX_CONSTRAINT_EQ: bothBounds, lib.SQLITE_INDEX_CONSTRAINT_GT: lowerBound, lib.SQLITE_INDEX_CONSTRAINT_GE: lowerBound,
 			lib.SQLITE_INDEX_CONSTRAINT_LT: upperBound, lib.SQLITE_INDEX_CONSTRAINT_LE: upperBound,
 		}[constraint.Fop]
-		if constraint.Fusable == 0 || bounds == 0 || constraint.FiColumn < 0 || !t.Columns[constraint.FiColumn].Narrows {
+		if bounds == 0 || constraint.FiColumn < 0 {
 			continue
 		}
-		column := t.Columns[constraint.FiColumn]
-		collation := strings.ToLower(libc.GoString(lib.Xsqlite3_vtab_collation(tls, infoAt, int32(i))))
-		comparesAsText := column.Type == cell.TimeType && collation != timeCollation && collation != TextOrTimeCollation
-		if isList := lib.Xsqlite3_vtab_in(tls, infoAt, int32(i), -1) != 0; !comparesAsText && (!isList || column.FewValues) {
+		column, isList := t.Columns[constraint.FiColumn], lib.Xsqlite3_vtab_in(tls, infoAt, int32(i), -1) != 0
+		if column.IsArgument && constraint.Fusable == 0 {
+			return lib.SQLITE_CONSTRAINT // the tables that it depends on must come first
+		} else if column.IsArgument {
+			usages[i].Fomit = 1
+		}
+		if column.IsArgument || constraint.Fusable != 0 && column.Narrows && (!isList || column.FewValues) {
 			plan = append(plan, byte('0'+constraint.FiColumn), bounds)
 			usages[i].FargvIndex = int32(len(plan) / 2)
 		}
@@ -193,7 +146,7 @@ func openCursor(tls *libc.TLS, table, out uintptr) int32 {
 		return lib.SQLITE_NOMEM
 	}
 	t := c.tables[at[virtualTable](table).number]
-	*at[virtualCursor](address) = virtualCursor{handle: c.cursors.add(&cursor{table: t, cells: make([]cell.Cell, len(t.Columns))})}
+	*at[virtualCursor](address) = virtualCursor{handle: c.cursors.add(&cursor{table: t})}
 	*at[uintptr](out) = address
 	return lib.SQLITE_OK
 }
@@ -209,14 +162,17 @@ func closeCursor(tls *libc.TLS, address uintptr) int32 {
 func startScan(tls *libc.TLS, address uintptr, _ int32, planAt uintptr, count int32, values uintptr) int32 {
 	c, plan := connOf(tls), libc.GoString(planAt)
 	cur, conditions := c.cursors.get(at[virtualCursor](address).handle), make([]Condition, count)
-	for i, value := range unsafe.Slice(at[uintptr](values), count) {
+	for i, v := range unsafe.Slice(at[uintptr](values), count) {
 		bounds := plan[2*i+1]
-		conditions[i] = Condition{Column: int(plan[2*i] - '0'), Lower: bounds != upperBound, Upper: bounds != lowerBound, Value: c.cellOf(value, nil)}
+		conditions[i] = Condition{Column: int(plan[2*i] - '0'), Lower: bounds != upperBound, Upper: bounds != lowerBound, Value: c.valueOf(v)}
 	}
 	if cur.rows != nil {
 		cur.rows.Close()
 	}
-	cur.rows = cur.table.Scan(conditions)
+	var err error
+	if cur.rows, err = cur.table.Scan(conditions); err != nil {
+		return c.fail(err)
+	}
 	return nextRow(tls, address)
 }
 
@@ -224,7 +180,7 @@ func nextRow(tls *libc.TLS, address uintptr) int32 {
 	c, state := connOf(tls), at[virtualCursor](address)
 	cur := c.cursors.get(state.handle)
 	var err error
-	if state.id, err = cur.rows.Next(cur.cells); err == nil {
+	if state.id, err = cur.rows.Next(); err == nil {
 		state.atEnd = 0
 	} else if state.atEnd = 1; !errors.Is(err, io.EOF) {
 		return c.fail(err)
@@ -241,9 +197,6 @@ func readRowID(_ *libc.TLS, address, out uintptr) int32 {
 
 func readColumn(tls *libc.TLS, address, call uintptr, column int32) int32 {
 	c := connOf(tls)
-	cur := c.cursors.get(at[virtualCursor](address).handle)
-	if err := c.returnCell(call, cur.cells[column], cur.table.Columns[column].Type); err != nil {
-		return c.fail(err)
-	}
+	c.result(call, c.cursors.get(at[virtualCursor](address).handle).rows.Value(int(column)), nil)
 	return lib.SQLITE_OK
 }

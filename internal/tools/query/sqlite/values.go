@@ -1,64 +1,54 @@
 package sqlite
 
 import (
-	"strconv"
+	"unsafe"
 
 	"modernc.org/libc"
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/weirstream/weir/internal/tools/query/cell"
-	"github.com/weirstream/weir/internal/tools/query/exact"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
 // transient is SQLITE_TRANSIENT: SQLite copies the value.
 const transient = ^uintptr(0)
 
-// returnCell sets the result of a callback to a value of a column with a type.
-func (c *Conn) returnCell(call uintptr, value cell.Cell, column cell.Type) error {
-	switch kind := value.Kind; {
-	case kind == cell.Null || kind == cell.Unknown:
+// result ends a callback with a value or an error.
+func (c *Conn) result(call uintptr, v value.Value, err error) {
+	if err != nil {
+		lib.Xsqlite3_result_error_code(c.tls, call, c.fail(err))
+		return
+	}
+	switch v.Class {
+	case value.Null:
 		lib.Xsqlite3_result_null(c.tls, call)
-	case kind == cell.Bytes:
-		lib.Xsqlite3_result_blob(c.tls, call, c.stage(value.Text), int32(len(value.Text)), transient)
-	case kind >= cell.Text || column == cell.TextType || column == cell.TextOrTimeType:
-		lib.Xsqlite3_result_text(c.tls, call, c.stage(value.Text), int32(len(value.Text)), transient)
-	default:
-		number, err := c.numberOf(value, column)
-		c.returnNumber(call, number)
-		return err
+	case value.Integer:
+		lib.Xsqlite3_result_int64(c.tls, call, v.Int)
+	case value.Real:
+		lib.Xsqlite3_result_double(c.tls, call, v.Float)
+	case value.String:
+		lib.Xsqlite3_result_text(c.tls, call, c.stage(v.Text), int32(len(v.Text)), transient)
+	case value.Blob:
+		lib.Xsqlite3_result_blob(c.tls, call, c.stage(v.Text), int32(len(v.Text)), transient)
 	}
-	return nil
 }
 
-// numberOf converts a boolean or a number.
-func (c *Conn) numberOf(value cell.Cell, column cell.Type) (n exact.Number, err error) {
-	switch value.Kind {
-	case cell.Bool:
-		if n.IsInt = true; value.Text[0] == 't' {
-			n.Int = 1
-		}
-	case cell.Int, cell.LargeInt:
-		n.Int, err = strconv.ParseInt(string(value.Text), 10, 64)
-		// Among fractions, 10 / 4 must not be 2.
-		n.Float, n.IsInt = float64(n.Int), value.Kind == cell.LargeInt || column != cell.RealType && column != cell.NumberType
-	case cell.Float:
-		n.Float, _ = strconv.ParseFloat(string(value.Text), 64) // beyond its range it is infinite
+func (c *Conn) bind(statement uintptr, parameter int32, v value.Value) int32 {
+	switch v.Class {
+	case value.Integer:
+		return lib.Xsqlite3_bind_int64(c.tls, statement, parameter, v.Int)
+	case value.Real:
+		return lib.Xsqlite3_bind_double(c.tls, statement, parameter, v.Float)
+	case value.String:
+		return lib.Xsqlite3_bind_text(c.tls, statement, parameter, c.stage(v.Text), int32(len(v.Text)), transient)
+	case value.Blob:
+		return lib.Xsqlite3_bind_blob(c.tls, statement, parameter, c.stage(v.Text), int32(len(v.Text)), transient)
 	default:
-		n, err = c.Numbers.Parse(value.Text)
-	}
-	return n, err
-}
-
-func (c *Conn) returnNumber(call uintptr, n exact.Number) {
-	if n.IsInt {
-		lib.Xsqlite3_result_int64(c.tls, call, n.Int)
-	} else {
-		lib.Xsqlite3_result_double(c.tls, call, n.Float)
+		return lib.SQLITE_OK
 	}
 }
 
 // stage copies bytes to C's memory, where they stay until the next call.
-func (c *Conn) stage(data []byte) uintptr {
+func (c *Conn) stage(data string) uintptr {
 	if len(data) >= c.buffer.size {
 		libc.Xfree(c.tls, c.buffer.at)
 		c.buffer.size = 2*len(data) + 256
@@ -70,26 +60,25 @@ func (c *Conn) stage(data []byte) uintptr {
 	return c.buffer.at
 }
 
-// textOf returns a value as text, in SQLite's memory.
-func (c *Conn) textOf(value uintptr) []byte {
-	address := lib.Xsqlite3_value_text(c.tls, value)
-	if address == 0 {
-		return nil
+// stringAt returns a part of C's memory.
+func stringAt(address uintptr, size int32) string {
+	if size == 0 || address == 0 {
+		return ""
 	}
-	return bytesAt(address, lib.Xsqlite3_value_bytes(c.tls, value))
+	return unsafe.String(at[byte](address), size)
 }
 
-// cellOf returns a value of SQLite. The text of a number is appended to buffer, and any other is in SQLite's memory.
-func (c *Conn) cellOf(value uintptr, buffer []byte) cell.Cell {
-	switch lib.Xsqlite3_value_type(c.tls, value) {
+// valueOf returns a value of SQLite, whose text stays in SQLite's memory.
+func (c *Conn) valueOf(address uintptr) value.Value {
+	switch lib.Xsqlite3_value_type(c.tls, address) {
 	case lib.SQLITE_INTEGER:
-		return cell.Cell{Kind: cell.Int, Text: strconv.AppendInt(buffer, lib.Xsqlite3_value_int64(c.tls, value), 10)}
+		return value.OfInt(lib.Xsqlite3_value_int64(c.tls, address))
 	case lib.SQLITE_FLOAT:
-		return cell.Cell{Kind: cell.Float, Text: c.Numbers.AppendText(buffer, lib.Xsqlite3_value_double(c.tls, value))}
+		return value.OfFloat(lib.Xsqlite3_value_double(c.tls, address))
 	case lib.SQLITE_TEXT:
-		return cell.Cell{Kind: cell.Text, Text: c.textOf(value)}
+		return value.OfText(stringAt(lib.Xsqlite3_value_text(c.tls, address), lib.Xsqlite3_value_bytes(c.tls, address)))
 	case lib.SQLITE_BLOB:
-		return cell.Cell{Kind: cell.Bytes, Text: bytesAt(lib.Xsqlite3_value_blob(c.tls, value), lib.Xsqlite3_value_bytes(c.tls, value))}
+		return value.OfBytes(stringAt(lib.Xsqlite3_value_blob(c.tls, address), lib.Xsqlite3_value_bytes(c.tls, address)))
 	}
-	return cell.Cell{}
+	return value.Value{}
 }

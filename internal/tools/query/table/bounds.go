@@ -3,12 +3,11 @@ package table
 import (
 	"context"
 	"math"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/logcopy/committed"
-	"github.com/weirstream/weir/internal/tools/query/cell"
+	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
 // Bounds say which records a scan needs. It may return more.
@@ -27,13 +26,11 @@ func Everything() (b Bounds) {
 // Narrows reports whether a condition on a column can spare records. Any record may replace a latest row, so none does there.
 func (t *Table) Narrows(column int) bool { return column <= Timestamp && !t.IsLatest }
 
-// Narrow makes a value the lower bound of a column, the upper one, or both. It ignores a value of another type.
-func (b *Bounds) Narrow(column int, value cell.Cell, lower, upper bool) {
-	n, err := strconv.ParseInt(string(value.Text), 10, 64)
-	ok := err == nil && value.Kind == cell.Int
+// Narrow makes a value the lower bound of a column, the upper one, or both. It ignores null.
+func (b *Bounds) Narrow(column int, v value.Value, lower, upper bool) {
+	n, ok := v.Int, v.Class == value.Integer
 	if column == Timestamp {
-		t, _, isTime := cell.ParseTime(value.Text)
-		n, ok = t.UnixMilli(), isTime && value.Kind != cell.Bytes && 0 < t.Unix() && t.Year() < 9999
+		n, ok = v.Int/1000, ok && v.Int > 0 && v.AsTime().Year() < 9999
 	}
 	if ok && lower {
 		b.lowest[column] = max(b.lowest[column], n)

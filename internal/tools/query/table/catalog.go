@@ -94,7 +94,7 @@ func (c *Catalog) Stores() (stores []Name) {
 	return stores
 }
 
-// findTopic prefers the topic that has the same case, which SQL ignores.
+// findTopic prefers the topic that has the same case.
 func (c *Catalog) findTopic(name string) *logcopy.Topic {
 	if t := c.metadata.Topics[name]; t != nil {
 		return t
@@ -109,19 +109,28 @@ func (c *Catalog) findTopic(name string) *logcopy.Topic {
 // ErrNoTable is wrapped by the error for a table that does not exist.
 var ErrNoTable = errors.New("no such table")
 
-// Open returns the first table that a name may stand for, and that is not among the known ones. The name has a schema before it or not, and
-// lacks the quotes that would tell.
-func (c *Catalog) Open(ctx context.Context, name string, known []*Table) (*Table, error) {
+// Open returns the first table that a name may stand for. The name has a schema before it or not, and lacks the quotes that would tell.
+func (c *Catalog) Open(ctx context.Context, name string, _ []*Table) (*Table, error) {
 	candidates := []Name{{MainSchema, name}}
 	for i := range len(name) {
 		if name[i] == '.' {
 			candidates = append(candidates, Name{name[:i], name[i+1:]})
 		}
 	}
+	return c.open(ctx, name, candidates)
+}
+
+// OpenParts returns the table for the parts of a name in a statement. Of several, the first is a schema or a part of a topic's name.
+func (c *Catalog) OpenParts(ctx context.Context, parts []string) (*Table, error) {
+	n := Name{MainSchema, parts[0]}
+	if len(parts) > 1 {
+		n = Name{parts[0], strings.Join(parts[1:], ".")}
+	}
+	return c.open(ctx, strings.Join(parts, "."), []Name{n})
+}
+
+func (c *Catalog) open(ctx context.Context, name string, candidates []Name) (*Table, error) {
 	for _, n := range candidates {
-		if slices.ContainsFunc(known, func(t *Table) bool { return t.Schema == n.Schema && t.Name == n.Table }) {
-			continue
-		}
 		switch t, err := c.find(ctx, n); {
 		case err != nil:
 			return nil, err

@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -37,8 +36,8 @@ type Column struct {
 	// Schema is the last one that a value came with, and SchemaKinds has a bit for the kind of each, or bit 0 for a value without one.
 	Schema      *data.Schema
 	SchemaKinds uint32
-	// HasNumberText is set if a string has been a number with a fraction, as programs write decimals.
-	HasNumberText bool
+
+	typing typing
 }
 
 // shape has the columns of a table.
@@ -77,7 +76,8 @@ func (s *shape) merge(other *shape) {
 			i = s.addField(theirs.Name)
 		}
 		c := &s.columns[i]
-		c.Kinds, c.SchemaKinds, c.HasNumberText = c.Kinds|theirs.Kinds, c.SchemaKinds|theirs.SchemaKinds, c.HasNumberText || theirs.HasNumberText
+		c.Kinds, c.SchemaKinds = c.Kinds|theirs.Kinds, c.SchemaKinds|theirs.SchemaKinds
+		c.typing.merge(theirs.typing)
 		c.Schema = cmp.Or(theirs.Schema, c.Schema)
 	}
 }
@@ -90,12 +90,7 @@ func (c *Column) observe(value cell.Cell, schema *data.Schema) {
 	case value.Kind != cell.Null:
 		c.SchemaKinds |= 1
 	}
-	if value.Kind == cell.Decimal && bytes.IndexByte(value.Text, '.') > cell.ExactDigits {
-		c.Kinds |= cell.Set(cell.LargeInt) // it is one if its fraction is zero
-	}
-	if text := value.Text; value.Kind == cell.Text && len(text) > 2 && text[0] <= '9' && !c.HasNumberText {
-		c.HasNumberText = string(bytes.Trim(text, "-0123456789")) == "."
-	}
+	c.typing.observe(value)
 }
 
 // Columns returns all columns that are known so far.
@@ -108,7 +103,7 @@ func (t *Table) Warnings(takesAll bool) (warnings []string) {
 	}
 	if t.shape.lacksTypes {
 		warnings = append(warnings, fmt.Sprintf("the schema of %s is recursive, so its fields have the JSON form of their format: "+
-			"Protobuf's 64-bit integers are text, which decimal(x) converts, and Avro's dates and times are numbers", t))
+			"Protobuf's 64-bit integers are text, which x::numeric converts, and Avro's dates and times are numbers", t))
 	}
 	return warnings
 }
@@ -116,21 +111,11 @@ func (t *Table) Warnings(takesAll bool) (warnings []string) {
 // AddField adds a column for a field that no record has had.
 func (t *Table) AddField(name string) { t.shape.addField(name) }
 
-// Type returns the type of a column.
-func (t *Table) Type(column int) cell.Type {
-	kinds := t.shape.columns[column].Kinds
-	// Among words, the key 42 is a word too.
-	if (column == Key || column == Value) && kinds&cell.Set(cell.Text, cell.Time) != 0 && !kinds.Has(cell.Bytes) && !kinds.Only(cell.Time) {
-		kinds &= cell.Set(cell.Text, cell.Time)
-		kinds |= cell.Set(cell.Text)
-	}
-	return kinds.Type()
-}
-
 // Names returns the names of each column. One that is of no use in this table has none, unless the statement mentions it.
 //
-// A field takes its name from a column that every table has, which is always there with an underscore before it too. SQL ignores
-// the case of names, so of the fields that differ only in that, the later ones get a number.
+// A field of the sample takes its name from a column that every table has, which is always there with an underscore before it too. A name
+// must not change its meaning with the records that are read, so a later field does not. Names ignore their case, so of the fields that
+// differ only in that, the later ones get a number.
 func (t *Table) Names() [][]string {
 	columns, taken := t.shape.columns, map[string]bool{}
 	names := make([][]string, len(columns))
@@ -143,7 +128,8 @@ func (t *Table) Names() [][]string {
 		taken[strings.ToLower(free)] = true
 		return free
 	}
-	for i := FirstField; i < len(columns); i++ {
+	sampled := max(t.sampled, FirstField)
+	for i := FirstField; i < sampled; i++ {
 		names[i] = []string{take(columns[i].Name)}
 	}
 	for i, c := range columns[:failure] {
@@ -155,7 +141,23 @@ func (t *Table) Names() [][]string {
 			names[i] = append(names[i], take("_"+c.Name))
 		}
 	}
+	for i := sampled; i < len(columns); i++ {
+		names[i] = []string{take(columns[i].Name)}
+	}
 	return names
+}
+
+// Rival returns the name of a column that every table has, if the statement uses it and a field has turned up with it after the sample.
+func (t *Table) Rival() string {
+	names := t.Names()
+	for _, field := range t.shape.columns[max(t.sampled, FirstField):] {
+		for _, own := range names[:failure] {
+			if len(own) > 0 && strings.EqualFold(own[0], field.Name) && t.catalog.Mentions(own[0]) {
+				return own[0]
+			}
+		}
+	}
+	return ""
 }
 
 func (t *Table) isOfUse(column int) bool {

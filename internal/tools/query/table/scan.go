@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/weirstream/weir/internal/tools/query/cell"
@@ -35,6 +36,8 @@ type Scanner struct {
 	kept       *scratch.Spool
 	keptBounds Bounds
 	paused     *stream // it keeps its rows, and was left before its end, as by EXISTS
+
+	strict []strictColumn
 
 	undecodable  int64
 	firstFailure string
@@ -113,7 +116,8 @@ func (r *Rows) Next(cells []cell.Cell) (id int64, err error) {
 			return 0, err
 		}
 		id, row = splitRow(row)
-		if cell.Decode(cells, row); cells[failure].Kind == cell.Null {
+		cell.Decode(cells, row)
+		if s.checkTypes(id, cells); cells[failure].Kind == cell.Null {
 			return id, nil
 		}
 		r.undecodable++
@@ -125,6 +129,21 @@ func (r *Rows) Next(cells []cell.Cell) (id int64, err error) {
 		default:
 			s.undecodable = 0
 			return 0, UndecodableError(cells[failure].Text)
+		}
+	}
+}
+
+// checkTypes makes a value that its column cannot hold null, and notes that as the row's failure.
+func (s *Scanner) checkTypes(id int64, cells []cell.Cell) {
+	for _, column := range s.strict {
+		c := cells[column.index]
+		if f := familyOf(c.Kind); f == noFamily || f == column.family {
+			continue
+		}
+		if cells[column.index] = (cell.Cell{}); cells[failure].Kind == cell.Null {
+			t, partitions := s.table, int64(len(s.table.topic.Leaders))
+			cells[failure] = cell.Cell{Kind: cell.Failure, Text: fmt.Appendf(nil, "%s-%d, offset %d: the field %s is %.40q, but others have the type %s",
+				t.topic.Name, id%partitions, id/partitions, column.name, c.String(), column.typ)}
 		}
 	}
 }

@@ -35,6 +35,7 @@ type Table struct {
 	keys, values format
 	hasObjects   bool // many values of the sample are JSON objects, so one that is not JSON is damaged
 	shape        shape
+	sampled      int // how many columns the sample has
 	history      history
 	capture      capture
 	spans        []span // by partition
@@ -111,6 +112,7 @@ func (t *Table) sampleValues(ctx context.Context) error {
 
 func (t *Table) learnFrom(ctx context.Context, records []*kgo.Record) error {
 	t.chooseFormats(ctx, records)
+	defer func() { t.sampled = len(t.shape.columns) }()
 	return t.settle(nil, func(d *decoder) error {
 		for _, r := range records {
 			if err := d.decode(ctx, r); err != nil {

@@ -1,0 +1,308 @@
+package function
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+
+	"github.com/weirstream/weir/internal/tools/query/value"
+)
+
+// pattern is a regular expression of Go, into which the patterns of all dialects are translated.
+type pattern struct {
+	*regexp.Regexp
+	size int // about that of its program
+
+	hasAnchor bool
+	// isAmbiguous is set if PostgreSQL may choose another of several matches: it takes the longest or the shortest as a whole.
+	isAmbiguous bool
+}
+
+// dialect translates a pattern.
+type dialect struct {
+	name      string
+	translate func(string) (string, error)
+}
+
+func sizeOf(tree *syntax.Regexp) int {
+	size := 1
+	if tree.Op == syntax.OpLiteral {
+		size = len(tree.Rune)
+	}
+	for _, part := range tree.Sub {
+		size += sizeOf(part)
+	}
+	return size * max(tree.Min, tree.Max, 1)
+}
+
+func has(tree *syntax.Regexp, test func(*syntax.Regexp) bool) bool {
+	for _, part := range tree.Sub {
+		if has(part, test) {
+			return true
+		}
+	}
+	return test(tree)
+}
+
+func compile(expression string, isPostgres bool) (p *pattern, err error) {
+	const maxSize = 2500
+	tree, err := syntax.Parse(expression, syntax.Perl)
+	if err != nil {
+		return nil, err
+	}
+	if p = (&pattern{size: sizeOf(tree)}); p.size > maxSize {
+		return nil, errors.New("the pattern is too large; repeat less")
+	}
+	if p.Regexp, err = regexp.Compile(expression); err != nil || !isPostgres {
+		return p, err
+	}
+	repeats := func(isLazy bool) bool {
+		return has(tree, func(t *syntax.Regexp) bool {
+			return syntax.OpStar <= t.Op && t.Op <= syntax.OpRepeat && t.Flags&syntax.NonGreedy != 0 == isLazy && (t.Op != syntax.OpRepeat || t.Min != t.Max)
+		})
+	}
+	p.hasAnchor = has(tree, func(t *syntax.Regexp) bool { return syntax.OpBeginLine <= t.Op && t.Op <= syntax.OpNoWordBoundary })
+	if p.isAmbiguous = repeats(true) && (repeats(false) || strings.Contains(expression, "|")); !repeats(true) {
+		p.Longest()
+	}
+	return p, nil
+}
+
+// patternFor returns the pattern with which a text is searched, or nil after an error.
+func (c *Catalog) patternFor(d dialect, source, text string) *pattern {
+	p, err := cached(c.patterns, d.name+source, func(key string) (*pattern, error) {
+		expression, err := d.translate(key[len(d.name):])
+		if err != nil {
+			return nil, err
+		}
+		return compile(expression, d.name[0] == '~')
+	})
+	if err == nil && p.size*len(text) > maxSteps {
+		err = errTooLong
+	}
+	if c.check(err); err != nil {
+		return nil
+	}
+	return p
+}
+
+// wildcards returns the dialect of LIKE or of glob. A wildcard at either end becomes no anchor, which is faster.
+func wildcards(name, flags string, many, one, escape rune) dialect {
+	return dialect{name + ":", func(source string) (string, error) {
+		parts, isEscaped := []string{"^"}, false
+		for _, r := range source {
+			switch {
+			case !isEscaped && r == escape:
+				isEscaped = true
+			case !isEscaped && r == many:
+				parts = append(parts, ".*")
+			case !isEscaped && r == one:
+				parts = append(parts, ".")
+			default:
+				parts, isEscaped = append(parts, regexp.QuoteMeta(string(r))), false
+			}
+		}
+		if isEscaped {
+			return "", fmt.Errorf("the pattern %.40q ends with its escape character, or has a class", source)
+		}
+		if parts = append(parts, "$"); parts[len(parts)-2] == ".*" {
+			parts = parts[:len(parts)-2]
+		}
+		if len(parts) > 1 && parts[1] == ".*" {
+			parts = parts[2:]
+		}
+		return flags + strings.Join(parts, ""), nil
+	}}
+}
+
+var posixPart = regexp.MustCompile(`(?s)\\.|\[:\w+:\]|\[[.=]|\[\^?\]?|\(\?[^:]|.`)
+
+// posix translates a regular expression of PostgreSQL, whose classes know all of Unicode.
+func posix(source string) (string, error) {
+	const letter, space = `\pL`, `\t-\r \x{1680}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}`
+	classes := map[string]string{
+		`\w`: letter + `0-9_`, `\s`: space, "[:alpha:]": letter, "[:alnum:]": letter + "0-9", "[:upper:]": `\p{Lu}`, "[:lower:]": `\p{Ll}`, "[:space:]": space,
+		"[:digit:]": "0-9", "[:xdigit:]": "[:xdigit:]",
+	}
+	var out strings.Builder
+	inClass := false
+	for _, part := range posixPart.FindAllString(source, -1) {
+		class, isNegated := classes[strings.ToLower(part)], part != strings.ToLower(part)
+		switch {
+		case class != "" && !inClass && part[0] == '\\':
+			part = map[bool]string{false: "[", true: "[^"}[isNegated] + class + "]"
+		case class != "" && inClass && !isNegated:
+			part = class
+		case foreignPart.MatchString(part) && (inClass || part != "[."):
+			return "", fmt.Errorf("%s is not supported in a pattern of PostgreSQL; REGEXP and regexp_extract have the syntax of Go", part)
+		case part[0] == '[' || part == "]":
+			inClass = part != "]" && (!inClass || part[len(part)-1] != ']')
+		}
+		out.WriteString(part)
+	}
+	return "(?s)" + out.String(), nil
+}
+
+// foreignPart matches what has another meaning in Go, or none.
+var foreignPart = regexp.MustCompile(`^(\\[0-9BCE-Zbcegh-mo-qsuw-z]|\[:.*|\[[.=]|\(\?[^:i])$`)
+
+func (c *Catalog) addPatterns() {
+	t := c.text
+	match := func(name string, d dialect, prepare func(string) string) {
+		add2(c, name, t, t, c.bool, func(text, source string) bool {
+			p := c.patternFor(d, prepare(source), text)
+			return p != nil && p.MatchString(prepare(text))
+		})
+	}
+	same := func(text string) string { return text }
+	like, golang := wildcards("like", "(?s)", '%', '_', '\\'), dialect{"go:", func(source string) (string, error) { return source, nil }}
+	match("~~", like, same)
+	match("~~*", like, strings.ToLower)
+	match("~", posixWith(""), same)
+	match("~*", posixWith("i"), same)
+	match("regexp", golang, same)
+	add2(c, "like_escape", t, t, t, c.likeEscape)
+	add1(c, "similar_to_escape", t, t, similarTo)
+	add2(c, "regexp_like", t, t, c.bool, func(text, source string) bool {
+		p := c.patternFor(posixWith(""), source, text)
+		return p != nil && p.MatchString(text)
+	})
+	glob := wildcards("glob", "(?s)", '*', '?', -1)
+	add2(c, "glob", t, t, c.bool, func(source, text string) bool {
+		if strings.Contains(source, "[") {
+			c.fail("glob has no classes of characters here; write a regular expression")
+		}
+		p := c.patternFor(glob, source, text)
+		return p != nil && p.MatchString(text)
+	})
+	extract := func(text, source string, group int64) string {
+		return c.extract(c.patternFor(golang, source, text), text, group)
+	}
+	add3(c, "regexp_extract", t, t, c.int8, t, extract)
+	add2(c, "regexp_extract", t, t, t, func(text, source string) string { return extract(text, source, 0) })
+	add2(c, "substring", t, t, t, func(text, source string) string {
+		if p := c.searchPattern(source, "", text); p != nil {
+			return c.extract(p, text, int64(min(p.NumSubexp(), 1)))
+		}
+		return ""
+	})
+	add2(c, "regexp_substr", t, t, t, func(text, source string) string { return c.extract(c.searchPattern(source, "", text), text, 0) })
+	add3(c, "regexp_replace", t, t, t, t, func(text, source, replacement string) string { return c.replaceMatches(text, source, replacement, "") })
+	c.register(c.scalar("regexp_replace", value.Text, func(v []value.Value) value.Value {
+		return value.OfText(c.replaceMatches(v[0].Text, v[1].Text, v[2].Text, v[3].Text))
+	}, value.Text, value.Text, value.Text, value.Text))
+}
+
+func posixWith(flags string) dialect {
+	return dialect{"~" + flags + ":", func(source string) (string, error) {
+		expression, err := posix(source)
+		return "(?s" + flags + ")" + expression, err
+	}}
+}
+
+// searchPattern returns a pattern of PostgreSQL for a function that shows what has matched.
+func (c *Catalog) searchPattern(source, flags, text string) *pattern {
+	if flags != "" && flags != "i" {
+		c.fail("the flags of a pattern can only be g and i")
+		return nil
+	}
+	p := c.patternFor(posixWith(flags), source, text)
+	if p != nil && p.isAmbiguous {
+		c.fail("the pattern %.40q is both greedy and not; write a class such as [^,]* for .*?, or use regexp_extract", source)
+	}
+	return p
+}
+
+// extract returns a group of the first match. Without a match the result is null.
+func (c *Catalog) extract(p *pattern, text string, group int64) string {
+	if p == nil {
+		return ""
+	} else if group < 0 || group > int64(p.NumSubexp()) {
+		c.fail("the pattern has no group %d", group)
+		return ""
+	}
+	found := p.FindStringSubmatchIndex(text)
+	if c.isNull = found == nil || found[2*group] < 0; c.isNull {
+		return ""
+	}
+	return text[found[2*group]:found[2*group+1]]
+}
+
+var backReference = regexp.MustCompile(`\\[1-9&\\]|\$`)
+
+func (c *Catalog) replaceMatches(text, source, replacement, flags string) string {
+	p, count := c.searchPattern(source, strings.ReplaceAll(flags, "g", ""), text), 1
+	if p == nil {
+		return ""
+	} else if strings.Contains(flags, "g") {
+		count = -1
+	}
+	template := backReference.ReplaceAllStringFunc(replacement, func(part string) string {
+		if plain, isPlain := map[string]string{"$": "$$", `\\`: `\`, `\&`: "${0}"}[part]; isPlain {
+			return plain
+		}
+		return "${" + part[1:] + "}"
+	})
+	var out []byte
+	end, matches := 0, p.FindAllStringSubmatchIndex(text, count)
+	for i, match := range matches {
+		out, end = p.ExpandString(append(out, text[end:match[0]]...), template, text, match), match[1]
+		// Unlike Go, PostgreSQL finds an empty match right after another.
+		if count < 0 && match[0] < end && (i+1 == len(matches) || matches[i+1][0] > end) && c.matchesNothingAt(p, text, end) {
+			out = p.ExpandString(out, template, "", nil)
+		}
+		if !c.fits(float64(len(out))) {
+			return ""
+		}
+	}
+	return string(out) + text[end:]
+}
+
+func (c *Catalog) matchesNothingAt(p *pattern, text string, at int) bool {
+	if !p.hasAnchor || !p.MatchString("") {
+		return p.MatchString("")
+	}
+	around := "\x00" + left(text[at:], 1) // it is not at the start, and at the end only if the text is
+	for _, match := range p.FindAllStringIndex(around, -1) {
+		if match[0] <= 1 && match[1] > 0 {
+			if match[0] == 0 {
+				c.fail("a pattern with ^ or $ that can match nothing is not supported with the flag g")
+			}
+			return true
+		}
+	}
+	return false
+}
+
+// likeEscape gives a pattern of LIKE the backslash as its escape character.
+func (c *Catalog) likeEscape(source, escape string) string {
+	if length(escape) > 1 {
+		c.fail("ESCAPE takes one character")
+	}
+	var out strings.Builder
+	isEscaped := false
+	for _, r := range source {
+		isEscape := !isEscaped && string(r) == escape
+		if isEscape || r == '\\' && !isEscaped {
+			out.WriteByte('\\')
+		}
+		if isEscaped = isEscape; !isEscape {
+			out.WriteRune(r)
+		}
+	}
+	return out.String()
+}
+
+var similarPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?[^\]]*\]|[%_.^$(]`)
+
+// similarTo returns the regular expression for a pattern of SIMILAR TO.
+func similarTo(source string) string {
+	return "^(?:" + similarPart.ReplaceAllStringFunc(source, func(part string) string {
+		if len(part) > 1 {
+			return part
+		}
+		return map[string]string{"%": ".*", "_": ".", ".": `\.`, "^": `\^`, "$": `\$`, "(": "(?:"}[part]
+	}) + ")$"
+}

@@ -1,0 +1,83 @@
+package function
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/tools/query/value"
+)
+
+// Find returns the signature that PostgreSQL chooses for the types of some arguments, or nil. The rules are those of the chapter "Type
+// Conversion" in its manual. Where that finds a call ambiguous, the first signature wins.
+func (c *Catalog) Find(name string, types []value.Type) (best *Function) {
+	if f := c.generic(name, types); f != nil {
+		return f
+	}
+	isOperator := len(types) == 2 && !strings.ContainsAny(name, "abcdefghijklmnopqrstuvwxyz")
+	var bestScore []int
+	for _, f := range c.byName[name] {
+		if score := scoreOf(f.Params, types, isOperator); score != nil && slices.Compare(score, bestScore) > 0 {
+			best, bestScore = f, score
+		}
+	}
+	return best
+}
+
+// scoreOf returns nil if the parameters do not take the types. A higher score is better.
+func scoreOf(params, types []value.Type, isOperator bool) []int {
+	if len(params) != len(types) {
+		return nil
+	}
+	var exact, preferred, alike, texts, guessed int
+	for i, t := range types {
+		isPreferred := slices.Contains([]value.Type{value.Float8, value.TimestampTZ, value.Interval, value.Text, value.JSONB}, params[i])
+		switch {
+		case !t.Widens(params[i]):
+			return nil
+		case t == params[i]:
+			exact++
+		case t != value.Unknown && isPreferred:
+			preferred++
+		case t != value.Unknown:
+		case isOperator && params[i] == types[1-i]:
+			alike++
+		case params[i] == value.Text:
+			texts++
+		case isPreferred:
+			guessed++
+		}
+	}
+	return []int{exact, alike, preferred, texts, guessed}
+}
+
+// generic returns a signature of a function that takes any types, or nil.
+func (c *Catalog) generic(name string, types []value.Type) *Function {
+	types = slices.Clone(types)
+	for i, t := range types {
+		if t == value.Unknown {
+			types[i] = value.Text
+		}
+	}
+	if f := c.genericText(name, types); f != nil {
+		return f
+	}
+	return c.genericJSON(name, types)
+}
+
+// Extreme returns greatest or least for some values of a type.
+func (c *Catalog) Extreme(name string, t value.Type, count int) *Function {
+	sign := 1
+	if name == "least" {
+		sign = -1
+	}
+	f := c.scalar(name, t, func(arguments []value.Value) (best value.Value) {
+		for _, v := range arguments {
+			if !v.IsNull() && (best.IsNull() || sign*t.Compare(v, best) > 0) {
+				best = v
+			}
+		}
+		return best
+	}, slices.Repeat([]value.Type{t}, count)...)
+	f.TakesNulls = true
+	return f
+}

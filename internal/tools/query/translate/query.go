@@ -1,0 +1,206 @@
+package translate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/weirstream/weir/internal/tools/query/value"
+)
+
+// query is a translated SELECT. Its columns may still be converted, as for a UNION.
+type query struct {
+	with       string
+	isDistinct bool
+	columns    []column
+	rest       string // FROM and WHERE
+	tail       string // ORDER BY and LIMIT
+}
+
+func (q query) sql() string {
+	items := make([]string, len(q.columns))
+	for i, c := range q.columns {
+		items[i] = ordered(c.settled()) + " AS " + ColumnName(i)
+	}
+	return q.with + "SELECT " + map[bool]string{true: "DISTINCT "}[q.isDistinct] + cmp.Or(strings.Join(items, ", "), "1") + q.rest + q.tail
+}
+
+// columnsAs returns the columns of a query as the one around it has them.
+func columnsAs(alias string, columns []column) []column {
+	outer := make([]column, len(columns))
+	for i, c := range columns {
+		outer[i] = column{expr: expr{sql: alias + "." + ColumnName(i), typ: c.settled().typ, isStored: c.isStored, at: c.at}, name: c.name, heading: c.heading}
+	}
+	return outer
+}
+
+func (t *translator) over(sql string, columns []column) query {
+	alias := t.newAlias()
+	return query{columns: columnsAs(alias, columns), rest: " FROM (" + sql + ") AS " + alias}
+}
+
+// enclose returns a query that only reads another.
+func (t *translator) enclose(q query) query { return t.over(q.sql(), q.columns) }
+
+func (t *translator) query(tree *ast.SelectStmt, outer *scope) query {
+	q := t.selection(tree, outer, false)
+	t.refuseIf(len(q.columns) == 0, "an empty select list", "write * or some columns")
+	return q
+}
+
+func (t *translator) selection(tree *ast.SelectStmt, outer *scope, isExists bool) query {
+	if tree == nil || tree.GetIntoClause() != nil || len(tree.GetLockingClause()) > 0 {
+		panic(bailout{ErrNotSelect})
+	}
+	defer t.enter(&ast.Node{})()
+	outer, with := t.with(tree.GetWithClause(), outer)
+	var q query
+	var o ordering
+	if isSimple := tree.GetOp() == ast.SetOperation_SETOP_NONE && len(tree.GetValuesLists()) == 0; isSimple {
+		q, o = t.simpleSelect(tree, outer, isExists && len(tree.GetDistinctClause())+len(tree.GetSortClause())+len(tree.GetGroupClause()) == 0)
+	} else {
+		q = t.compound(tree, outer)
+		o = t.orderingOf(&q, tree, func(n *ast.Node) expr {
+			defer t.enter(n)()
+			t.refuse("here ORDER BY can only have the names and positions of the result's columns")
+			return expr{}
+		})
+	}
+	q = t.sorted(q, o)
+	q.with, q.tail = with, q.tail+t.limit(tree, outer)
+	return q
+}
+
+// arm returns a side of a set operation, in a form that SQLite takes there.
+func (t *translator) arm(tree *ast.SelectStmt, outer *scope) query {
+	q := t.query(tree, outer)
+	if q.with != "" || q.tail != "" || q.isDistinct {
+		return t.enclose(q)
+	}
+	return q
+}
+
+// align converts the columns of some queries to their common types.
+func (t *translator) align(what string, isOrdered bool, all ...query) {
+	for _, q := range all {
+		if len(q.columns) != len(all[0].columns) {
+			t.refuse("each part of %s must have the same number of columns", what)
+		}
+	}
+	for i := range all[0].columns {
+		for j, e := range t.unify(what, mapped(all, func(q query) expr { return q.columns[i].expr })...) {
+			if all[j].columns[i].expr = e; isOrdered {
+				t.sortable(e)
+			}
+		}
+	}
+}
+
+func (t *translator) compound(tree *ast.SelectStmt, outer *scope) query {
+	if rows := tree.GetValuesLists(); len(rows) > 0 {
+		return t.values(rows, &scope{parent: outer, clause: "VALUES"})
+	}
+	operator := strings.TrimPrefix(tree.GetOp().String(), "SETOP_")
+	left, right := t.arm(tree.GetLarg(), outer), t.arm(tree.GetRarg(), outer)
+	t.align(operator, operator != "UNION" || !tree.GetAll(), left, right)
+	columns := left.columns
+	if tree.GetAll() && operator == "UNION" {
+		operator += " ALL"
+	} else if tree.GetAll() {
+		left, right = t.numbered(left), t.numbered(right)
+	}
+	return t.over(left.sql()+" "+operator+" "+right.sql(), columns)
+}
+
+// numbered tells equal rows apart, so that INTERSECT and EXCEPT count them as they do with ALL.
+func (t *translator) numbered(q query) query {
+	q = t.enclose(q)
+	partition := list(q.columns, func(c column) string { return ordered(c.expr) })
+	q.columns = append(q.columns, column{expr: t.make(value.Int8, "row_number() OVER (PARTITION BY %s)", partition)})
+	return q
+}
+
+func (t *translator) values(nodes []*ast.Node, s *scope) query {
+	rows := mapped(nodes, func(n *ast.Node) query {
+		return query{columns: mapped(t.exprs(s, n.GetList().GetItems()), func(e expr) column { return column{expr: e} })}
+	})
+	t.align("VALUES", false, rows...)
+	q := t.over("VALUES "+list(rows, func(q query) string { return "(" + list(q.columns, func(c column) string { return c.sql }) + ")" }), rows[0].columns)
+	for i := range q.columns {
+		c := &q.columns[i]
+		c.name = fmt.Sprint("column", i+1)
+		c.heading, c.sql = c.name, strings.TrimSuffix(c.sql, ColumnName(i))+c.name
+	}
+	return q
+}
+
+// cte is a query of WITH.
+type cte struct {
+	name    string
+	columns []column // nil while the first part of a recursive one is translated
+	scans   int      // of tables, in its query
+	reads   int
+}
+
+func (t *translator) readCTE(c *cte) relation {
+	if c.columns == nil {
+		t.refuse("a recursive query must be a UNION whose first part does not read it")
+	}
+	if c.reads++; c.reads > 1 {
+		t.Scans += c.scans
+	}
+	alias := t.newAlias()
+	return relation{sql: c.name + " AS " + alias, columns: columnsAs(alias, c.columns)}
+}
+
+// with returns a scope that has the queries of a WITH, and their text.
+func (t *translator) with(clause *ast.WithClause, outer *scope) (*scope, string) {
+	if clause == nil {
+		return outer, ""
+	}
+	s := &scope{parent: outer, ctes: map[string]*cte{}}
+	return s, "WITH RECURSIVE " + list(clause.GetCtes(), func(n *ast.Node) string {
+		defer t.enter(n)()
+		x, c, scans := n.GetCommonTableExpr(), &cte{name: "w" + t.newAlias()}, t.Scans
+		t.refuseIf(x.GetSearchClause() != nil || x.GetCycleClause() != nil || s.ctes[x.GetCtename()] != nil, "SEARCH, CYCLE or a second query with one name", "")
+		name := func(q query) {
+			c.columns = t.renamed(relation{columns: slices.Clone(q.columns)}, "", &ast.Alias{Aliasname: x.GetCtename(), Colnames: x.GetAliascolnames()}).columns
+		}
+		var sql string
+		if tree := x.GetCtequery().GetSelectStmt(); clause.GetRecursive() && tree.GetOp() == ast.SetOperation_SETOP_UNION && isBare(tree) {
+			s.ctes[x.GetCtename()] = c
+			sql = t.recursive(tree, s, c, name)
+		} else {
+			q := t.query(tree, s)
+			name(q)
+			sql = q.sql()
+		}
+		s.ctes[x.GetCtename()], c.scans, c.reads = c, t.Scans-scans, 0
+		return c.name + " AS (" + sql + ")"
+	}) + " "
+}
+
+func isBare(tree *ast.SelectStmt) bool {
+	return tree.GetWithClause() == nil && len(tree.GetSortClause()) == 0 && tree.GetLimitCount() == nil && tree.GetLimitOffset() == nil
+}
+
+// recursive translates a UNION whose second part may read it. The first part gives the columns their types.
+func (t *translator) recursive(tree *ast.SelectStmt, s *scope, c *cte, name func(query)) string {
+	first := t.arm(tree.GetLarg(), s)
+	name(first)
+	scans := t.Scans
+	next := t.arm(tree.GetRarg(), s)
+	t.Scans += t.Scans - scans // it runs for each row
+	t.align("UNION", !tree.GetAll(), first, next)
+	for i, before := range c.columns {
+		// An integer's size may depend on where a field came from, and a wider one has the same form.
+		if was, is := before.settled().typ, first.columns[i].typ; c.reads > 0 && was != is && (!was.IsInteger() || !is.IsInteger()) {
+			t.refuse("the column %s is %s in the first part of the recursive query, and %s in the second; cast it in the first", before.name, was, is)
+		}
+	}
+	name(first)
+	return first.sql() + " UNION " + map[bool]string{true: "ALL "}[tree.GetAll()] + next.sql()
+}

@@ -1,0 +1,152 @@
+package translate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/oliphant/ast"
+)
+
+// column is a column of an item of FROM, or of a query's result.
+type column struct {
+	expr
+	table, name, heading string
+	isHidden             bool // * leaves it out
+	needsTable           bool // USING has merged it, so its name alone means the merged one
+	isRecord             bool
+
+	source *Table // if it is one of that
+	index  int
+}
+
+// scope is what the expressions of one SELECT can name.
+type scope struct {
+	parent  *scope
+	columns []column
+	ctes    map[string]*cte
+	targets []target // whose aliases count where no column has the name
+	windows map[string]*ast.WindowDef
+	uses    int // of its columns
+
+	// clause names the place of an expression that cannot have an aggregate. It is "" in the select list, HAVING and ORDER BY.
+	clause   string
+	grouping *grouping
+	// allowsWindows and allowsSets are set in the select list. sets has the function there that returns rows.
+	allowsWindows, allowsSets bool
+	sets                      []string
+}
+
+// sameName reports whether a name of the parser stands for another. Names ignore their case, since the fields of records have any.
+func sameName(parsed, name string) bool {
+	const maxNameBytes = 63
+	return strings.EqualFold(parsed, name) || len(name) > maxNameBytes && strings.EqualFold(parsed, strings.ToValidUTF8(name[:maxNameBytes], ""))
+}
+
+// find returns the column that a name stands for, or nil. Of several, that with the same case wins.
+func (t *translator) find(columns []column, table, name string) *column {
+	var found []*column
+	for i := range columns {
+		if c := &columns[i]; sameName(name, c.name) && (table == "" && !c.needsTable || table != "" && sameName(table, c.table)) {
+			found = append(found, c)
+		}
+	}
+	if len(found) > 1 {
+		if found = slices.DeleteFunc(found, func(c *column) bool { return c.name != name }); len(found) != 1 {
+			t.refuse("the column %s is ambiguous; write its table before it", name)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return found[0]
+}
+
+// splitName returns the table and the column of a reference. The column of * is "".
+func splitName(ref *ast.ColumnRef) (table, name string) {
+	parts := words(ref.GetFields())
+	if len(parts) > 1 {
+		table = parts[len(parts)-2]
+	}
+	return table, parts[len(parts)-1]
+}
+
+// resolve returns the innermost column with a name, and its scope.
+func (t *translator) resolve(s *scope, table, name string) (*column, *scope) {
+	for ; s != nil; s = s.parent {
+		if c := t.find(s.columns, table, name); c != nil {
+			return c, s
+		} else if table != "" && slices.ContainsFunc(s.columns, func(c column) bool { return sameName(table, c.table) }) {
+			break
+		}
+	}
+	return nil, nil
+}
+
+func (t *translator) columnRef(s *scope, table, name string) expr {
+	t.refuseIf(name == "", "* in an expression", "name the columns")
+	if c, owner := t.resolve(s, table, name); c != nil {
+		return t.use(owner, c)
+	}
+	if i := s.aliased(name); i >= 0 && table == "" {
+		targets := s.targets
+		defer func() { s.targets = targets }()
+		s.targets = nil // an alias cannot refer to another
+		return t.expr(s, targets[i].node)
+	}
+	written := t.written(t.at)
+	err := t.errorAt(t.at, "no such column: %s", strings.Join(written, "."))
+	if err.Missing = written[len(written)-1]; len(written) > 1 {
+		err.Qualifier = written[len(written)-2]
+	}
+	panic(bailout{err})
+}
+
+// aliased returns the item of the select list that has an alias, or -1.
+func (s *scope) aliased(name string) int {
+	return slices.IndexFunc(s.targets, func(x target) bool { return x.hasAlias && sameName(name, x.name) })
+}
+
+// read notes that a table's column is needed.
+func (c *column) read() expr {
+	if c.source != nil {
+		c.source.Used[c.index] = true
+	}
+	return c.expr
+}
+
+// use returns a column of a scope, or in a grouped query its key.
+func (t *translator) use(owner *scope, c *column) expr {
+	e := c.read()
+	owner.uses, e.at = owner.uses+1, t.at
+	if g := owner.grouped(); g != nil {
+		if key, isKey := g.keyFor(e); isKey {
+			return key
+		}
+		g.loose = append(g.loose, t.errorAt(t.at, "the column %s must be in GROUP BY, or in an aggregate such as min(%[1]s)", c.name))
+	}
+	return e
+}
+
+// grouped returns the grouping if expressions are computed for each group now, and nil if for each row.
+func (s *scope) grouped() *grouping {
+	if s.clause != "" {
+		return nil
+	}
+	return s.grouping
+}
+
+// within translates the expressions of a clause that is computed for each row.
+func (s *scope) within(clause string, translate func()) {
+	before, windows, sets := s.clause, s.allowsWindows, s.allowsSets
+	s.clause, s.allowsWindows, s.allowsSets = clause, false, false
+	translate()
+	s.clause, s.allowsWindows, s.allowsSets = before, windows, sets
+}
+
+// outerUses counts the uses of the columns of the enclosing queries.
+func (s *scope) outerUses() (n int) {
+	for s = s.parent; s != nil; s = s.parent {
+		n += s.uses
+	}
+	return n
+}

@@ -1,0 +1,122 @@
+package translate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/oliphant/ast"
+)
+
+// target is an item of a select list: an expression, or a column that * stands for.
+type target struct {
+	node          *ast.Node
+	column        *column
+	name, heading string
+	hasAlias      bool
+}
+
+// bareName returns the name that an expression consists of, or "".
+func bareName(n *ast.Node) string {
+	if fields := n.GetColumnRef().GetFields(); len(fields) == 1 {
+		return lastWord(fields)
+	}
+	return ""
+}
+
+// impliedName returns the name by which an outer query knows an expression without an alias.
+func impliedName(n *ast.Node) string {
+	switch x := contentOf(n).(type) {
+	case *ast.ColumnRef:
+		return lastWord(x.GetFields())
+	case *ast.FuncCall:
+		return lastWord(x.GetFuncname())
+	case *ast.TypeCast:
+		return cmp.Or(impliedName(x.GetArg()), lastWord(x.GetTypeName().GetNames()))
+	case *ast.CoalesceExpr:
+		return "coalesce"
+	case *ast.SQLValueFunction:
+		return strings.ToLower(strings.TrimPrefix(x.GetOp().String(), "SVFOP_"))
+	}
+	return ""
+}
+
+// targets lists the items of a select list. In EXISTS, * needs no column.
+func (t *translator) targets(s *scope, items []*ast.Node, ignoresStar bool) (all []target) {
+	for _, item := range items {
+		x := item.GetResTarget()
+		if ref := x.GetVal().GetColumnRef(); ref == nil || lastWord(ref.GetFields()) != "" {
+			all = append(all, target{node: x.GetVal(), name: cmp.Or(x.GetName(), impliedName(x.GetVal())), heading: t.heading(x), hasAlias: x.GetName() != ""})
+		} else if !ignoresStar {
+			all = append(all, t.star(s, ref)...)
+		}
+	}
+	return all
+}
+
+func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
+	table, _ := splitName(ref)
+	for i := range s.columns {
+		c := &s.columns[i]
+		if table == "" && c.isHidden || table != "" && !sameName(table, c.table) || c.isHidden && !c.needsTable {
+			continue
+		}
+		if all = append(all, target{column: c, name: c.name, heading: c.heading}); c.source != nil {
+			c.source.TakesAll = true
+		}
+	}
+	if len(all) == 0 {
+		t.refuseAt(ref.GetLocation(), "FROM has no table for this *")
+	}
+	return all
+}
+
+func (t *translator) target(s *scope, x target) column {
+	c := column{name: x.name, heading: x.heading}
+	if x.node == nil {
+		c.expr = t.use(s, x.column)
+		return c
+	}
+	if c.expr = t.expr(s, x.node); !x.hasAlias && x.node.GetColumnRef() != nil {
+		table, name := splitName(x.node.GetColumnRef())
+		if source, _ := t.resolve(s, table, name); source != nil {
+			c.name, c.heading = source.name, source.heading
+		}
+	}
+	return c
+}
+
+// simpleSelect translates a SELECT with its ORDER BY, whose keys may need the columns of FROM.
+func (t *translator) simpleSelect(tree *ast.SelectStmt, outer *scope, ignoresStar bool) (q query, o ordering) {
+	s, scans := &scope{parent: outer}, t.Scans
+	items, where := t.from(s, tree.GetFromClause()), ""
+	s.targets = t.targets(s, tree.GetTargetList(), ignoresStar)
+	t.nameWindows(s, tree.GetWindowClause())
+	if tree.GetWhereClause() != nil {
+		s.within("WHERE", func() { where = " WHERE " + t.condition(s, tree.GetWhereClause(), "WHERE") })
+	}
+	g, having := t.groupBy(s, tree), ""
+	s.grouping, t.Scans = g, t.Scans+(t.Scans-scans)*max(len(g.sets)-1, 0)
+	if tree.GetHavingClause() != nil {
+		having = " WHERE " + t.condition(s, tree.GetHavingClause(), "HAVING")
+	}
+	s.allowsWindows, s.allowsSets = true, true
+	targets := s.targets
+	s.targets = nil // an item cannot refer to another
+	q.columns = mapped(targets, func(x target) column { return t.target(s, x) })
+	s.targets, s.allowsSets = targets, false
+	o = t.orderingOf(&q, tree, func(n *ast.Node) expr { return t.expr(s, n) })
+	if items = append(items, s.sets...); len(items) > 0 {
+		q.rest = " FROM " + strings.Join(items, ", ")
+	}
+	q.rest += where
+	isGrouped := g.sets != nil || len(g.aggregates) > 0 || having != ""
+	hasWindow := slices.ContainsFunc(q.columns, func(c column) bool { return strings.Contains(c.sql, " OVER (") })
+	t.refuseIf(len(s.sets) > 0 && (isGrouped || hasWindow), "a function that returns rows beside aggregates or windows", "write it in FROM")
+	if isGrouped && len(g.loose) > 0 {
+		panic(bailout{g.loose[0]})
+	} else if isGrouped {
+		q.rest = g.from(q.rest) + having
+	}
+	return q, o
+}
