@@ -31,7 +31,7 @@ func TestLosses(t *testing.T) { testLosses(t, startSite(t, true)) }
 func (s *site) scan(t *testing.T, name string, after int, change func()) (values []string, err error) {
 	o := query.Options{Client: s.client, Reader: &readable.Reader{}, Limits: query.Limits{Memory: 64 << 20, Disk: 1 << 30}}
 	err = query.Within(t.Context(), o, func(string) bool { return false }, func(ctx context.Context, catalog *table.Catalog) error {
-		opened, err := catalog.Open(ctx, name, nil)
+		opened, err := catalog.Open(ctx, name)
 		must(t, err)
 		must(t, catalog.FixEnds(ctx, []*table.Table{opened}, table.Ends{}))
 		used, cells := make([]bool, table.FirstField), make([]cell.Cell, table.FirstField)

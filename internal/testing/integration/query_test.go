@@ -159,7 +159,7 @@ func TestQueryFindsFormatsBeyondItsSample(t *testing.T) {
 	q.fill("young")
 	write := func() { q.fill("young", pairs(seven)...) }
 	q.must(query.Within(q.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, c *querytable.Catalog) error {
-		young, err := c.Open(ctx, "young", nil)
+		young, err := c.Open(ctx, "young")
 		q.must(err)
 		write()
 		if q.must(c.FixEnds(ctx, []*querytable.Table{young}, querytable.Ends{})); young.Type(querytable.Value) != cell.Set(cell.Int).Type() {
@@ -291,7 +291,7 @@ func TestLatestRowsBeyondTheirMemory(t *testing.T) {
 	q.fill("t", pairs(texts...)...)
 	err := query.Within(t.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, catalog *querytable.Catalog) error {
 		catalog.Memory = 4000 // so that the files are split again
-		latest, err := catalog.Open(ctx, "latest.t", nil)
+		latest, err := catalog.Open(ctx, "latest.t")
 		q.must(err)
 		used, cells := make([]bool, querytable.FirstField), make([]cell.Cell, querytable.FirstField)
 		used[querytable.Key], used[querytable.Value] = true, true

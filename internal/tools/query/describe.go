@@ -43,7 +43,7 @@ func describe(ctx context.Context, catalog *table.Catalog, name string) (*Result
 	if len(tokenize(name)) == 0 {
 		return nil, errors.New("write DESCRIBE and a table")
 	}
-	t, err := catalog.Open(ctx, TableName(OneLine(name)), nil)
+	t, err := catalog.Open(ctx, TableName(OneLine(name)))
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func (f *exportFlags) run(ctx context.Context, s *session, names []string) error
 
 func openTables(ctx context.Context, catalog *table.Catalog, names []string, ends table.Ends) (tables []*table.Table, err error) {
 	for _, name := range names {
-		t, err := catalog.Open(ctx, query.TableName(name), nil)
+		t, err := catalog.Open(ctx, query.TableName(name))
 		if err != nil {
 			return nil, err
 		}

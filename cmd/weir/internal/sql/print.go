@@ -112,7 +112,7 @@ func appendJSON(dst []byte, c cell.Cell) []byte {
 		out := bytes.NewBuffer(dst)
 		_ = json.Compact(out, c.Text) // it is valid
 		return out.Bytes()
-	case c.Kind == cell.Bool, c.Kind.IsNumber() && !bytes.HasSuffix(c.Text, []byte("Inf")):
+	case c.Kind == cell.Bool, c.Kind.IsNumber() && c.Text[len(c.Text)-1] <= '9': // JSON has neither NaN nor infinities
 		return append(dst, c.Text...)
 	}
 	return readable.AppendString(dst, c.String())

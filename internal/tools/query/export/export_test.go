@@ -54,7 +54,7 @@ func fill(t *testing.T, keys []string, values ...string) *kgo.Client {
 func write(t *testing.T, client *kgo.Client, out io.Writer) (report export.Report) {
 	o := query.Options{Client: client, Reader: &readable.Reader{}, Limits: query.Limits{Memory: memory, Disk: 1 << 30}}
 	must(t, query.Within(t.Context(), o, func(string) bool { return false }, func(ctx context.Context, catalog *table.Catalog) error {
-		topic, err := catalog.Open(ctx, query.TableName("t"), nil)
+		topic, err := catalog.Open(ctx, query.TableName("t"))
 		must(t, err)
 		must(t, catalog.FixEnds(ctx, []*table.Table{topic}, o.Ends))
 		report, err = export.Write(ctx, out, topic, nil, memory)

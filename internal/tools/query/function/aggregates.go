@@ -177,7 +177,14 @@ func (c *Catalog) addAggregates() {
 	c.register(c.aggregate("avg", value.Interval, reduce(c.interval, c.spanSum, func(total value.Span, count int64) value.Value {
 		return value.OfSpan(c.divideSpan(total, float64(count)))
 	}), value.Interval))
-	c.register(c.aggregate("string_agg", value.Text, func() (func(row), func(int64) value.Value) {
+	for _, t := range []codec[string]{c.text, c.bytes} {
+		c.register(c.aggregate("string_agg", t.typ, c.joined(t), t.typ, t.typ))
+	}
+	c.addStatistics()
+}
+
+func (c *Catalog) joined(t codec[string]) fold {
+	return func() (func(row), func(int64) value.Value) {
 		var text []byte
 		hasBegun := false
 		return func(v row) {
@@ -186,9 +193,8 @@ func (c *Catalog) addAggregates() {
 			}
 			text, hasBegun = append(text, v[0].Text...), true
 			c.fits(float64(len(text)))
-		}, func(int64) value.Value { return value.OfText(string(text)) }
-	}, value.Text, value.Text))
-	c.addStatistics()
+		}, func(int64) value.Value { return t.put(string(text)) }
+	}
 }
 
 func (c *Catalog) jsonAggregate(name string, result, t value.Type) *Function {

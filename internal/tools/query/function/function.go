@@ -75,7 +75,8 @@ func NewCatalog(now time.Time, maxValue, maxAggregate int64) *Catalog {
 	c.int4, c.int8, c.float = c.integer(value.Int4), c.integer(value.Int8), c.floating(value.Float8)
 	c.numeric = codec[*value.Decimal]{value.Numeric, value.Value.AsDecimal, func(d *value.Decimal) value.Value { return c.must(value.OfDecimal(d)) }}
 	for _, add := range []func(){
-		c.addIntegers, c.addNumerics, c.addFloats, c.addText, c.addPatterns, c.addTimes, c.addIntervals, c.addFields, c.addFormats, c.addJSON, c.addAggregates, c.addSets,
+		c.addIntegers, c.addNumerics, c.addFloats, c.addText, c.addBytes, c.addPatterns, c.addTimes, c.addIntervals,
+		c.addFields, c.addFormats, c.addJSON, c.addAggregates, c.addSets,
 	} {
 		add()
 	}

@@ -1,8 +1,6 @@
 package function
 
 import (
-	"crypto/md5" //nolint:gosec // it is a function of SQL
-	"encoding/hex"
 	"errors"
 	"slices"
 	"strings"
@@ -44,18 +42,23 @@ func right(text string, n int64) string {
 	return text[offsetOf(text, length(text)-n):]
 }
 
-func (c *Catalog) substring(text string, from, count int64) string {
+// span returns how much precedes a substring, and its length at most. It may begin before position 1.
+func (c *Catalog) span(from, count int64) (skipped, kept int64) {
 	if count < 0 {
 		c.fail("the length of a substring is negative")
 	}
-	from, count = min(max(from, -1<<40), 1<<40), min(count, 1<<41)
-	return left(text[offsetOf(text, from-1):], max(count+min(from-1, 0), 0))
+	from, count = min(max(from, -1<<40), 1<<40), min(max(count, 0), 1<<41)
+	return max(from-1, 0), max(count+min(from-1, 0), 0)
+}
+
+func (c *Catalog) substring(text string, from, count int64) string {
+	skipped, kept := c.span(from, count)
+	return left(text[offsetOf(text, skipped):], kept)
 }
 
 func (c *Catalog) addText() {
 	t, n := c.text, c.int8
 	add2(c, "||", t, t, t, func(a, b string) string { return a + b })
-	add2(c, "||", c.bytes, c.bytes, c.bytes, func(a, b string) string { return a + b })
 	add1(c, "lower", t, t, strings.ToLower)
 	add1(c, "upper", t, t, strings.ToUpper)
 	add1(c, "initcap", t, t, initials)
@@ -84,11 +87,6 @@ func (c *Catalog) addText() {
 		}
 		return string(rune(code))
 	})
-	for _, data := range []codec[string]{t, c.bytes} {
-		add1(c, "octet_length", data, c.int4, func(s string) int64 { return int64(len(s)) })
-		add1(c, "md5", data, t, func(s string) string { sum := md5.Sum([]byte(s)); return hex.EncodeToString(sum[:]) }) //nolint:gosec // see above
-	}
-	add1(c, "length", c.bytes, c.int4, func(s string) int64 { return int64(len(s)) })
 	c.addEdits()
 	for _, name := range []string{"concat", "concat_ws", "decimal"} {
 		c.byName[name] = nil

@@ -1,11 +1,11 @@
 package function
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/query/value"
@@ -79,10 +79,10 @@ func (c *Catalog) addTimes() {
 	}
 	add3(c, "date_trunc", c.text, c.zone, c.text, c.zone, c.truncate)
 	add2(c, "timezone", c.text, c.zone, c.stamp, func(name string, v value.Value) value.Value {
-		return c.mapTime(v, func(t time.Time) time.Time { return t.Add(offsetAt(t, c.location(name))) })
+		return c.mapTime(v, func(t time.Time) time.Time { return t.Add(value.OffsetAt(t, c.location(name))) })
 	})
 	add2(c, "timezone", c.text, c.stamp, c.zone, func(name string, v value.Value) value.Value {
-		return c.mapTime(v, func(t time.Time) time.Time { return instantOf(t, c.location(name)) })
+		return c.mapTime(v, func(t time.Time) time.Time { return value.InstantOf(t, c.location(name)) })
 	})
 	c.addConstructors()
 }
@@ -118,30 +118,10 @@ func (c *Catalog) addConstructors() {
 	})
 }
 
-// location knows the names of the IANA database. PostgreSQL takes an abbreviation such as CET for a fixed offset, and +02 for one to the west.
 func (c *Catalog) location(name string) *time.Location {
-	if strings.EqualFold(name, "UTC") || strings.EqualFold(name, "GMT") {
-		return time.UTC
-	}
-	zone, err := cached(c.zones, name, time.LoadLocation)
-	if err != nil || !strings.Contains(name, "/") {
-		c.fail("%.40q is not a time zone such as 'Europe/Berlin' or 'UTC'", name)
-		return time.UTC
-	}
-	return zone
-}
-
-func offsetAt(t time.Time, zone *time.Location) time.Duration {
-	_, seconds := t.In(zone).Zone()
-	return time.Duration(seconds) * time.Second
-}
-
-// instantOf returns when the clocks of a zone show a time. That is the later of two, and in a gap they are taken not to have changed yet.
-func instantOf(local time.Time, zone *time.Location) time.Time {
-	if after := offsetAt(local.Add(24*time.Hour), zone); offsetAt(local.Add(-after), zone) == after {
-		return local.Add(-after)
-	}
-	return local.Add(-offsetAt(local.Add(-24*time.Hour), zone))
+	zone, err := cached(c.zones, name, value.LoadZone)
+	c.check(err)
+	return cmp.Or(zone, time.UTC)
 }
 
 var days = regexp.MustCompile(`^(\d{1,5})d(.*)$`)
@@ -168,7 +148,7 @@ func (c *Catalog) truncate(word string, v value.Value, zoneName string) value.Va
 		return v
 	}
 	return c.mapTime(v, func(t time.Time) time.Time {
-		offset := offsetAt(t, zone)
+		offset := value.OffsetAt(t, zone)
 		local := t.Add(offset)
 		year, month, day := local.Date()
 		switch months := int(size.Months); {
@@ -181,7 +161,7 @@ func (c *Catalog) truncate(word string, v value.Value, zoneName string) value.Va
 		case months > 0:
 			month, day = month-time.Month((12*year+int(month)-1)%months), 1
 		}
-		return instantOf(time.Date(year, month, day, 0, 0, 0, 0, time.UTC), zone)
+		return value.InstantOf(time.Date(year, month, day, 0, 0, 0, 0, time.UTC), zone)
 	})
 }
 

@@ -110,7 +110,7 @@ func (c *Catalog) findTopic(name string) *logcopy.Topic {
 var ErrNoTable = errors.New("no such table")
 
 // Open returns the first table that a name may stand for. The name has a schema before it or not, and lacks the quotes that would tell.
-func (c *Catalog) Open(ctx context.Context, name string, _ []*Table) (*Table, error) {
+func (c *Catalog) Open(ctx context.Context, name string) (*Table, error) {
 	candidates := []Name{{MainSchema, name}}
 	for i := range len(name) {
 		if name[i] == '.' {

@@ -135,7 +135,9 @@ func (t *translator) windowFunction(name string, arguments []expr) expr {
 		t.count(arguments[1], int64(least-1))
 	}
 	if isPositional(name) {
-		typ = arguments[0].settled().typ
+		if typ = arguments[0].typ; arguments[0].isQuoted() {
+			t.refuse("%s cannot tell the type of a literal in quotes; add a cast", name)
+		}
 	}
 	return t.make(typ, "%s(%s)", name, list(arguments, textOf))
 }

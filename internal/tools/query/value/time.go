@@ -47,9 +47,20 @@ func FormatInstant(v Value, layout string) string {
 	return v.AsTime().Format(layout)
 }
 
+// parseLocal reads a time that may end with the name of its zone.
+func parseLocal(text string) (local time.Time, offset time.Duration, ok bool) {
+	local, offset, _, ok = cell.ParseISO([]byte(text))
+	if clock, name, hasName := strings.CutLast(text, " "); !ok && hasName {
+		zone, err := LoadZone(name)
+		local, _, hasOffset, ok := cell.ParseISO([]byte(clock))
+		return local, local.Sub(InstantOf(local, zone)), ok && !hasOffset && err == nil
+	}
+	return local, offset, ok
+}
+
 // parseInstant ignores an offset unless the type has a zone, as PostgreSQL does.
 func parseInstant(typ Type, text string) (Value, error) {
-	local, offset, _, ok := cell.ParseISO([]byte(text))
+	local, offset, ok := parseLocal(text)
 	switch {
 	case ok && typ == Date:
 		return OfTime(local.Truncate(24 * time.Hour))
