@@ -79,9 +79,9 @@ func startBilling(t *testing.T, s *site) {
 const differences = `
 	with sums as (select key, sum(cents) as value from orders group by key),
 		minutes as (select key, date_trunc('minute', timestamp) as start, count(*) as value from orders group by 1, 2)
-	select (select count(*) from sums a full join latest.totals b using (key) where a.value is not b.value)
-		+ (select count(*) from sums a full join billing.sums b using (key) where a.value is not b.value)
-		+ (select count(*) from minutes a full join billing.minutes b on a.key = b.key and b.window_start = a.start where a.value is not b.value)
+	select (select count(*) from sums a full join latest.totals b using (key) where a.value is distinct from b.value)
+		+ (select count(*) from sums a full join billing.sums b using (key) where a.value is distinct from b.value)
+		+ (select count(*) from minutes a full join billing.minutes b on a.key = b.key and b.window_start = a.start where a.value is distinct from b.value)
 		as wrong, (select count(*) > 0 from sums) as some`
 
 // differencesByCountry is for the store behind a repartition.

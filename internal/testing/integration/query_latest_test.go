@@ -237,7 +237,7 @@ func TestLatestRowsObeyMarksBeyondTheirMemory(t *testing.T) {
 	count := 0
 	err := query.Within(t.Context(), q.Options, func(string) bool { return false }, func(ctx context.Context, catalog *querytable.Catalog) error {
 		catalog.Memory = 4000
-		latest, err := catalog.Open(ctx, "latest.t", nil)
+		latest, err := catalog.Open(ctx, "latest.t")
 		q.must(err)
 		scanner := latest.NewScanner(make([]bool, len(latest.Columns())), false)
 		defer scanner.Close()

@@ -27,10 +27,11 @@ import (
 	"github.com/weirstream/weir/internal/tools/query"
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	querytable "github.com/weirstream/weir/internal/tools/query/table"
+	"github.com/weirstream/weir/internal/tools/query/value"
 	"github.com/weirstream/weir/schema/data"
 )
 
-// The random statements, and the losses to retention and compaction, are in conformance/query.
+// The losses to retention and compaction are in conformance/query, and the meaning of statements is in conformance/statements.
 
 type querier struct {
 	*testing.T
@@ -127,27 +128,46 @@ func (q *querier) expect(cases ...string) {
 
 func TestQueryFindsColumnsBeyondItsSample(t *testing.T) {
 	q := newQuerier(t)
-	q.fill("t", padded(`={"n":2,"at":"2026-01-01T00:00:00Z"}`, `={"n":2.5,"rare":7,"key":"mine","at":"never"}`)...)
+	q.fill("t", padded(`={"n":2,"at":"2026-01-01"}`, `={"n":2.5,"rare":7,"key":"mine","at":"2026-01-01T12:00:00+02:00"}`)...)
 	q.fill("cases", pairs(`={"id":1,"ID":2,"price":"9.50","_key":3}`)...)
 	q.fill("empty")
 	q.expect(
 		"select sum(rare) from t", "7",
 		"select sum(n / 4) from t", "300.625",
-		"select * from t where offset = 300", "0 300 … NULL 2.5 never 7 mine",
-		"select key, _key from t where offset = 300", "mine NULL",
+		"select * from t where offset = 300", "0 300 … NULL 2.5 2026-01-01T10:00:00Z 7 mine",
+		"select count(key) from t", "error: some records of t have a field key…write _key for the record's…",
+		"select _value ->> 'key', _key from t where offset = 300", "mine NULL",
 		"select count(*) from (select 7 as rare union select 8) where rare in (select rare from t)", "1",
-		"select count(*), sum(at > '2026-01-01 12:00'), sum(at = '2026-01-01') from t", "601 1 600",
+		"select count(*), count(*) filter (where at > '2026-01-01 09:00') from t", "601 1",
 		"select rar from t", "error: no such column: rar; did you mean rare?\n  select rar from t\n         ^",
 		`select "nothing" from t`, "error: no such column: nothing; DESCRIBE…single quotes…",
 		"select n.x from t", "error: …write n ->> 'x'…",
 		"select id from cases", "1; warning: …its field ID is the column ID_2",
 		"select id, id_2, _key, decimal(price) < 10 from cases", "1 2 3 1",
-		"select price < 10 from cases", "0; warning: price of cases has numbers in strings…",
+		"select price < 10 from cases", "error: a comparison cannot have both text and integer; x::numeric…",
 		"select count(x), max(n) from t left join empty using (n)", "0 2.5; warning: empty has no records…",
-		"describe cases", "partition integer; offset integer; timestamp time; key any; id integer; ID_2 integer; price text; _key integer",
+		"describe cases", "partition bigint; offset bigint; timestamp timestamptz; key unknown; id bigint; ID_2 bigint; price text; _key bigint",
 		"describe", "error: write DESCRIBE…",
 		"show me", "error: write SHOW TABLES",
 	)
+}
+
+func TestQueryOfFieldsWithSeveralTypes(t *testing.T) {
+	q := newQuerier(t)
+	q.fill("late", padded(`={"ms":100,"q":"word"}`, `={"ms":"n/a","q":"2026-01-01"}`, `={"ms":100,"q":7}`)...)
+	q.fill("early", pairs(`={"ms":100}`, `={"ms":"n/a"}`, `={"ms":300}`)...)
+	q.expect(
+		"select avg(ms) from late", `error: late-0, offset 300: the field ms is "n/a", but others have the type bigint`,
+		"select q, count(*) from late group by q order by q", "2026-01-01 1; 7 1; word 600",
+		"select ms, ms::text = 'n/a', ms is null from early", "100 0 0; n/a 1 0; 300 0 0",
+		"select 1 from early where ms > 1000", "error: …the column has values of several types…",
+		"select ms from early order by 1", "error: values of the type mixed cannot be compared…",
+		"select sum(ms::int) from early", `error: "n/a" is not a valid integer`,
+	)
+	q.OnError = querytable.Keep
+	q.expect("select avg(ms), count(*) from early", "200 3; warning: …offset 1: the field ms…")
+	q.OnError = querytable.Skip
+	q.expect("select avg(ms), count(*) from late", "100 601; warning: …left out: 1…")
 }
 
 func TestQueryFindsFormatsBeyondItsSample(t *testing.T) {
@@ -162,7 +182,7 @@ func TestQueryFindsFormatsBeyondItsSample(t *testing.T) {
 		young, err := c.Open(ctx, "young")
 		q.must(err)
 		write()
-		if q.must(c.FixEnds(ctx, []*querytable.Table{young}, querytable.Ends{})); young.Type(querytable.Value) != cell.Set(cell.Int).Type() {
+		if q.must(c.FixEnds(ctx, []*querytable.Table{young}, querytable.Ends{})); young.Type(querytable.Value) != value.Int8 {
 			t.Errorf("the records that came after the sample have the type %v", young.Type(querytable.Value))
 		}
 		return nil
@@ -178,13 +198,17 @@ func TestQueryNamesItsTables(t *testing.T) {
 	q.expect(
 		`select (select count(*) from latest."shop.orders"), (select count(*) from "shop.orders"), count(*) from shop.orders`, "1 2 2",
 		`select value from "PAGE-VIEWS"`, "1",
-		"select * from page-views", `error: …syntax error; write "page-views" in double quotes…`,
+		"select * from page-views", `error: syntax error at or near "-"; write "page-views" in double quotes…`,
 		"select value from Twin", "1",
-		"select * from Twin, twin", "error: SQL cannot tell the topics Twin and twin apart…",
+		"select a.value, b.value from Twin a, twin b", "1 2",
+		"select nothing from shop.orders where", "error: syntax error at end of input",
+		"select 1,\u00a02", "error: …no-break space…",
+		"select 'K\xf6ln'", "error: the statement is not UTF-8…",
+		"select 1 -- a comment\rwhere false", "",
 		"select * from latest.twon", "error: no such table: latest.twon; did you mean latest.…",
 		"select * from unread.twin", "error: …but no app is named",
 		"select 1; select 2", "error: want one statement, got 2",
-		"select ?", "error: the statement has a parameter…",
+		"select $1", "error: the statement has a parameter…",
 		"select '\x00'", "error: the statement has a NUL…",
 		"select '"+strings.Repeat("x", query.MaxStatementBytes), "error: the statement is longer…",
 		"select load_extension('x')", "error: …",
@@ -200,7 +224,7 @@ func TestQueryReadsOnlyWhatItNeeds(t *testing.T) {
 	}
 	q.fill("a", pairs(texts...)...)
 	q.fill("b", pairs(texts...)...)
-	since := fmt.Sprint(queryTime.Add(90 * time.Second).UnixMilli())
+	since := queryTime.Add(90 * time.Second).Format("'" + time.RFC3339 + "'")
 	for statement, want := range map[string]string{
 		"a where partition = 1": "50 of 50",
 		"a where partition in (0, 7) and offset between 10 and 19":  "10 of 10",
@@ -208,7 +232,7 @@ func TestQueryReadsOnlyWhatItNeeds(t *testing.T) {
 		"a where timestamp < " + since:                              "90 of 100",
 		"a where timestamp > ago('0s') or offset = 1":               "2 of 100",
 		"a join b using (n)":                                        "100 of 200",
-		"a join b using (n) where b.timestamp >= 0 + " + since:      "10 of 110",
+		"a join b using (n) where b.timestamp >= interval '0' + timestamptz " + since:      "10 of 110",
 		"a x join a y on x.n = y.n + 1":                             "99 of 100",
 		"a where exists (select 1 from b where b.n > a.n)":          "99 of 200",
 		"latest.a x join latest.a y using (key) where x.offset > 9": "80 of 100",
@@ -250,7 +274,7 @@ func TestQueryOfKeysAndHeaders(t *testing.T) {
 	q.fill("headers", &kgo.Record{Headers: []kgo.RecordHeader{{Key: "b", Value: []byte{0}}, {Key: "a", Value: []byte("1")}, {Key: "b"}}})
 	q.expect(
 		"select key, value from longs", "1 2.5; 2 0; 3 1e-30; 7017280452245743464 4; 4611686018427387904 NULL",
-		"select group_concat(key), count(*) filter (where key = '7') from words", "7,007,1.10,1.1,null,q 1",
+		"select string_agg(key, ','), count(*) filter (where key = '7') from words", "7,007,1.10,1.1,null,q 1",
 		"select headers from headers", `{"a":"1","b":["0x00",null]}`,
 	)
 }
@@ -269,7 +293,7 @@ func TestLatestRowsOfChangeEvents(t *testing.T) {
 	q.fill("mongo", pairs(fmt.Sprintf("a"+mongo, "c", `"{\"n\":1}"`), fmt.Sprintf("b"+mongo, "c", `"{\"n\":2}"`), fmt.Sprintf("a"+mongo, "d", "null"))...)
 	q.expect(
 		"select key, n, body from latest.t order by 1", "c 5 long; d 7 text; e 10 back; warning: keys that are in several partitions…: 2",
-		"select group_concat(op) from t where partition = 0", "insert,truncate,update,insert,update,insert,delete",
+		"select string_agg(op, ',') from t where partition = 0", "insert,truncate,update,insert,update,insert,delete",
 		"select sum(n) from latest.lost", "3",
 		"select body from latest.lost", "error: lost-0, offset 0: the change event lacks the long value of body…",
 		"select key, n from latest.mongo", "b 2",
@@ -336,9 +360,9 @@ func TestQueryOfAnApp(t *testing.T) {
 		q.fill(topic, pairs("a=1", "a=2", "a=4", "1/b=8")...)
 	}
 	q.expect(
-		`select key, window_start, window_end, value from "my-app".hours`, "a 1970-01-01T00:00:00.000Z 1970-01-01T01:00:00.000Z 2",
-		`select key, window_start, window_end, value from "my-app".visits`, "a 1970-01-01T00:00:01.000Z 1970-01-01T00:00:02.000Z 3",
-		`select window_start, window_end from "my-app".days`, "2026-10-24T22:00:00.000Z 2026-10-25T23:00:00.000Z",
+		`select key, window_start, window_end, value from "my-app".hours`, "a 1970-01-01T00:00:00Z 1970-01-01T01:00:00Z 2",
+		`select key, window_start, window_end, value from "my-app".visits`, "a 1970-01-01T00:00:01Z 1970-01-01T00:00:02Z 3",
+		`select window_start, window_end from "my-app".days`, "2026-10-24T22:00:00Z 2026-10-25T23:00:00Z",
 		`select value from "my-app".rates`, "new; other",
 		`select key, value from "my-app".held`, "0x000000000161 0x000000000162",
 		`select value from "my-app".lost`, "1; warning: the topic my-app-weir-topology does not describe…",
@@ -359,73 +383,21 @@ func TestQueryOfAnApp(t *testing.T) {
 	q.expect(`select count(*) from "in"`, "2; warning: my-app sorts in by time…")
 }
 
-func TestQueryFunctions(t *testing.T) {
+func TestQueryOfTimesAndLongNumbers(t *testing.T) {
 	q := newQuerier(t)
-	q.fill("t", pairs(`={"at":"2026-10-25T00:30:00Z","big":12345678901234567890.01}`, `={"at":"2026-10-25T02:30:00.5+01:00","big":12345678901234567890.02,"ms":1700000000000}`)...)
-	q.fill("exact", pairs(`={"whole":12345678901234567.00}`, `={"whole":0.5}`)...)
-	const clock = `={"schema":{"type":"struct","fields":[{"field":"t","type":"int32","name":"org.apache.kafka.connect.data.Time"}]},"payload":{"t":%d}}`
-	q.fill("clocks", pairs(fmt.Sprintf(clock, 36_000_000), fmt.Sprintf(clock, 36_000_500))...)
-	q.fill("floats", pairs(`={"x":0.10000000000000001}`)...)
+	q.fill("t", pairs(`={"at":"2026-10-25T00:30:00Z","big":12345678901234567890.01}`, `={"at":"2026-10-25 02:30:00.5+0100","big":12345678901234567890.02,"ms":1700000000000}`)...)
+	const clock = `={"schema":{"type":"struct","fields":[{"field":"t","type":"int32","name":"org.apache.kafka.connect.data.Time"},` +
+		`{"field":"d","type":"int64","name":"io.debezium.time.MicroDuration"}]},"payload":{"t":%d,"d":%d}}`
+	q.fill("clocks", pairs(fmt.Sprintf(clock, 36_000_000, 36_000_000_000), fmt.Sprintf(clock, 36_000_500, -19_800_000_000))...)
 	q.expect(
-		"select date_trunc('hour', at, 'Europe/Berlin') from t", "2026-10-25 02:00:00+02:00; 2026-10-25 02:00:00+01:00",
-		"select distinct date_trunc('day', at, 'Europe/Berlin'), date_trunc('week', at), date_trunc('quarter', at) from t",
-		"2026-10-25 2026-10-19 2026-10-01",
-		"select date_trunc('HOUR', 1700000000000, 'Asia/Kathmandu'), date_trunc('day', null)", "2023-11-15 03:00:00+05:45 NULL",
-		"select date_trunc('day', '2018-11-04T02:00Z', 'America/Sao_Paulo'), date_trunc('month', '2026-03-01', 'America/New_York')", "2018-11-03 2026-03-01",
-		"select max(at) < to_time('2026-10-25T01:31Z'), min(at) = '2026-10-25 02:30+02', count(*) filter (where at <> '') from t", "1 1 2",
-		"select count(*) from (select date_trunc('minute', at) as m from t) x join t on x.m = t.at", "1",
-		"with max(a) as (select 1) select max(a) over (), max(a) as '2026-01-01', max('b' collate nocase) = 'B' from max", "1 1 1",
-		"select rtrim(100.0, '0'), replace(12.0, '.', ','), count(*) from t where timestamp < coalesce(null, 99000000000000)", "100. 12,0 2",
-		"select '9999-12-31T23:59:59-05:00' > ago('1h')", "1",
-		`select max(a) filter (where 1) > max(b) filter (where 1), max(a) over () > max(b) over (), iif(1, a, 0) > iif(1, b, 0),
-			(select a) > (select b), o ->> 'a' > o ->> 'b', o ->> 'a' in ('2026-01-01 10:00', 'x'), (a, 1) = (select a, 1)
-			from (select o, json_extract(o, '$.a') || '' as a, substr(o, 34, 25) as b from (select '{"a":"2026-01-01T10:00:00Z","b":"2026-01-01T11:00:00+02:00"}' as o))`,
-		"1 1 1 1 1 1 1",
-		"select case when at > '2020-01-01' then 'Ada' end = 'ada' collate nocase from t", "1; 1; warning: in a statement with COLLATE…",
-		`select "max(ms)" '2026-01-01', x.current_date from (select max(ms), 1 as current_date from t) x`, "1700000000000 1",
+		"select date_trunc('hour', at, 'Europe/Berlin'), unixepoch(at) from t", "2026-10-25T00:00:00Z 1792888200; 2026-10-25T01:00:00Z 1792891800",
 		"select count(window_end) from t", "0; warning: no record of t has window_end…",
-		`select count(*) from t where json_object('a', at) ->> 'a' between '2026-10-25T00' and '2026-10-25T23'`, "2",
-		"select max(timestamp) < 9900000000000 from t", "0; warning: a time that is computed from timestamp…",
-		`with x(a, end) as (values ('2026-01-01T10:00Z' || '', '2026-01-01T11:00+02' || '')), y(a, b) as (select substr(a, 1), substr(end, 1) from x),
-			z as (select 1, (select a from y) as a, (select b from y) as b)
-			select (select a > b from z), case when end = end then a else end end > case 1 when 1 then end end from x, (select 1), (t, (select 2)) limit 1`, "1 1",
-		"select count(*) from t, json_each(json_array(at)) j where '2026-10-25 01:00' < j.value", "1",
-		"select count(*) from t natural join floats", "0; warning: a NATURAL JOIN…",
-		"select count(big || '') from t", "2; warning: some numbers have more digits…",
-		"select t from clocks where t <= '10:00:00'", "10:00:00",
-		"select count(*) from t where ms > ago('1h')", "0; warning: ms of t is a number…to_time(ms)",
+		"select count(*) from t natural join clocks", "error: a NATURAL JOIN of topics…",
+		"select t, d from clocks order by d", "10:00:00.5 -05:30:00; 10:00:00 10:00:00",
+		"select count(*) from t where ms > ago('1h')", "error: …to_time(x)…",
 		"select count(*) from t where to_time(ms) > '2023-11-14'", "1",
-		"select max(t.at) - min(at) from t", "0; warning: at of t is a time…",
-		"select cast(at as date) from t", "error: SQLite would cast…",
-		"select now() - interval 1 hour", "error: …ago('1h')…",
-		"select sum(whole), max(whole) over () from exact group by offset", "12345678901234567 12345678901234567; 0.5 12345678901234567",
-		"select count(*) from floats where x = 0.10000000000000001", "1",
-		"select 17976931348623157"+strings.Repeat("0", 291)+"1", "error: …beyond SQLite's range",
-		"select instr('äbc', 'c'), instr('a', 'b'), instr(x'c3a462', x'62'), replace('aXa', 'a', 'bb'), replace(12, '', 'x'), trim('xäax', 'äx'), ltrim('xax', 'x')", "3 0 3 bbXbb 12 a ax",
-		"select instr(printf('%.4000000c', 'a'), printf('%.2000000c', 'a') || 'b')", "0",
-		"select replace(printf('%.9999c', 'a'), 'a', printf('%.9999c', 'b'))", "error: replace: the result has more than…",
-		"select rtrim(printf('%.99999c', 'a'), printf('%.99999c', 'b'))", "error: rtrim: …too long…",
-		"select 'a' regexp '(aaaa){1000}'", "error: regexp: the pattern is too large…",
-		"select printf('%.999999c', 'a') regexp 'a{999}b'", "error: regexp: …too long…",
-		"select date_trunc('day', 1700000000)", `error: date_trunc: "1700000000" is not a time…`,
-		"select date_trunc('eon', '2026-01-01')", "error: date_trunc: the first argument…",
-		"select date_trunc('day', '2026-01-01', 'Mars')", "error: …not a time zone…",
-		"select count(*) from t where at > '2026-10-25 01:30'", "1",
-		"select count(*) from t where at > '2026-10'", `error: "2026-10" is not a time…`,
-		"select ago('1d1h') < ago('24h'), ago('1h') < datetime('now')", "1 1",
-		"select ago('1 hour')", "error: ago: …not a duration…",
-		"select strptime('17/May/2015:10:05:03 +0200', '%d/%b/%Y:%H:%M:%S %z'), strptime('20260107', '%Y%m%d')", "2015-05-17 08:05:03 2026-01-07 00:00:00",
-		"select strptime('x', '%Y')", "error: strptime: …does not have the format…",
-		"select strptime('x', '%Q')", "error: strptime: the format cannot have…",
-		"select 'ab' regexp '^a', regexp_extract('ab', '(x)?(b)', 2), regexp_extract('ab', '(x)?b', 1)", "1 b NULL",
-		"select regexp_extract('a', 'a', 1)", "error: …no group 1",
-		"select 'a' regexp '('", "error: regexp: …",
-		"select sum(big), max(big), count(distinct big), sum(big = 12345678901234567890.02) from t", "24691357802469135780.03 12345678901234567890.02 2 1",
-		`select sum(value), sum(decimal(value)) from json_each('["0.1", 0.2]')`, "0.3 0.3",
-		"select sum(value), sum(1e999 * (key - 0.5)) from json_each('[9223372036854775807, 1]')", "9223372036854775808 NULL",
-		"select sum('n/a')", `error: sum: "n/a" is not a number`,
+		"select sum(big), max(big), count(distinct big) from t", "24691357802469135780.03 12345678901234567890.02 2",
 	)
 	q.Limits.Memory = 16 << 20
-	q.expect("with recursive r(n) as (select 1 union all select n + 1 from r) select count(decimal(n || '.00000000000000001')) from r",
-		"error: …too many different numbers of more than 15 digits")
+	q.expect("select median(n) from generate_series(1, 1000000) n", "error: the query needs more than its 16 MiB of memory")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -55,6 +56,9 @@ func timeLimitsOf(ctx context.Context, client *kgo.Client, topic string) (timeLi
 	return l, nil
 }
 
+// milliseconds has so many digits that they are neither seconds nor a date.
+var milliseconds = regexp.MustCompile(`^\d{11,15}$`)
+
 // timestamp returns the time in a field of a JSON object. Without an offset it is in UTC, as for weir sql.
 func (l timeLimits) timestamp(object []byte, name string) (time.Time, error) {
 	value, err := field(object, name)
@@ -62,6 +66,10 @@ func (l timeLimits) timestamp(object []byte, name string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	t, _, ok := cell.ParseTime(withoutQuotes(value))
+	if digits := withoutQuotes(value); milliseconds.Match(digits) {
+		ms, _ := strconv.ParseInt(string(digits), 10, 64)
+		t, ok = time.UnixMilli(ms), true
+	}
 	if !ok || t.Unix() < 0 || t.Year() > 9999 {
 		return t, fmt.Errorf("%.40s is no time; want ISO 8601 from 1970 on, such as 2026-05-17 08:30:00Z, or milliseconds since 1970", value)
 	}

@@ -31,7 +31,7 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sql [STATEMENT]",
 		Short: "Query topics and stores with SQL",
-		Long: `Answers a SELECT in SQLite's dialect, from the records that are committed when it starts. Without a statement it is a shell, or runs
+		Long: `Answers a SELECT as PostgreSQL would, from the records that are committed when it starts. Without a statement it is a shell, or runs
 those of standard input.
 
 The tables are TOPIC, with all records; latest.TOPIC, with the last row of each key; and APP.STORE. Put a name with a hyphen or a dot in

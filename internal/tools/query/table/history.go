@@ -74,7 +74,7 @@ func (t *Table) settle(used []bool, pass func(*decoder) error) error {
 			for _, rule := range rulesOf(&layouts[i].row, layouts, l.isCaptured) {
 				if column, found := t.shape.byName[rule.name]; found && d.observes(column) {
 					c := &t.shape.columns[column]
-					c.Kinds, c.Schema, c.SchemaKinds, isSettled = 0, nil, 0, false
+					*c, isSettled = Column{Name: c.Name}, false
 				}
 			}
 		}

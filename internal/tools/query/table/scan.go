@@ -137,7 +137,7 @@ func (r *Rows) Next(cells []cell.Cell) (id int64, err error) {
 func (s *Scanner) checkTypes(id int64, cells []cell.Cell) {
 	for _, column := range s.strict {
 		c := cells[column.index]
-		if f := familyOf(c.Kind); f == noFamily || f == column.family {
+		if f := familyOfKind(c.Kind); f == noFamily || f == column.family {
 			continue
 		}
 		if cells[column.index] = (cell.Cell{}); cells[failure].Kind == cell.Null {

@@ -27,7 +27,7 @@ const (
 	texts
 )
 
-func familyOf(k cell.Kind) family {
+func familyOfKind(k cell.Kind) family {
 	switch k {
 	case cell.Null, cell.Unknown, cell.Failure:
 		return noFamily
@@ -56,7 +56,7 @@ type typing struct {
 }
 
 func (t *typing) observe(c cell.Cell) {
-	t.counts[familyOf(c.Kind)]++
+	t.counts[familyOfKind(c.Kind)]++
 	if c.Kind == cell.Text && len(c.Text) > 0 && c.Text[len(c.Text)-1] == 's' {
 		t.hasDuration = true
 	} else if c.Kind == cell.Time && t.instant != value.TimestampTZ {
@@ -113,7 +113,7 @@ func (t *Table) ownType(column int, c *Column) value.Type {
 	var families []family
 	for k := cell.Bool; k <= cell.Bytes; k++ {
 		if c.Kinds.Has(k) {
-			families = append(families, familyOf(k))
+			families = append(families, familyOfKind(k))
 		}
 	}
 	switch families = slices.Compact(families); {

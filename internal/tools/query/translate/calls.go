@@ -138,6 +138,7 @@ func (t *translator) orderedSet(name string, arguments []expr, order []sortKey) 
 	if order[0].isDescending {
 		sign = -1
 	}
+	t.refuseIf(order[0].constant != nil, "a constant in WITHIN GROUP", "")
 	f := t.catalog.OrderedSet(name, order[0].typ, sign)
 	arguments = append([]expr{order[0].expr}, arguments...)
 	t.refuseIf(f == nil || len(order) != 1 || len(f.Params) != len(arguments), "this form of WITHIN GROUP",

@@ -135,7 +135,7 @@ export default function SQL({ query }) {
   const command = weir("sql", [statement.trim()], Boolean(cut) && "--cut", flag("--app", app), flag("--on-error", skip && "skip"));
 
   return html`
-    <${Page} title="SQL" summary="Ask topics and stores, in SQLite’s dialect. A query reads what is committed when it starts.">
+    <${Page} title="SQL" summary="Ask topics and stores, in PostgreSQL’s dialect. A query reads what is committed when it starts.">
       <${Panel}>
         <form class="stack" onSubmit=${submit}>
           <${Field} label="Statement" rows=${6} value=${statement} onChange=${setStatement} onKeyDown=${onKeyDown} placeholder=${example}
