@@ -98,7 +98,7 @@ func functionTable(name string, f *function.Function) *sqlite.Table {
 		for _, c := range conditions {
 			arguments[c.Column-first] = c.Value
 		}
-		if !slices.ContainsFunc(arguments, value.Value.IsNull) {
+		if f.TakesNulls || !slices.ContainsFunc(arguments, value.Value.IsNull) {
 			rows.next, err = f.Rows(arguments)
 		}
 		return rows, err

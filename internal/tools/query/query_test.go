@@ -96,7 +96,6 @@ func TestRefusals(t *testing.T) {
 		"select 'a' collate nocase":                                         "a collation other than",
 		"select 1 as a, 2 as a order by a":                                  "several columns a",
 		"select n" + from + ", (select 1 as n) u":                           "ambiguous",
-		"select 1" + from + ", lateral (select n) u":                        "LATERAL",
 		"select 1 union select 1, 2":                                        "the same number of columns",
 		"select 1 order by 1 fetch first row with ties":                     "WITH TIES",
 		"select 1 into t":                                                   "can only read",

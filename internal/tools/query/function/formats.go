@@ -20,13 +20,14 @@ func (c *Catalog) addFormats() {
 		c.isNull = v.IsInfinite() || format == ""
 		return c.toChar(v.AsTime(), format, false)
 	})
+	add2(c, "to_char", c.numeric, t, t, c.formatNumber)
 	add2(c, "strftime", t, c.zone, t, func(format string, v value.Value) string {
 		return c.strftime(value.OfInt(c.finite(v)).AsTime(), format)
 	})
 	add2(c, "strptime", t, t, c.stamp, func(text, format string) value.Value { return c.parseTime(text, format, format) })
-	add2(c, "to_timestamp", t, t, c.zone, func(text, format string) value.Value { return c.parseTime(text, c.directivesOf(format), format) })
+	add2(c, "to_timestamp", t, t, c.zone, func(text, format string) value.Value { return c.toTimestamp(text, format) })
 	add2(c, "to_date", t, t, c.date, func(text, format string) value.Value {
-		v := c.parseTime(text, c.directivesOf(format), format)
+		v := c.toTimestamp(text, format)
 		return value.OfInt(v.Int - clockOf(v.Int))
 	})
 }
@@ -86,10 +87,19 @@ func (c *Catalog) literalOf(part string) string {
 	return part
 }
 
+func (c *Catalog) toTimestamp(text, format string) value.Value {
+	directives := c.directivesOf(format)
+	v := c.parseTime(text, directives, format)
+	if t := v.AsTime(); t.Year() == 1969 && strings.Contains(directives, "%y") { // two digits begin at 1970, and in C at 1969
+		return c.must(value.OfTime(t.AddDate(100, 0, 0)))
+	}
+	return v
+}
+
 // directivesOf translates the usual formats of to_date to those of strptime.
 func (c *Catalog) directivesOf(format string) string {
 	return keyword.ReplaceAllStringFunc(format, func(part string) string {
-		directives := map[string]string{"YYYY": "%Y", "MM": "%m", "MON": "%b", "MONTH": "%B", "DD": "%d", "HH24": "%H", "MI": "%M", "SS": "%S", "%": "%%"}
+		directives := map[string]string{"YYYY": "%Y", "YY": "%y", "MM": "%m", "MON": "%b", "MONTH": "%B", "DD": "%d", "HH24": "%H", "MI": "%M", "SS": "%S", "%": "%%"}
 		if directive, found := directives[strings.ToUpper(part)]; found {
 			return directive
 		}

@@ -13,8 +13,8 @@ import (
 type row = []value.Value
 
 // addSet adds a function that returns rows. What it returns must not refer to its arguments.
-func (c *Catalog) addSet(name string, columns []Column, start func(arguments row) (next func() row), params ...value.Type) {
-	c.register(&Function{Name: name, Params: params, Columns: columns, Rows: func(arguments row) (func() (row, error), error) {
+func (c *Catalog) addSet(name string, columns []Column, start func(arguments row) (next func() row), params ...value.Type) *Function {
+	return c.register(&Function{Name: name, Params: params, Columns: columns, Rows: func(arguments row) (func() (row, error), error) {
 		next := start(arguments)
 		_, err := c.outcome(value.Value{})
 		return func() (row, error) {
@@ -79,13 +79,13 @@ func (c *Catalog) addSets() {
 		return each(parts, func(_ int, part string) row { return row{value.OfText(part)} })
 	}
 	c.addSet("string_to_table", []Column{{Type: value.Text}}, func(v row) func() row {
-		if text := strings.Clone(v[0].Text); text != "" && v[1].Text != "" {
+		if text := strings.Clone(v[0].Text); text != "" && (v[1].Text != "" || v[1].IsNull()) { // null splits it into characters
 			return words(strings.Split(text, v[1].Text))
 		} else if text != "" {
 			return words([]string{text})
 		}
 		return words(nil)
-	}, value.Text, value.Text)
+	}, value.Text, value.Text).TakesNulls = true
 	c.addSet("regexp_split_to_table", []Column{{Type: value.Text}}, func(v row) func() row {
 		if p := c.searchPattern(v[1].Text, "", v[0].Text); p != nil {
 			return words(p.Split(strings.Clone(v[0].Text), -1))

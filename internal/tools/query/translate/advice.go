@@ -26,6 +26,8 @@ func adviceFor(types ...value.Type) string {
 		return "; x::numeric is the number in a text, and x::text the text of a number"
 	case hasNumber && has(value.Bool):
 		return "; x::int is the number of a boolean, and x <> 0 the boolean of a number"
+	case has(value.Text) && has(value.Bool):
+		return "; x::boolean is the boolean in a text such as 't'"
 	case hasInstant && has(value.Text):
 		return "; x::timestamptz or strptime(x, FORMAT) is the time in a text"
 	}

@@ -24,6 +24,8 @@ func (t *translator) call(s *scope, c *ast.FuncCall) expr {
 		t.refuse("%s needs OVER (…)", name)
 	} else if name == "make_interval" {
 		return t.makeInterval(s, c.GetArgs())
+	} else if n := withoutArray(c); n != nil {
+		return t.expr(s, n)
 	}
 	arguments := t.exprs(s, c.GetArgs())
 	if typ, isType := typesByName()[name]; isType && len(arguments) == 1 {

@@ -18,6 +18,7 @@ type relation struct {
 	isJoin  bool
 	// keepsRight is set if it has a right or a full join. In SQLite, all that precedes would be on the left of that.
 	keepsRight bool
+	isLateral  bool // it is a subquery that uses the columns before it
 }
 
 // from adds the columns of a FROM to a scope, and returns its items.
@@ -39,9 +40,7 @@ func (t *translator) relation(outer *scope, before []column, n *ast.Node) relati
 	case *ast.RangeVar:
 		return t.renamed(t.table(outer, x), x.GetRelname(), x.GetAlias())
 	case *ast.RangeSubselect:
-		t.refuseIf(x.GetLateral(), "a LATERAL subquery", "write a subquery in the select list, or a join with row_number()")
-		q, alias := t.query(x.GetSubquery().GetSelectStmt(), outer), t.newAlias()
-		return t.renamed(relation{sql: "(" + q.sql() + ") AS " + alias, columns: columnsAs(alias, q.columns)}, "", x.GetAlias())
+		return t.renamed(t.rowsOfSubquery(outer, before, x), "", x.GetAlias())
 	case *ast.RangeFunction:
 		return t.rowsOfFunction(&scope{parent: outer, columns: before, clause: "FROM"}, x)
 	case *ast.JoinExpr:
@@ -102,8 +101,10 @@ func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation 
 	defer t.enter(n)()
 	call := n.GetFuncCall()
 	t.refuseIf(call == nil || item.GetIsRowsfrom() || len(item.GetColdeflist()) > 0, "this form of a function in FROM", "")
-	name, arguments := lastWord(call.GetFuncname()), t.exprs(s, call.GetArgs())
-	f, alias := t.signature(name, arguments), t.newAlias()
+	name := lastWord(call.GetFuncname())
+	call = cmp.Or(withoutArray(call).GetFuncCall(), call)
+	arguments := t.exprs(s, call.GetArgs())
+	f, alias := t.signature(lastWord(call.GetFuncname()), arguments), t.newAlias()
 	t.refuseIf(f.Rows == nil, name+" in FROM", "write it in the select list")
 	name = cmp.Or(item.GetAlias().GetAliasname(), name)
 	r := relation{sql: t.apply(f, arguments...).sql + " AS " + alias}
@@ -127,10 +128,11 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 		right.sql = "(" + right.sql + ")"
 	}
 	kind := strings.TrimPrefix(j.GetJointype().String(), "JOIN_")
+	t.refuseIf(right.isLateral && kind != "INNER" && kind != "LEFT", "a "+kind+" JOIN with a LATERAL subquery", "write LEFT JOIN")
 	merged, tests := t.using(j, left.columns, right.columns)
 	r := relation{columns: slices.Concat(merged, left.columns, right.columns), isJoin: true, keepsRight: left.keepsRight || kind == "RIGHT" || kind == "FULL"}
 	if j.GetQuals() != nil {
-		tests = append(tests, t.condition(&scope{parent: outer, columns: r.columns, clause: "ON"}, j.GetQuals(), "ON"))
+		tests = append(tests, t.filter(&scope{parent: outer, columns: r.columns, clause: "ON"}, j.GetQuals(), "ON"))
 	}
 	r.sql = fmt.Sprintf("%s %s JOIN %s ON %s", left.sql, kind, right.sql, cmp.Or(strings.Join(tests, " AND "), "1"))
 	return r

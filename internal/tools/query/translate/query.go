@@ -128,13 +128,13 @@ func (t *translator) values(nodes []*ast.Node, s *scope) query {
 		return query{columns: mapped(t.exprs(s, n.GetList().GetItems()), func(e expr) column { return column{expr: e} })}
 	})
 	t.align("VALUES", false, rows...)
-	q := t.over("VALUES "+list(rows, func(q query) string { return "(" + list(q.columns, func(c column) string { return c.sql }) + ")" }), rows[0].columns)
-	for i := range q.columns {
-		c := &q.columns[i]
-		c.name = fmt.Sprint("column", i+1)
-		c.heading, c.sql = c.name, strings.TrimSuffix(c.sql, ColumnName(i))+c.name
+	names := make([]string, len(rows[0].columns)) // SQLite would take them from the columns that the first row has
+	for i := range names {
+		c := &rows[0].columns[i]
+		names[i], c.name, c.heading = ColumnName(i), fmt.Sprint("column", i+1), fmt.Sprint("column", i+1)
 	}
-	return q
+	all := list(rows, func(q query) string { return "(" + list(q.columns, func(c column) string { return c.sql }) + ")" })
+	return t.over(fmt.Sprintf("WITH v(%s) AS (VALUES %s) SELECT * FROM v", strings.Join(names, ", "), all), rows[0].columns)
 }
 
 // cte is a query of WITH.

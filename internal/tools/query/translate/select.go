@@ -93,7 +93,7 @@ func (t *translator) simpleSelect(tree *ast.SelectStmt, outer *scope, ignoresSta
 	s.targets = t.targets(s, tree.GetTargetList(), ignoresStar)
 	t.nameWindows(s, tree.GetWindowClause())
 	if tree.GetWhereClause() != nil {
-		s.within("WHERE", func() { where = " WHERE " + t.condition(s, tree.GetWhereClause(), "WHERE") })
+		s.within("WHERE", func() { where = " WHERE " + t.filter(s, tree.GetWhereClause(), "WHERE") })
 	}
 	g, having := t.groupBy(s, tree), ""
 	s.grouping, t.Scans = g, t.Scans+(t.Scans-scans)*max(len(g.sets)-1, 0)

@@ -1,0 +1,86 @@
+package query
+
+import (
+	"strings"
+	"testing"
+)
+
+// These are forms that users of PostgreSQL write. The answers are PostgreSQL's.
+
+func checkAnswers(t *testing.T, cases [][2]string) {
+	t.Helper()
+	for _, c := range cases {
+		if _, got := answer(t, c[0]); got != c[1] {
+			t.Errorf("%s\n got %s\nwant %s", c[0], got, c[1])
+		}
+	}
+}
+
+func TestLateralSubqueries(t *testing.T) {
+	t.Parallel()
+	const from = " from generate_series(1, 3) n"
+	checkAnswers(t, [][2]string{
+		{"select sum(n * total)" + from + ", lateral (select count(*) as total from generate_series(1, 4)) u", "24"},
+		{"select b" + from + ", lateral (select n * 2 as a) u, lateral (select a + n as b) v where a > 2 order by b", "6; 9"},
+		{"select n, m" + from + ", lateral (select m from generate_series(1, n) m order by m desc limit 2) u order by 1, 2", "1 1; 2 1; 2 2; 3 2; 3 3"},
+		{"select n, s" + from + " left join lateral (select 'a' as s where n > 1) u on n < 3 order by n", "1 NULL; 2 a; 3 NULL"},
+		{"select u.*" + from + ", lateral (select null, -n, n / 2.0::float8, '', n * 1.25, n * interval '1 day') u where n = 1", "NULL -1 0.5  1.25 1 day"},
+		{"select k, sum(v)" + from + ", lateral (values ('a', n), ('b', 2 * n)) u(k, v) group by k order by k", "a 6; b 12"},
+		{"select (select max(column1) from (values (n), (2)) u)" + from, "2; 2; 3"},
+	})
+}
+
+func TestSplittingIntoRows(t *testing.T) {
+	t.Parallel()
+	checkAnswers(t, [][2]string{
+		{"select sum(unnest) from (select unnest(string_to_array('1, 2', ',')::int[])) t", "3"},
+		{"select * from unnest(regexp_split_to_array('a  b', ' +')) with ordinality", "a 1; b 2"},
+		{"select unnest(string_to_array('aé', null))", "a; é"},
+		{"select count(*) from string_to_table(null, ',')", "0"},
+	})
+}
+
+func TestFormatsOfNumbersAndYears(t *testing.T) {
+	t.Parallel()
+	formatted := func(format string) string {
+		return "select string_agg(to_char(n, '" + format + "'), '|') || '|' from (values (0), (-0.004), (-0.5), (12.345), (1234.5), (99999)) t(n)"
+	}
+	checkAnswers(t, [][2]string{
+		{formatted("9,999.99"), "      .00|      .00|     -.50|    12.35| 1,234.50| #,###.##|"},
+		{formatted("FM9G999D99"), "0.|0.|-.5|12.35|1,234.5|#,###.##|"},
+		{formatted("FM$9,990.00"), "$0.00|$0.00|$-0.50|$12.35|$1,234.50|$#,###.##|"},
+		{formatted("000%"), " 000%| 000%|-001%| 012%| ###%| ###%|"},
+		{"select to_char(7, 'FM00'), to_char(count(*), 'FM9')", "07 1"},
+		{"select to_date('9/9/69', 'DD/MM/YY'), to_date('1/1/70', 'DD/MM/YY'), to_date('1969-01', 'YYYY-MM')", "2069-09-09 1970-01-01 1969-01-01"},
+	})
+}
+
+func TestRefusedIdioms(t *testing.T) {
+	t.Parallel()
+	const from = " from generate_series(1, 3) n"
+	for _, c := range [][2]string{
+		{"select 1" + from + ", (select n) u", "no such column: n"},
+		{"select 1" + from + " right join lateral (select n) u on true", "write LEFT JOIN"},
+		{"select 1" + from + ", lateral (select n" + strings.Repeat(", n", 200) + ") u", "so many columns"},
+		{"select 1" + from + ", lateral (select repeat('a', 999999) from generate_series(n, 99)) u", "limit of memory"},
+		{"select unnest(lower('a'))", "string_to_table"},
+		{"select to_char(1, 'RN')", "write one such as"},
+		{"select 't'::text = true", "x::boolean"},
+	} {
+		if _, got := answer(t, c[0]); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, c[1]) {
+			t.Errorf("%.200s\n got %s\nwant an error with %q", c[0], got, c[1])
+		}
+	}
+}
+
+func TestEqualityInEachArmOfAnOrJoins(t *testing.T) {
+	t.Parallel()
+	const from = " from (values (1, null), (1, true), (null, true), (2, true)) t(n, b) where "
+	checkAnswers(t, [][2]string{
+		{"select count(*)" + from + "n = 1 and b or n = 1", "2"},
+		{"select count(*)" + from + "n = 1 and b or b and n = 2 or b and n is null", "3"},
+		// It divides by zero if the OR is evaluated for a pair that does not join.
+		{`select count(*) from generate_series(1, 3) a, generate_series(1, 3) b
+			where 1 / (a = b)::int = a and a = b or 2 / (a = b)::int = a and a = b`, "2"},
+	})
+}
