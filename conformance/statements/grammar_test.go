@@ -218,4 +218,6 @@ var mistakes = list(`
 	select qty / 0 from «table» ¦ select price % 0 from «table» ¦ select big::int from «table» ¦ select big * big from «table» ¦ select sqrt(-qty) from «table»
 	select ln(qty - qty) from «table» ¦ select (select id from «table») ¦ select substr(name, 1, -1) from «table» ¦ select sent + sent from «table»
 	select date_trunc('fortnight', sent) from «table» ¦ select sent at time zone 'Mars/Olympus' from «table» ¦ select id from «table» limit -1
-	select id from «table» where id in (select id, qty from «table») ¦ select round(price::float8, 2) from «table» ¦ select extract(hour from born) from «table»`)
+	select id from «table» where id in (select id, qty from «table») ¦ select round(price::float8, 2) from «table» ¦ select extract(hour from born) from «table»
+	select grp as x, qty as x from «table» group by x, qty ¦ select distinct on (grp) id from «table» order by qty
+	select string_agg(distinct name, ',' order by id) from «table» ¦ select percentile_disc(id / 1e9) within group (order by qty) from «table»`)

@@ -134,6 +134,9 @@ func (g *generator) windowed(s *scope, isNested bool) selection {
 
 func (g *generator) group(s *scope, isNested bool) selection {
 	grouped, items := g.groups(s, isNested), []column(nil)
+	if grouped.ids != nil && g.oneIn(10) { // without an aggregate
+		return g.selectionOf(grouped, nil)
+	}
 	for range 1 + g.IntN(3) {
 		k := pick(g.Rand, []kind{integer, numeric, g.itemKind(s, isNested), g.itemKind(s, isNested)})
 		items = append(items, column{sql: g.aggregate(s, k), kind: k})

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"regexp"
 	"regexp/syntax"
+	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/tools/query/value"
 )
@@ -18,6 +21,7 @@ type pattern struct {
 	hasAnchor bool
 	// isAmbiguous is set if PostgreSQL may choose another of several matches: it takes the longest or the shortest as a whole.
 	isAmbiguous bool
+	groups
 }
 
 // dialect translates a pattern.
@@ -67,7 +71,7 @@ func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	if p.isAmbiguous = repeats(true) && (repeats(false) || strings.Contains(expression, "|")); !repeats(true) {
 		p.Longest()
 	}
-	return p, nil
+	return p, p.study(tree)
 }
 
 // patternFor returns the pattern with which a text is searched, or nil after an error.
@@ -119,9 +123,28 @@ func wildcards(name, flags string, many, one, escape rune) dialect {
 
 var posixPart = regexp.MustCompile(`(?s)\\.|\[:\w+:\]|\[[.=]|\[\^?\]?|\(\?[^:]|.`)
 
+// letters returns the inside of a class for [:alpha:], which also has the vowel signs and the digits of scripts other than Latin.
+func letters() string {
+	class := []byte(`\pL\p{Nl}`)
+	add := func(first, last, stride rune) {
+		for ; stride > 1 && first < last; first += stride {
+			class = utf8.AppendRune(class, first)
+		}
+		class = fmt.Appendf(class, "%c-%c", first, last)
+	}
+	for _, r := range slices.Concat(unicode.Other_Alphabetic.R16, unicode.Nd.R16[1:]) {
+		add(rune(r.Lo), rune(r.Hi), rune(r.Stride))
+	}
+	for _, r := range slices.Concat(unicode.Other_Alphabetic.R32, unicode.Nd.R32) {
+		add(rune(r.Lo), rune(r.Hi), rune(r.Stride))
+	}
+	return string(class)
+}
+
 // posix translates a regular expression of PostgreSQL, whose classes know all of Unicode.
 func posix(source string) (string, error) {
-	const letter, space = `\pL`, `\t-\r \x{1680}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}`
+	const space = `\t-\r \x{1680}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}`
+	letter := letters()
 	classes := map[string]string{
 		`\w`: letter + `0-9_`, `\s`: space, "[:alpha:]": letter, "[:alnum:]": letter + "0-9", "[:upper:]": `\p{Lu}`, "[:lower:]": `\p{Ll}`, "[:space:]": space,
 		"[:digit:]": "0-9", "[:xdigit:]": "[:xdigit:]",
@@ -224,6 +247,9 @@ func (c *Catalog) extract(p *pattern, text string, group int64) string {
 		return ""
 	}
 	found := p.FindStringSubmatchIndex(text)
+	if found != nil {
+		c.checkGroup(p, int(group), text, found)
+	}
 	if c.isNull = found == nil || found[2*group] < 0; c.isNull {
 		return ""
 	}
@@ -239,14 +265,19 @@ func (c *Catalog) replaceMatches(text, source, replacement, flags string) string
 	} else if strings.Contains(flags, "g") {
 		count = -1
 	}
+	end, matches := 0, p.FindAllStringSubmatchIndex(text, count)
+	var isChecked [10]bool
 	template := backReference.ReplaceAllStringFunc(replacement, func(part string) string {
 		if plain, isPlain := map[string]string{"$": "$$", `\\`: `\`, `\&`: "${0}"}[part]; isPlain {
 			return plain
 		}
+		if group := int(part[1] - '0'); !isChecked[group] {
+			isChecked[group] = true
+			c.checkGroup(p, group, text, matches...)
+		}
 		return "${" + part[1:] + "}"
 	})
 	var out []byte
-	end, matches := 0, p.FindAllStringSubmatchIndex(text, count)
 	for i, match := range matches {
 		out, end = p.ExpandString(append(out, text[end:match[0]]...), template, text, match), match[1]
 		// Unlike Go, PostgreSQL finds an empty match right after another.
@@ -295,7 +326,7 @@ func (c *Catalog) likeEscape(source, escape string) string {
 	return out.String()
 }
 
-var similarPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?[^\]]*\]|[%_.^$(]`)
+var similarPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|[%_.^$(]`)
 
 // similarTo returns the regular expression for a pattern of SIMILAR TO.
 func similarTo(source string) string {

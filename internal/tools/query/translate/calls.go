@@ -49,13 +49,15 @@ func (t *translator) signature(name string, arguments []expr) *function.Function
 // makeInterval is the one function whose arguments have names.
 func (t *translator) makeInterval(s *scope, arguments []*ast.Node) expr {
 	units, total := strings.Fields("years months weeks days hours mins secs"), t.constant(value.Interval, value.OfSpan(value.Span{}))
+	isGiven := make([]bool, len(units))
 	for i, n := range arguments {
 		if named := n.GetNamedArgExpr(); named != nil {
 			i, n = slices.Index(units, named.GetName()), named.GetArg()
 		}
-		if i < 0 || i >= len(units) {
-			t.refuse("the arguments of make_interval are %s", strings.Join(units, ", "))
+		if i < 0 || i >= len(units) || isGiven[i] {
+			t.refuse("the arguments of make_interval are %s, each at most once", strings.Join(units, ", "))
 		}
+		isGiven[i] = true
 		count := t.expect(t.expr(s, n), map[bool]value.Type{false: value.Int8, true: value.Float8}[units[i] == "secs"], "make_interval")
 		total = t.operator("+", total, t.operator("*", t.constant(value.Interval, value.OfSpan(value.UnitSpan(value.Unit(units[i])))), count))
 	}
@@ -82,6 +84,9 @@ func (t *translator) groupCall(s *scope, name string, c *ast.FuncCall) (e expr) 
 	if g == nil {
 		t.refuse("%s cannot have an aggregate; write HAVING, or a subquery", s.clause)
 	}
+	if c.GetAggWithinGroup() {
+		t.exprs(s, c.GetArgs()) // each has one value in a group
+	}
 	s.within("an aggregate", func() { e = t.aggregate(s, name, c, false) })
 	t.refuseIf(s.uses == uses && s.outerUses() > outerUses, "an aggregate of the columns of an outer query", "compute it there")
 	return g.add(e)
@@ -90,7 +95,7 @@ func (t *translator) groupCall(s *scope, name string, c *ast.FuncCall) (e expr) 
 // aggregate returns the call of an aggregate, with its FILTER. isMoving says that it is over a frame that loses rows.
 func (t *translator) aggregate(s *scope, name string, c *ast.FuncCall, isMoving bool) expr {
 	arguments, order := t.exprs(s, c.GetArgs()), t.sortKeys(c.GetAggOrder(), func(n *ast.Node) expr { return t.expr(s, n) })
-	callee, typ := "", value.Int8
+	callee, typ, written := "", value.Int8, list(arguments[:min(len(arguments), 1)], textOf)
 	if c.GetAggWithinGroup() {
 		var f *function.Function
 		f, arguments = t.orderedSet(name, arguments, order)
@@ -107,6 +112,7 @@ func (t *translator) aggregate(s *scope, name string, c *ast.FuncCall, isMoving 
 	}
 	inside := list(arguments, ordered)
 	if c.GetAggDistinct() {
+		t.refuseIf(slices.ContainsFunc(order, func(key sortKey) bool { return key.sql != written }), "DISTINCT with ORDER BY another expression", "write a subquery")
 		if inside = "DISTINCT " + ordered(t.sortable(arguments[0])); len(order) == 0 && strings.HasSuffix(name, "_agg") {
 			order = []sortKey{{expr: arguments[0]}} // PostgreSQL sorts to find the distinct values
 		}

@@ -11,15 +11,18 @@ import (
 // expr translates an expression. In a grouped query, one that is a key stands for that.
 func (t *translator) expr(s *scope, n *ast.Node) expr {
 	defer t.enter(n)()
+	t.spend(partBytes)
 	g := s.grouped()
 	if g == nil {
 		return t.compute(s, n)
 	}
-	if i, isKey := g.byNode[n]; isKey && g.keys[i].constant == nil {
+	if i, isKey := g.byNode[n]; isKey && (g.keys[i].constant == nil || len(g.sets) > 1) {
+		t.spend(len(g.keys[i].sql)) // keyFor writes it out
 		return g.key(i)
 	}
 	loose := len(g.loose)
 	e := t.compute(s, n)
+	t.spend(len(g.keys) + len(g.aggregates))
 	if key, isKey := g.keyFor(e); isKey {
 		g.loose = g.loose[:loose]
 		return key
@@ -56,7 +59,9 @@ func (t *translator) compute(s *scope, n *ast.Node) expr {
 		return t.groupingOf(s, x)
 	case *ast.CollateClause:
 		t.refuseIf(lastWord(x.GetCollname()) != "C", `a collation other than "C"`, "write lower(x), or cast a text to timestamptz")
-		return t.expect(t.expr(s, x.GetArg()), value.Text, "COLLATE")
+		e := t.expect(t.expr(s, x.GetArg()), value.Text, "COLLATE")
+		e.isCollated = true
+		return e
 	case *ast.ParamRef:
 		t.refuse("the statement has a parameter; write its value")
 	case *ast.A_ArrayExpr, *ast.A_Indirection:
@@ -67,6 +72,10 @@ func (t *translator) compute(s *scope, n *ast.Node) expr {
 
 // logic translates the expressions that SQLite computes itself.
 func (t *translator) logic(s *scope, n *ast.Node) expr {
+	if n.GetCaseExpr() != nil || n.GetCoalesceExpr() != nil { // the rows of a function would not depend on the condition
+		defer func(before bool) { s.allowsSets = before }(s.allowsSets)
+		s.allowsSets = false
+	}
 	switch x := contentOf(n).(type) {
 	case *ast.BoolExpr:
 		word := strings.TrimSuffix(x.GetBoolop().String(), "_EXPR")
@@ -109,7 +118,7 @@ func (t *translator) choice(s *scope, c *ast.CaseExpr) expr {
 	results = t.unify("CASE", append(results, otherwise)...)
 	parts := []string{"CASE"}
 	if c.GetArg() != nil {
-		tests = t.comparable(tests...)
+		tests = t.comparableWith(tests[0], tests[1:])
 		parts, tests = append(parts, ordered(tests[0])), tests[1:]
 	} else {
 		tests = mapped(tests, func(e expr) expr { return t.expect(e, value.Bool, "WHEN") })
@@ -123,7 +132,7 @@ func (t *translator) choice(s *scope, c *ast.CaseExpr) expr {
 // keyword translates a function without parentheses. There are no roles, so user is a column.
 func (t *translator) keyword(s *scope, f *ast.SQLValueFunction) expr {
 	if f.GetOp() == ast.SQLValueFunctionOp_SVFOP_USER {
-		return t.columnRef(s, "", "user")
+		return t.columnRef(s, tableName{}, "user")
 	}
 	typ, known := map[ast.SQLValueFunctionOp]value.Type{
 		ast.SQLValueFunctionOp_SVFOP_CURRENT_DATE: value.Date, ast.SQLValueFunctionOp_SVFOP_CURRENT_TIMESTAMP: value.TimestampTZ,

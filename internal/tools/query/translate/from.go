@@ -38,9 +38,9 @@ func (t *translator) relation(outer *scope, before []column, n *ast.Node) relati
 	defer t.enter(n)()
 	switch x := contentOf(n).(type) {
 	case *ast.RangeVar:
-		return t.renamed(t.table(outer, x), x.GetRelname(), x.GetAlias())
+		return t.renamed(t.table(outer, x), tableName{x.GetSchemaname(), x.GetRelname()}, x.GetAlias())
 	case *ast.RangeSubselect:
-		return t.renamed(t.rowsOfSubquery(outer, before, x), "", x.GetAlias())
+		return t.renamed(t.rowsOfSubquery(outer, before, x), tableName{}, x.GetAlias())
 	case *ast.RangeFunction:
 		return t.rowsOfFunction(&scope{parent: outer, columns: before, clause: "FROM"}, x)
 	case *ast.JoinExpr:
@@ -49,18 +49,22 @@ func (t *translator) relation(outer *scope, before []column, n *ast.Node) relati
 			return r
 		}
 		r.columns = slices.DeleteFunc(r.columns, func(c column) bool { return c.needsTable })
-		return t.renamed(r, "", x.GetAlias())
+		return t.renamed(r, tableName{}, x.GetAlias())
 	}
 	t.refuse("this kind of table is not supported")
 	return relation{}
 }
 
 // renamed gives a relation its name, or its alias and the names of the columns in that.
-func (t *translator) renamed(r relation, name string, alias *ast.Alias) relation {
+func (t *translator) renamed(r relation, name tableName, alias *ast.Alias) relation {
+	t.spend(partBytes*len(r.columns) + len(r.sql))
 	names := words(alias.GetColnames())
+	if alias != nil {
+		name = tableName{name: alias.GetAliasname()}
+	}
 	for i := range r.columns {
 		c := &r.columns[i]
-		if c.table = cmp.Or(alias.GetAliasname(), name); len(names) > 0 && !c.isHidden {
+		if c.table = name; len(names) > 0 && !c.isHidden {
 			c.name, c.heading, names = names[0], names[0], names[1:]
 		}
 	}
@@ -114,8 +118,8 @@ func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation 
 	if item.GetOrdinality() {
 		r.columns = append(r.columns, column{expr: t.make(value.Int8, "%s.%s", alias, ColumnName(len(f.Columns))), name: "ordinality", heading: "ordinality"})
 	}
-	if r = t.renamed(r, name, item.GetAlias()); len(r.columns) == 1 && r.columns[0].name != name { // the table's name is that of its value too
-		r.columns = append(r.columns, column{expr: r.columns[0].expr, name: name, heading: name, isHidden: true})
+	if r = t.renamed(r, tableName{name: name}, item.GetAlias()); len(r.columns) == 1 && r.columns[0].name != name { // the table's name is that of its value too
+		r.columns = append(r.columns, column{expr: r.columns[0].expr, name: name, heading: name, isHidden: true, isTable: true})
 	}
 	return r
 }
@@ -129,6 +133,11 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 	}
 	kind := strings.TrimPrefix(j.GetJointype().String(), "JOIN_")
 	t.refuseIf(right.isLateral && kind != "INNER" && kind != "LEFT", "a "+kind+" JOIN with a LATERAL subquery", "write LEFT JOIN")
+	t.spend(partBytes*(len(before)+len(left.columns)+len(right.columns)) + len(left.sql) + len(right.sql))
+	nullable := map[string][]column{"LEFT": right.columns, "RIGHT": left.columns, "FULL": slices.Concat(left.columns, right.columns)}[kind]
+	if slices.ContainsFunc(nullable, column.isRecursive) {
+		t.refuse("a recursive query cannot read itself on the side of an outer join that may be null")
+	}
 	merged, tests := t.using(j, left.columns, right.columns)
 	r := relation{columns: slices.Concat(merged, left.columns, right.columns), isJoin: true, keepsRight: left.keepsRight || kind == "RIGHT" || kind == "FULL"}
 	if j.GetQuals() != nil {
@@ -142,13 +151,13 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 func (t *translator) using(j *ast.JoinExpr, left, right []column) (merged []column, tests []string) {
 	names := words(j.GetUsingClause())
 	for _, c := range left {
-		if j.GetIsNatural() && !c.isHidden && t.find(right, "", c.name) != nil {
+		if j.GetIsNatural() && !c.isHidden && t.find(right, tableName{}, c.name) != nil {
 			t.refuseIf(c.isRecord, "a NATURAL JOIN of topics, which would compare their offsets too,", "write JOIN … USING (COLUMN)")
 			names = append(names, c.name)
 		}
 	}
 	for _, name := range names {
-		a, b := t.find(left, "", name), t.find(right, "", name)
+		a, b := t.find(left, tableName{}, name), t.find(right, tableName{}, name)
 		if a == nil || b == nil {
 			panic(bailout{&Error{Text: "no such column on both sides of the join: " + name, Offset: -1, Missing: name}})
 		}

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,6 +20,8 @@ type grouping struct {
 	byNode     map[*ast.Node]int
 	sets       [][]int // the keys of each; nil without GROUP BY
 	aggregates []expr
+	isRandom   bool     // a key is
+	hasTwins   bool     // two keys differ only in their type, and so are one here
 	loose      []*Error // one for each column outside of keys and aggregates
 	// spellOut replaces the references to keys by their expressions.
 	spellOut *strings.Replacer
@@ -61,8 +64,10 @@ func (g *grouping) add(aggregate expr) expr {
 func (t *translator) groupBy(s *scope, tree *ast.SelectStmt) *grouping {
 	g := &grouping{alias: t.newAlias(), byNode: map[*ast.Node]int{}}
 	t.refuseIf(tree.GetGroupDistinct(), "GROUP BY DISTINCT", "")
-	if len(tree.GetGroupClause()) > 0 {
+	if draws := t.draws; len(tree.GetGroupClause()) > 0 {
 		s.within("GROUP BY", func() { g.sets = t.product(s, g, tree.GetGroupClause()) })
+		g.isRandom = t.draws > draws
+		t.refuseIf(g.hasTwins && len(g.sets) > 1, "a key beside a cast of it in grouping sets", "cast it in a subquery")
 	}
 	var pairs []string
 	for i, key := range g.keys {
@@ -81,10 +86,15 @@ func (t *translator) product(s *scope, g *grouping, items []*ast.Node) [][]int {
 	return sets
 }
 
+func (t *translator) limitSets(count int) {
+	t.refuseIf(count > maxSets, fmt.Sprint("more than ", maxSets, " grouping sets"), "")
+}
+
 func (t *translator) combine(left, right [][]int) (sets [][]int) {
-	t.refuseIf(len(left)*len(right) > maxSets, fmt.Sprint("more than ", maxSets, " grouping sets"), "")
+	t.limitSets(len(left) * len(right))
 	for _, a := range left {
 		for _, b := range right {
+			t.spend(8 * (len(a) + len(b)))
 			sets = append(sets, slices.Concat(a, b))
 		}
 	}
@@ -111,6 +121,7 @@ func (t *translator) setsOf(s *scope, g *grouping, item *ast.Node) (sets [][]int
 		default:
 			sets = append(sets, own...)
 		}
+		t.limitSets(len(sets))
 	}
 	return sets
 }
@@ -120,17 +131,17 @@ func (t *translator) groupKey(s *scope, g *grouping, n *ast.Node) int {
 	item := target{node: n}
 	if i := t.position(n, len(s.targets)); i >= 0 {
 		item = s.targets[i]
-	} else if name := bareName(n); name != "" && t.find(s.columns, "", name) == nil {
-		if i := slices.IndexFunc(s.targets, func(x target) bool { return sameName(name, x.name) }); i >= 0 {
-			item = s.targets[i]
-		}
+	} else if name := bareName(n); name != "" && t.find(s.columns, tableName{}, name) == nil {
+		item = *cmp.Or(t.targetNamed(s, name), &item)
 	}
 	e := t.sortable(t.target(s, item).expr)
 	i := g.indexOf(e.sql)
 	if i < 0 {
 		i, g.keys = len(g.keys), append(g.keys, e)
 	}
-	if item.node != nil && g.keys[i].typ == e.typ {
+	if g.keys[i].typ != e.typ {
+		g.hasTwins = true
+	} else if item.node != nil {
 		g.byNode[item.node] = i
 	}
 	return i
@@ -159,8 +170,8 @@ func (t *translator) groupingOf(s *scope, call *ast.GroupingFunc) expr {
 	return t.make(value.Int4, "CASE %s.s%s END", g.alias, cases.String())
 }
 
-// from returns the clause that reads the groups of some rows.
-func (g *grouping) from(rows string) string {
+// groups returns the clause that reads the groups of some rows.
+func (t *translator) groups(g *grouping, rows string) string {
 	sets := g.sets
 	if sets == nil {
 		sets = [][]int{{}}
@@ -180,12 +191,14 @@ func (g *grouping) from(rows string) string {
 		for i, aggregate := range g.aggregates {
 			columns = append(columns, fmt.Sprintf("%s AS v%d", aggregate.sql, i))
 		}
+		if len(g.aggregates) == 0 {
+			columns = append(columns, "count(*)") // without keys, it makes one row of all
+		}
 		if len(positions) > 0 {
 			selects[number] = " GROUP BY " + strings.Join(positions, ", ")
-		} else if len(g.aggregates) == 0 {
-			columns = append(columns, "count(*)") // it makes one row of all
 		}
 		selects[number] = "SELECT " + strings.Join(columns, ", ") + rows + selects[number]
+		t.spend(len(selects[number]))
 	}
-	return fmt.Sprintf(" FROM (%s) AS %s", strings.Join(selects, " UNION ALL "), g.alias)
+	return fmt.Sprintf(" FROM (%s%s) AS %s", strings.Join(selects, " UNION ALL "), map[bool]string{true: fence}[g.isRandom], g.alias)
 }

@@ -15,7 +15,7 @@ func isComparison(operator string) bool {
 
 // fields returns the fields of a row, or an expression that is none.
 func (t *translator) fields(s *scope, n *ast.Node) []expr {
-	if row := n.GetRowExpr(); row != nil && len(row.GetArgs()) > 0 {
+	if row := n.GetRowExpr(); row != nil && len(row.GetArgs()) > 1 {
 		return t.exprs(s, row.GetArgs())
 	}
 	return []expr{t.expr(s, n)}
@@ -31,11 +31,11 @@ func (t *translator) operation(s *scope, x *ast.A_Expr) expr {
 	case ast.A_Expr_Kind_AEXPR_NULLIF:
 		return t.nullIf(t.expr(s, x.GetLexpr()), t.expr(s, x.GetRexpr()))
 	case ast.A_Expr_Kind_AEXPR_IN:
-		return t.quantified(s, name, name == "=", x.GetLexpr(), x.GetRexpr().GetList().GetItems())
+		return t.quantified(s, x, name == "=", x.GetRexpr().GetList().GetItems())
 	case ast.A_Expr_Kind_AEXPR_OP_ANY, ast.A_Expr_Kind_AEXPR_OP_ALL:
 		items := x.GetRexpr().GetAArrayExpr().GetElements()
 		t.refuseIf(len(items) == 0, "this array", "write ARRAY[…], IN (…) or a subquery")
-		return t.quantified(s, name, x.GetKind() == ast.A_Expr_Kind_AEXPR_OP_ANY, x.GetLexpr(), items)
+		return t.quantified(s, x, x.GetKind() == ast.A_Expr_Kind_AEXPR_OP_ANY, items)
 	case ast.A_Expr_Kind_AEXPR_BETWEEN, ast.A_Expr_Kind_AEXPR_NOT_BETWEEN, ast.A_Expr_Kind_AEXPR_BETWEEN_SYM, ast.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
 		return t.between(name, t.expr(s, x.GetLexpr()), t.exprs(s, x.GetRexpr().GetList().GetItems()))
 	case ast.A_Expr_Kind_AEXPR_SIMILAR:
@@ -73,11 +73,11 @@ func (t *translator) compare(operator string, left, right []expr) expr {
 
 // operator translates one that is no comparison.
 func (t *translator) operator(name string, operands ...expr) expr {
-	if positive, isNegated := strings.CutPrefix(name, "!"); isNegated && positive != "" {
+	if positive, isNegated := strings.CutPrefix(name, "!"); isNegated && (positive == "regexp" || strings.HasPrefix(positive, "~")) {
 		return t.make(value.Bool, "(NOT %s)", t.operator(positive, operands...).sql)
 	}
 	if !slices.ContainsFunc(operands, func(e expr) bool { return e.typ != value.Unknown || e.isQuoted() }) {
-		return t.constant(value.Unknown, value.Value{})
+		return t.make(value.Unknown, "coalesce(%s, NULL)", list(operands, textOf)) // SQLite must see which query's columns an aggregate has
 	}
 	operands = t.operandsFor(name, operands)
 	types := typesOf(operands)
@@ -115,7 +115,7 @@ func (t *translator) nullIf(a, b expr) expr {
 }
 
 func (t *translator) between(name string, e expr, ends []expr) expr {
-	all := t.comparable(e, ends[0], ends[1])
+	all := t.comparableWith(e, ends)
 	test := "(%[1]s BETWEEN %[2]s AND %[3]s)"
 	if strings.HasSuffix(name, "SYMMETRIC") {
 		test = "(" + test + " OR (%[1]s BETWEEN %[3]s AND %[2]s))"
@@ -127,11 +127,11 @@ func (t *translator) between(name string, e expr, ends []expr) expr {
 }
 
 // quantified tests whether an operator holds for any item of a list, or for all.
-func (t *translator) quantified(s *scope, operator string, isAny bool, left *ast.Node, items []*ast.Node) expr {
-	fields := t.fields(s, left)
+func (t *translator) quantified(s *scope, x *ast.A_Expr, isAny bool, items []*ast.Node) expr {
+	operator, fields := lastWord(x.GetName()), t.fields(s, x.GetLexpr())
 	if in := membership(operator, isAny); in != "" && len(fields) == 1 {
 		all := append(fields, t.exprs(s, items)...)
-		if len(items) > 1 {
+		if len(items) > 1 && x.GetKind() == ast.A_Expr_Kind_AEXPR_IN { // an array has a type of its own
 			all = t.unify("a comparison", all...)
 		}
 		all = t.comparable(all...)
@@ -157,7 +157,11 @@ func membership(operator string, isAny bool) string {
 func (t *translator) subquery(s *scope, link *ast.SubLink) expr {
 	tree, kind := link.GetSubselect().GetSelectStmt(), link.GetSubLinkType()
 	if kind == ast.SubLinkType_EXISTS_SUBLINK {
-		return t.make(value.Bool, "(EXISTS (%s))", t.selection(tree, s, true).sql())
+		q := t.selection(tree, s, true)
+		if q.isDistinct { // SQLite would drop it, although OFFSET counts the rows
+			q = t.enclose(q)
+		}
+		return t.make(value.Bool, "(EXISTS (%s))", q.sql())
 	}
 	t.refuseIf(kind == ast.SubLinkType_ARRAY_SUBLINK, "an array", "write string_agg or jsonb_agg")
 	q := t.enclose(t.query(tree, s))
@@ -179,6 +183,7 @@ func (t *translator) subquery(s *scope, link *ast.SubLink) expr {
 		return t.make(value.Bool, "((%s) %s (SELECT %s%s))", list(fields, ordered), in, list(columns, ordered), q.rest)
 	}
 	t.refuseIf(!isComparison(operator), "this operator with a subquery", "write EXISTS")
+	t.refuseIf(slices.ContainsFunc(fields, expr.hasWindow), "OVER before ANY or ALL with a subquery", "compute it in a subquery of FROM")
 	// One row that is true decides ANY, and one that is false ALL. Without such a row, a null makes the result null.
 	decisive := map[bool]int{true: 1}[isAny]
 	return t.make(value.Bool, "(SELECT CASE max(CASE %s WHEN %d THEN 2 WHEN 1 - %[2]d THEN 0 ELSE 1 END) WHEN 2 THEN %[2]d WHEN 1 THEN NULL ELSE 1 - %[2]d END%s)",

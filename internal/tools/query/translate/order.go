@@ -17,10 +17,12 @@ type sortKey struct {
 }
 
 func (t *translator) sortKeys(items []*ast.Node, translate func(*ast.Node) expr) []sortKey {
+	t.refuseIf(len(items) > maxColumns, fmt.Sprint("ORDER BY with more than ", maxColumns, " keys"), "")
 	return mapped(items, func(n *ast.Node) sortKey {
 		by := n.GetSortBy()
 		t.refuseIf(by.GetSortbyDir() == ast.SortByDir_SORTBY_USING, "ORDER BY … USING", "write ASC or DESC")
 		key := sortKey{expr: t.sortable(translate(by.GetNode())), isDescending: by.GetSortbyDir() == ast.SortByDir_SORTBY_DESC}
+		t.spend(len(key.sql))
 		key.nullsFirst = by.GetSortbyNulls() == ast.SortByNulls_SORTBY_NULLS_FIRST || key.isDescending && by.GetSortbyNulls() != ast.SortByNulls_SORTBY_NULLS_LAST
 		return key
 	})
@@ -71,6 +73,7 @@ func (t *translator) orderingOf(q *query, tree *ast.SelectStmt, translate func(*
 			return e
 		}
 		e := translate(n)
+		t.spend(len(q.columns))
 		if !slices.ContainsFunc(q.columns, func(c column) bool { return c.sql == e.sql }) {
 			if q.columns = append(q.columns, column{expr: e}); q.isDistinct {
 				t.refuseAt(e.at, "with DISTINCT, ORDER BY can only have what the select list has")
@@ -79,10 +82,28 @@ func (t *translator) orderingOf(q *query, tree *ast.SelectStmt, translate func(*
 		return e
 	}
 	o.keys, o.distinctOn = t.sortKeys(tree.GetSortClause(), columnFor), mapped(on, func(n *ast.Node) expr { return t.sortable(columnFor(n)) })
+	t.checkDistinctOn(o)
 	return o
 }
 
+func (t *translator) checkDistinctOn(o ordering) {
+	left := map[string]bool{}
+	for _, e := range o.distinctOn {
+		left[e.sql] = true
+	}
+	count := len(left)
+	for _, key := range o.keys {
+		isLeft, isListed := left[key.sql]
+		if !isListed && count > 0 {
+			t.refuseAt(key.at, "ORDER BY must begin with the expressions of DISTINCT ON; sort the result in an outer query")
+		} else if isLeft {
+			left[key.sql], count = false, count-1
+		}
+	}
+}
+
 func (t *translator) resultColumn(columns []column, n *ast.Node) (e expr, found bool) {
+	t.spend(len(columns))
 	for _, c := range columns {
 		if name := bareName(n); name == "" || !sameName(name, c.name) {
 			continue
@@ -115,7 +136,7 @@ func (t *translator) sorted(q query, o ordering) query {
 		q.columns = append(q.columns, column{expr: t.make(value.Int8, "row_number() OVER (PARTITION BY %s%s)", list(o.distinctOn, ordered), orderBy(o.keys))})
 		enclose()
 		q.rest += " WHERE " + q.columns[len(q.columns)-1].sql + " = 1"
-	} else if len(o.keys) > 0 {
+	} else if len(o.keys) > 0 || q.tail != "" {
 		enclose()
 	}
 	q.columns, q.tail = q.columns[:o.visible], orderBy(o.keys)

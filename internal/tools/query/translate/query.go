@@ -3,7 +3,6 @@ package translate
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
@@ -18,7 +17,12 @@ type query struct {
 	columns    []column
 	rest       string // FROM and WHERE
 	tail       string // ORDER BY and LIMIT
+	// readsItself is set if it is the second part of a recursive query, in the only form that SQLite takes.
+	readsItself bool
 }
+
+// fence keeps SQLite from copying the expressions of a subquery into each place that uses them, which would draw a random value anew.
+const fence = " LIMIT -1 OFFSET 0"
 
 func (q query) sql() string {
 	items := make([]string, len(q.columns))
@@ -32,13 +36,16 @@ func (q query) sql() string {
 func columnsAs(alias string, columns []column) []column {
 	outer := make([]column, len(columns))
 	for i, c := range columns {
-		outer[i] = column{expr: expr{sql: alias + "." + ColumnName(i), typ: c.settled().typ, isStored: c.isStored, at: c.at}, name: c.name, heading: c.heading}
+		e := c.settled()
+		e.sql, e.constant = alias+"."+ColumnName(i), nil
+		outer[i] = column{expr: e, name: c.name, heading: c.heading}
 	}
 	return outer
 }
 
 func (t *translator) over(sql string, columns []column) query {
 	alias := t.newAlias()
+	t.spend(partBytes*len(columns) + len(sql))
 	return query{columns: columnsAs(alias, columns), rest: " FROM (" + sql + ") AS " + alias}
 }
 
@@ -59,6 +66,7 @@ func (t *translator) selection(tree *ast.SelectStmt, outer *scope, isExists bool
 	outer, with := t.with(tree.GetWithClause(), outer)
 	var q query
 	var o ordering
+	draws := t.draws
 	if isSimple := tree.GetOp() == ast.SetOperation_SETOP_NONE && len(tree.GetValuesLists()) == 0; isSimple {
 		q, o = t.simpleSelect(tree, outer, isExists && len(tree.GetDistinctClause())+len(tree.GetSortClause())+len(tree.GetGroupClause()) == 0)
 	} else {
@@ -68,6 +76,9 @@ func (t *translator) selection(tree *ast.SelectStmt, outer *scope, isExists bool
 			t.refuse("here ORDER BY can only have the names and positions of the result's columns")
 			return expr{}
 		})
+	}
+	if t.draws > draws && !q.readsItself {
+		q.tail = fence
 	}
 	q = t.sorted(q, o)
 	q.with, q.tail = with, q.tail+t.limit(tree, outer)
@@ -135,72 +146,4 @@ func (t *translator) values(nodes []*ast.Node, s *scope) query {
 	}
 	all := list(rows, func(q query) string { return "(" + list(q.columns, func(c column) string { return c.sql }) + ")" })
 	return t.over(fmt.Sprintf("WITH v(%s) AS (VALUES %s) SELECT * FROM v", strings.Join(names, ", "), all), rows[0].columns)
-}
-
-// cte is a query of WITH.
-type cte struct {
-	name    string
-	columns []column // nil while the first part of a recursive one is translated
-	scans   int      // of tables, in its query
-	reads   int
-}
-
-func (t *translator) readCTE(c *cte) relation {
-	if c.columns == nil {
-		t.refuse("a recursive query must be a UNION whose first part does not read it")
-	}
-	if c.reads++; c.reads > 1 {
-		t.Scans += c.scans
-	}
-	alias := t.newAlias()
-	return relation{sql: c.name + " AS " + alias, columns: columnsAs(alias, c.columns)}
-}
-
-// with returns a scope that has the queries of a WITH, and their text.
-func (t *translator) with(clause *ast.WithClause, outer *scope) (*scope, string) {
-	if clause == nil {
-		return outer, ""
-	}
-	s := &scope{parent: outer, ctes: map[string]*cte{}}
-	return s, "WITH RECURSIVE " + list(clause.GetCtes(), func(n *ast.Node) string {
-		defer t.enter(n)()
-		x, c, scans := n.GetCommonTableExpr(), &cte{name: "w" + t.newAlias()}, t.Scans
-		t.refuseIf(x.GetSearchClause() != nil || x.GetCycleClause() != nil || s.ctes[x.GetCtename()] != nil, "SEARCH, CYCLE or a second query with one name", "")
-		name := func(q query) {
-			c.columns = t.renamed(relation{columns: slices.Clone(q.columns)}, "", &ast.Alias{Aliasname: x.GetCtename(), Colnames: x.GetAliascolnames()}).columns
-		}
-		var sql string
-		if tree := x.GetCtequery().GetSelectStmt(); clause.GetRecursive() && tree.GetOp() == ast.SetOperation_SETOP_UNION && isBare(tree) {
-			s.ctes[x.GetCtename()] = c
-			sql = t.recursive(tree, s, c, name)
-		} else {
-			q := t.query(tree, s)
-			name(q)
-			sql = q.sql()
-		}
-		s.ctes[x.GetCtename()], c.scans, c.reads = c, t.Scans-scans, 0
-		return c.name + " AS (" + sql + ")"
-	}) + " "
-}
-
-func isBare(tree *ast.SelectStmt) bool {
-	return tree.GetWithClause() == nil && len(tree.GetSortClause()) == 0 && tree.GetLimitCount() == nil && tree.GetLimitOffset() == nil
-}
-
-// recursive translates a UNION whose second part may read it. The first part gives the columns their types.
-func (t *translator) recursive(tree *ast.SelectStmt, s *scope, c *cte, name func(query)) string {
-	first := t.arm(tree.GetLarg(), s)
-	name(first)
-	scans := t.Scans
-	next := t.arm(tree.GetRarg(), s)
-	t.Scans += t.Scans - scans // it runs for each row
-	t.align("UNION", !tree.GetAll(), first, next)
-	for i, before := range c.columns {
-		// An integer's size may depend on where a field came from, and a wider one has the same form.
-		if was, is := before.settled().typ, first.columns[i].typ; c.reads > 0 && was != is && (!was.IsInteger() || !is.IsInteger()) {
-			t.refuse("the column %s is %s in the first part of the recursive query, and %s in the second; cast it in the first", before.name, was, is)
-		}
-	}
-	name(first)
-	return first.sql() + " UNION " + map[bool]string{true: "ALL "}[tree.GetAll()] + next.sql()
 }

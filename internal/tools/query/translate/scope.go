@@ -10,13 +10,25 @@ import (
 // column is a column of an item of FROM, or of a query's result.
 type column struct {
 	expr
-	table, name, heading string
-	isHidden             bool // * leaves it out
-	needsTable           bool // USING has merged it, so its name alone means the merged one
-	isRecord             bool
+	table         tableName
+	name, heading string
+	isHidden      bool // * leaves it out
+	needsTable    bool // USING has merged it, so its name alone means the merged one
+	isRecord      bool
+	isTable       bool // its name is that of a function's table, which counts only where no column has it
+	isUnfinished  bool // it is of a recursive query that is reading itself
 
 	source *Table // if it is one of that
 	index  int
+}
+
+func (c column) isRecursive() bool { return c.isUnfinished }
+
+// tableName is the name of an item of FROM, or what precedes a column. Both parts may be "".
+type tableName struct{ schema, name string }
+
+func (n tableName) means(table tableName) bool {
+	return sameName(n.name, table.name) && (n.schema == "" || sameName(n.schema, table.schema))
 }
 
 // scope is what the expressions of one SELECT can name.
@@ -43,10 +55,11 @@ func sameName(parsed, name string) bool {
 }
 
 // find returns the column that a name stands for, or nil. Of several, that with the same case wins.
-func (t *translator) find(columns []column, table, name string) *column {
+func (t *translator) find(columns []column, table tableName, name string) *column {
 	var found []*column
+	t.spend(len(columns))
 	for i := range columns {
-		if c := &columns[i]; sameName(name, c.name) && (table == "" && !c.needsTable || table != "" && sameName(table, c.table)) {
+		if c := &columns[i]; sameName(name, c.name) && !c.isTable && (table.name == "" && !c.needsTable || table.name != "" && table.means(c.table)) {
 			found = append(found, c)
 		}
 	}
@@ -62,36 +75,41 @@ func (t *translator) find(columns []column, table, name string) *column {
 }
 
 // splitName returns the table and the column of a reference. The column of * is "".
-func splitName(ref *ast.ColumnRef) (table, name string) {
-	parts := words(ref.GetFields())
-	if len(parts) > 1 {
-		table = parts[len(parts)-2]
-	}
-	return table, parts[len(parts)-1]
+func splitName(ref *ast.ColumnRef) (table tableName, name string) {
+	parts := append([]string{"", ""}, words(ref.GetFields())...)
+	parts = parts[len(parts)-3:]
+	return tableName{parts[0], parts[1]}, parts[2]
 }
 
 // resolve returns the innermost column with a name, and its scope.
-func (t *translator) resolve(s *scope, table, name string) (*column, *scope) {
-	for ; s != nil; s = s.parent {
+func (t *translator) resolve(inner *scope, table tableName, name string) (*column, *scope) {
+	for s := inner; s != nil; s = s.parent {
 		if c := t.find(s.columns, table, name); c != nil {
 			return c, s
-		} else if table != "" && slices.ContainsFunc(s.columns, func(c column) bool { return sameName(table, c.table) }) {
+		} else if table.name != "" && slices.ContainsFunc(s.columns, func(c column) bool { return table.means(c.table) }) {
 			break
+		}
+	}
+	for s := inner; s != nil && table.name == ""; s = s.parent {
+		if i := slices.IndexFunc(s.columns, func(c column) bool { return c.isTable && sameName(name, c.name) }); i >= 0 {
+			return &s.columns[i], s
 		}
 	}
 	return nil, nil
 }
 
-func (t *translator) columnRef(s *scope, table, name string) expr {
+func (t *translator) columnRef(s *scope, table tableName, name string) expr {
 	t.refuseIf(name == "", "* in an expression", "name the columns")
 	if c, owner := t.resolve(s, table, name); c != nil {
 		return t.use(owner, c)
 	}
-	if i := s.aliased(name); i >= 0 && table == "" {
-		targets := s.targets
-		defer func() { s.targets = targets }()
+	if item := t.targetNamed(s, name); item != nil && item.hasAlias && table.name == "" {
+		targets, draws := s.targets, t.draws
 		s.targets = nil // an alias cannot refer to another
-		return t.expr(s, targets[i].node)
+		e := t.expr(s, item.node)
+		s.targets = targets
+		t.refuseIf(t.draws > draws, "the alias of a random value in this place", "compute it in a subquery")
+		return e
 	}
 	written := t.written(t.at)
 	err := t.errorAt(t.at, "no such column: %s", strings.Join(written, "."))
@@ -101,9 +119,18 @@ func (t *translator) columnRef(s *scope, table, name string) expr {
 	panic(bailout{err})
 }
 
-// aliased returns the item of the select list that has an alias, or -1.
-func (s *scope) aliased(name string) int {
-	return slices.IndexFunc(s.targets, func(x target) bool { return x.hasAlias && sameName(name, x.name) })
+// targetNamed returns the item of the select list that has a name, or nil.
+func (t *translator) targetNamed(s *scope, name string) (found *target) {
+	t.spend(len(s.targets))
+	for i, x := range s.targets {
+		if !sameName(name, x.name) {
+			continue
+		} else if found != nil && (found.hasAlias || x.hasAlias) {
+			t.refuse("the select list has several columns %s; give them different aliases", name)
+		}
+		found = &s.targets[i]
+	}
+	return found
 }
 
 // read notes that a table's column is needed.
@@ -117,6 +144,7 @@ func (c *column) read() expr {
 // use returns a column of a scope, or in a grouped query its key.
 func (t *translator) use(owner *scope, c *column) expr {
 	e := c.read()
+	t.spend(partBytes + len(e.sql))
 	owner.uses, e.at = owner.uses+1, t.at
 	if g := owner.grouped(); g != nil {
 		if key, isKey := g.keyFor(e); isKey {

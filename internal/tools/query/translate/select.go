@@ -2,6 +2,7 @@ package translate
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -24,22 +25,60 @@ func bareName(n *ast.Node) string {
 	return ""
 }
 
-// impliedName returns the name by which an outer query knows an expression without an alias.
+// impliedName returns the name of an item without an alias. ORDER BY prefers that to a column of FROM, so it must be PostgreSQL's.
 func impliedName(n *ast.Node) string {
+	name := ownName(n)
+	switch x := contentOf(n).(type) {
+	case *ast.TypeCast:
+		return cmp.Or(name, lastWord(x.GetTypeName().GetNames()))
+	case *ast.CaseExpr:
+		return cmp.Or(name, "case")
+	}
+	return name
+}
+
+// ownName returns the name that an expression keeps in a cast and in the ELSE of a CASE, or "".
+func ownName(n *ast.Node) string {
 	switch x := contentOf(n).(type) {
 	case *ast.ColumnRef:
 		return lastWord(x.GetFields())
 	case *ast.FuncCall:
 		return lastWord(x.GetFuncname())
+	case *ast.CaseExpr:
+		return ownName(x.GetDefresult())
 	case *ast.TypeCast:
-		return cmp.Or(impliedName(x.GetArg()), lastWord(x.GetTypeName().GetNames()))
+		return ownName(x.GetArg())
+	case *ast.CollateClause:
+		return ownName(x.GetArg())
 	case *ast.CoalesceExpr:
 		return "coalesce"
+	case *ast.GroupingFunc:
+		return "grouping"
+	case *ast.MinMaxExpr:
+		return strings.ToLower(strings.TrimPrefix(x.GetOp().String(), "IS_"))
 	case *ast.SQLValueFunction:
 		return strings.ToLower(strings.TrimPrefix(x.GetOp().String(), "SVFOP_"))
+	case *ast.A_Expr:
+		return map[ast.A_Expr_Kind]string{ast.A_Expr_Kind_AEXPR_NULLIF: "nullif"}[x.GetKind()]
+	case *ast.SubLink:
+		return subqueryName(x)
 	}
 	return ""
 }
+
+func subqueryName(link *ast.SubLink) string {
+	tree := link.GetSubselect().GetSelectStmt()
+	for tree.GetLarg() != nil {
+		tree = tree.GetLarg()
+	}
+	if items := tree.GetTargetList(); link.GetSubLinkType() == ast.SubLinkType_EXPR_SUBLINK && len(items) > 0 {
+		return cmp.Or(items[0].GetResTarget().GetName(), impliedName(items[0].GetResTarget().GetVal()))
+	}
+	return map[ast.SubLinkType]string{ast.SubLinkType_EXISTS_SUBLINK: "exists"}[link.GetSubLinkType()]
+}
+
+// maxColumns is SQLite's limit.
+const maxColumns = 2000
 
 // targets lists the items of a select list. In EXISTS, * needs no column.
 func (t *translator) targets(s *scope, items []*ast.Node, ignoresStar bool) (all []target) {
@@ -50,15 +89,17 @@ func (t *translator) targets(s *scope, items []*ast.Node, ignoresStar bool) (all
 		} else if !ignoresStar {
 			all = append(all, t.star(s, ref)...)
 		}
+		t.refuseIf(len(all) > maxColumns, fmt.Sprint("a select list of more than ", maxColumns, " columns"), "")
 	}
 	return all
 }
 
 func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
 	table, _ := splitName(ref)
+	t.spend(len(s.columns))
 	for i := range s.columns {
 		c := &s.columns[i]
-		if table == "" && c.isHidden || table != "" && !sameName(table, c.table) || c.isHidden && !c.needsTable {
+		if table.name == "" && c.isHidden || table.name != "" && !table.means(c.table) || c.isHidden && !c.needsTable {
 			continue
 		}
 		if all = append(all, target{column: c, name: c.name, heading: c.heading}); c.source != nil {
@@ -111,12 +152,13 @@ func (t *translator) simpleSelect(tree *ast.SelectStmt, outer *scope, ignoresSta
 	}
 	q.rest += where
 	isGrouped := g.sets != nil || len(g.aggregates) > 0 || having != ""
-	hasWindow := slices.ContainsFunc(q.columns, func(c column) bool { return strings.Contains(c.sql, " OVER (") })
-	t.refuseIf(len(s.sets) > 0 && (isGrouped || hasWindow), "a function that returns rows beside aggregates or windows", "write it in FROM")
+	hasWindow := slices.ContainsFunc(q.columns, column.hasWindow)
+	q.readsItself = !isGrouped && !hasWindow && slices.ContainsFunc(s.columns, column.isRecursive)
+	t.refuseIf(len(s.sets) > 0 && (isGrouped || hasWindow || len(o.distinctOn) > 0), "a function that returns rows beside aggregates, windows or DISTINCT ON", "write it in FROM")
 	if isGrouped && len(g.loose) > 0 {
 		panic(bailout{g.loose[0]})
 	} else if isGrouped {
-		q.rest = g.from(q.rest) + having
+		q.rest = t.groups(g, q.rest) + having
 	}
 	return q, o
 }

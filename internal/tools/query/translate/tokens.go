@@ -36,6 +36,15 @@ func (t token) name() string {
 // maxDepth bounds the nesting of parentheses and of expressions.
 const maxDepth = 400
 
+// maxOpeners bounds the tokens that may nest without parentheses, and so the parser's stack.
+const maxOpeners = 10_000
+
+// mayNest reports whether a token is CASE, JOIN, or a prefix after an operator.
+func (s *Statement) mayNest(i int) bool {
+	isOperator := func(i int) bool { return s.word(i) == "not" || strings.IndexAny(s.word(i), "+-*/<>=~!@#%^&|`?") == 0 }
+	return s.is(i, "case join operator") || isOperator(i) && isOperator(i-1)
+}
+
 // Parse parses one statement in UTF-8.
 func Parse(text string) (*Statement, error) {
 	s := &Statement{text: text, names: map[string]bool{}}
@@ -43,7 +52,7 @@ func Parse(text string) (*Statement, error) {
 	if err != nil {
 		return nil, s.syntaxError(err, text, func(at int) int { return at })
 	}
-	depth := 0
+	depth, openers := 0, 0
 	for _, t := range scanned.GetTokens() {
 		if t.GetToken() == ast.Token_SQL_COMMENT || t.GetToken() == ast.Token_C_COMMENT {
 			continue
@@ -51,7 +60,10 @@ func Parse(text string) (*Statement, error) {
 		s.tokens = append(s.tokens, token{text: text[t.GetStart():t.GetEnd()], start: int(t.GetStart())})
 		last := s.tokens[len(s.tokens)-1]
 		s.names[strings.ToLower(last.name())] = true
-		if depth += nesting(last.text); depth > maxDepth {
+		if s.mayNest(len(s.tokens) - 1) {
+			openers++
+		}
+		if depth += nesting(last.text); depth > maxDepth || openers > maxOpeners {
 			return nil, &Error{Text: "the statement is nested too deeply", Offset: last.start}
 		}
 	}

@@ -85,6 +85,8 @@ type translator struct {
 	functions map[string]int
 	aliases   int
 	depth     int
+	spent     int
+	draws     int   // the calls of random functions so far
 	at        int32 // the location of the innermost part that has one
 }
 
@@ -138,6 +140,21 @@ func (t *translator) enter(n *ast.Node) (leave func()) {
 		t.refuse("the statement is nested too deeply")
 	}
 	return func() { t.at, t.depth = before, t.depth-1 }
+}
+
+// The bounds of a translation, in bytes. A part of a statement may be repeated, as by an alias, a * or grouping sets, so a short one could
+// otherwise take any time and memory.
+const (
+	maxSpent  = 32 << 20
+	maxAtOnce = 8 << 20
+	partBytes = 256 // for an expression or a column
+)
+
+// spend accounts for some bytes of text, or as many steps of a search.
+func (t *translator) spend(n int) {
+	if t.spent += n; t.spent > maxSpent || n > maxAtOnce {
+		t.refuse("the statement is too large once its repeated parts are written out; name them in WITH, or split it")
+	}
 }
 
 // contentOf returns the message that a node wraps, or nil.

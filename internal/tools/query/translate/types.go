@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
 
@@ -14,11 +15,12 @@ import (
 
 // expr is a translated expression. Its text needs no parentheses around it.
 type expr struct {
-	sql      string
-	typ      value.Type
-	constant *value.Value
-	isStored bool
-	at       int32
+	sql        string
+	typ        value.Type
+	constant   *value.Value
+	isStored   bool
+	isCollated bool // it has COLLATE "C"
+	at         int32
 }
 
 func textOf(e expr) string { return e.sql }
@@ -36,6 +38,8 @@ func (e expr) isQuoted() bool {
 	return e.typ == value.Unknown && e.constant != nil && !e.constant.IsNull()
 }
 
+func (e expr) hasWindow() bool { return strings.Contains(e.sql, " OVER (") }
+
 // settled returns an expression that has no such context.
 func (e expr) settled() expr {
 	if e.isQuoted() {
@@ -45,12 +49,25 @@ func (e expr) settled() expr {
 }
 
 func (t *translator) make(typ value.Type, format string, args ...any) expr {
-	return expr{sql: fmt.Sprintf(format, args...), typ: typ, at: t.at}
+	sql := fmt.Sprintf(format, args...)
+	t.spend(len(sql))
+	return expr{sql: sql, typ: typ, at: t.at}
 }
+
+// knowsLetters matches the functions that know only the letters of ASCII in the collation C.
+var knowsLetters = regexp.MustCompile(`^(lower|upper|initcap|~~\*|~\*?|regexp_\w+)$`)
 
 // apply calls a scalar function, with arguments that widen to its parameters.
 func (t *translator) apply(f *function.Function, arguments ...expr) expr {
-	return t.make(f.Result, "%s(%s)", t.nameOf(f), list(t.fit(f, arguments), textOf))
+	if f.IsVolatile {
+		t.draws++
+	}
+	e := t.make(f.Result, "%s(%s)", t.nameOf(f), list(t.fit(f, arguments), textOf))
+	if slices.ContainsFunc(arguments, func(e expr) bool { return e.isCollated }) {
+		e.isCollated = e.typ == value.Text
+		t.refuseIf(knowsLetters.MatchString(f.Name), `COLLATE "C" in an argument of `+f.Name, "write it after the whole expression")
+	}
+	return e
 }
 
 func (t *translator) fit(f *function.Function, arguments []expr) []expr {
@@ -124,6 +141,19 @@ func (t *translator) comparable(all ...expr) []expr {
 		common = value.Float8
 	}
 	return mapped(all, func(e expr) expr { return t.sortable(t.cast(e, common)) })
+}
+
+// comparableWith converts an expression and those that are each compared with it. A literal in quotes gets the type of the first.
+func (t *translator) comparableWith(e expr, others []expr) []expr {
+	if e.typ != value.Unknown {
+		others = mapped(others, func(other expr) expr {
+			if other.isQuoted() {
+				return t.cast(other, e.typ)
+			}
+			return other
+		})
+	}
+	return t.comparable(append([]expr{e}, others...)...)
 }
 
 // sortable refuses an expression whose values have no order.

@@ -98,6 +98,9 @@ func (t *translator) nameWindows(s *scope, definitions []*ast.Node) {
 	s.windows = map[string]*ast.WindowDef{}
 	for _, n := range definitions {
 		w := n.GetWindowDef()
+		if s.windows[w.GetName()] != nil {
+			t.refuseAt(w.GetLocation(), "there are two windows %s", w.GetName())
+		}
 		if s.windows[w.GetName()] = w; w.GetRefname() != "" {
 			s.windows[w.GetName()] = t.extend(t.windowOf(s, &ast.WindowDef{Name: w.GetRefname()}), w)
 		}
@@ -178,9 +181,9 @@ func (t *translator) rangeDistance(e expr, order []sortKey) expr {
 	if len(order) == 1 && order[0].typ.IsInteger() {
 		return t.count(e, 0)
 	}
-	if len(order) == 1 && order[0].typ.IsInstant() && e.constant != nil && !e.constant.IsNull() {
+	if len(order) == 1 && order[0].typ.IsInstant() && e.typ != value.Time && e.constant != nil && !e.constant.IsNull() {
 		const maxDays = 1 << 20
-		if s := t.expect(e, value.Interval, "RANGE").constant.AsSpan(); s.Months == 0 && 0 <= s.Days && s.Days < maxDays && s.Micros >= 0 {
+		if s := t.expect(e, value.Interval, "RANGE").constant.AsSpan(); s.Months == 0 && 0 <= s.Days && s.Days+s.Micros/value.Day < maxDays && s.Micros >= 0 {
 			return t.constant(value.Int8, value.OfInt(s.Days*value.Day+s.Micros))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,8 +19,11 @@ import (
 // maxJSONDepth bounds the work on a document, since each level reads those below it.
 const maxJSONDepth = 500
 
+// goodEscapes matches a document without a NUL character and without half of a surrogate pair.
+var goodEscapes = regexp.MustCompile(`(?i)^(?:[^\\]|\\[^u]|\\u(?:0{0,3}[1-9a-c]|0{1,3}d|0{0,3}[ef]|d[0-7]|d[89ab]..\\ud[c-f]))*$`)
+
 func parseJSON(t Type, text string) (Value, error) {
-	if !json.Valid([]byte(text)) || t == JSONB && strings.Contains(text, `\u0000`) {
+	if !json.Valid([]byte(text)) || t == JSONB && strings.Contains(text, `\u`) && !goodEscapes.MatchString(text) {
 		return Value{}, errSyntax
 	}
 	return OfText(text), nil

@@ -58,6 +58,12 @@ func parseLocal(text string) (local time.Time, offset time.Duration, ok bool) {
 	return local, offset, ok
 }
 
+// inMicros rounds as PostgreSQL does, which reads the fraction of a second as a float.
+func inMicros(t time.Time) time.Time {
+	nanos := time.Duration(t.Nanosecond())
+	return t.Add(time.Duration(math.RoundToEven(float64(nanos)/1e9*1e6))*time.Microsecond - nanos)
+}
+
 // parseInstant ignores an offset unless the type has a zone, as PostgreSQL does.
 func parseInstant(typ Type, text string) (Value, error) {
 	local, offset, ok := parseLocal(text)
@@ -65,9 +71,9 @@ func parseInstant(typ Type, text string) (Value, error) {
 	case ok && typ == Date:
 		return OfTime(local.Truncate(24 * time.Hour))
 	case ok && typ == Timestamp:
-		return OfTime(local.Round(time.Microsecond))
+		return OfTime(inMicros(local))
 	case ok:
-		return OfTime(local.Add(-offset).Round(time.Microsecond))
+		return OfTime(inMicros(local.Add(-offset)))
 	case strings.EqualFold(text, cell.Infinity):
 		return OfInt(math.MaxInt64), nil
 	case strings.EqualFold(text, cell.NegativeInfinity):
@@ -86,7 +92,7 @@ func parseClock(text string) (Value, error) {
 	if !ok {
 		return Value{}, errSyntax
 	}
-	return OfInt(local.Round(time.Microsecond).UnixMicro()), nil
+	return OfInt(inMicros(local).UnixMicro()), nil
 }
 
 func formatClock(micros uint64) string {
