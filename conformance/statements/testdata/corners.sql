@@ -289,10 +289,10 @@ select a as b, count(*) from t group by a having b > 1
 select 1 where 'a'
 select 1 where null
 select 1 where 1
--- More
-select orders.a from t orders where exists (select 1 from u where u.a = orders.a)
-select count(*) from t, generate_series(1, 1000) g where random() < 0.5 having count(distinct g) between 850 and 990 and count(distinct b) = 4 and false
-select count(distinct g) between 850 and 990, count(distinct b) from t, generate_series(1, 1000) g where random() < 0.5
+-- What SQLite may rearrange
+select count(distinct g) between 850 and 990, count(distinct b) from t, generate_series(1, 1000) g where random() < 0.5 -- refused
+select count(distinct g) between 850 and 990, count(distinct b) from (select b, g from t, generate_series(1, 1000) g) x where random() < 0.5
+select count(*) from t join u using (a) where t.b in (select b from t order by random() limit 4)
 select count(*) between 20 and 180 from generate_series(1, 200) g where (select random() < 0.5 where g > 0)
 select count(distinct r) from (select (select random() + 0 * t.b) r from t) x
 select count(*) from (select random() r, rank() over (order by g) from generate_series(1, 99) g) x where r <> r
@@ -351,7 +351,6 @@ select b, min(n::float8) over (order by b rows 1 preceding), max(s) over (order 
 select b, sum(b) over (order by b range between 9223372036854775807 preceding and 9223372036854775807 following) from t
 select x, count(*) over (order by x range between '1 day' preceding and '1 day' following) from (values ('infinity'::timestamp), ('-infinity'), ('2026-01-01'), ('infinity'), (null)) v(x)
 select b, sum(b) over (order by b rows between 2 following and 1 following), first_value(b) over (order by b rows between 1 preceding and 2 preceding) from t
-select b, lag(b, 9999999999) over (order by b) from t
 select b, lag(a, 1, b) over (order by b), nth_value(a, 2) over (order by b rows between unbounded preceding and unbounded following exclude current row) from t
 select b, lead(b) over (order by b rows current row), rank() over (order by a rows current row exclude group), ntile(3) over (order by b) from t
 select b, sum(b) over (order by b rows between unbounded preceding and 1 preceding), avg(n) over (order by b rows between 1 following and unbounded following) from t

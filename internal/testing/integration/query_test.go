@@ -126,6 +126,12 @@ func (q *querier) expect(cases ...string) {
 	}
 }
 
+func TestQueryTellsATopicFromItsLatestRows(t *testing.T) {
+	q := newQuerier(t)
+	q.fill("orders", pairs(`a={"n":1}`, `a={"n":2}`)...)
+	q.expect("select (select count(*) from orders where orders.n < latest.orders.n) from latest.orders", "1")
+}
+
 func TestQueryFindsColumnsBeyondItsSample(t *testing.T) {
 	q := newQuerier(t)
 	q.fill("t", padded(`={"n":2,"at":"2026-01-01"}`, `={"n":2.5,"rare":7,"key":"mine","at":"2026-01-01T12:00:00+02:00"}`)...)

@@ -32,10 +32,16 @@ func (t *translator) call(s *scope, c *ast.FuncCall) expr {
 		return t.cast(arguments[0], typ)
 	}
 	f := t.signature(name, arguments)
+	t.refuseIfRandomJoin(s, f)
 	if f.Rows != nil {
 		return t.setInSelectList(s, f, arguments)
 	}
 	return t.apply(f, arguments...)
+}
+
+// refuseIfRandomJoin refuses a random value that SQLite would draw for each row of the first table, and not for each pair.
+func (t *translator) refuseIfRandomJoin(s *scope, f *function.Function) {
+	t.refuseIf(f.IsVolatile && (s.clause == "ON" || s.clause == "WHERE" && s.isJoin), f.Name+" in the condition of a join", "filter its rows in an outer query")
 }
 
 func (t *translator) signature(name string, arguments []expr) *function.Function {

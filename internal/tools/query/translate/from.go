@@ -28,6 +28,7 @@ func (t *translator) from(s *scope, items []*ast.Node) (all []string) {
 		if r.keepsRight && i > 0 {
 			r.sql = "(" + r.sql + ")"
 		}
+		s.isJoin = i > 0 || r.isJoin
 		s.columns, all = append(s.columns, r.columns...), append(all, r.sql)
 	}
 	return all
@@ -111,7 +112,7 @@ func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation 
 	f, alias := t.signature(lastWord(call.GetFuncname()), arguments), t.newAlias()
 	t.refuseIf(f.Rows == nil, name+" in FROM", "write it in the select list")
 	name = cmp.Or(item.GetAlias().GetAliasname(), name)
-	r := relation{sql: t.apply(f, arguments...).sql + " AS " + alias}
+	r := relation{sql: t.apply(f, arguments...).sql + " AS " + alias, isLateral: s.uses > 0}
 	for i, c := range f.Columns {
 		r.columns = append(r.columns, column{expr: t.make(c.Type, "%s.%s", alias, ColumnName(i)), name: cmp.Or(c.Name, name), heading: cmp.Or(c.Name, name)})
 	}
@@ -132,7 +133,7 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 		right.sql = "(" + right.sql + ")"
 	}
 	kind := strings.TrimPrefix(j.GetJointype().String(), "JOIN_")
-	t.refuseIf(right.isLateral && kind != "INNER" && kind != "LEFT", "a "+kind+" JOIN with a LATERAL subquery", "write LEFT JOIN")
+	t.refuseIf(right.isLateral && kind != "INNER" && kind != "LEFT", "a "+kind+" JOIN with a subquery or a function that uses its left side", "write LEFT JOIN")
 	t.spend(partBytes*(len(before)+len(left.columns)+len(right.columns)) + len(left.sql) + len(right.sql))
 	nullable := map[string][]column{"LEFT": right.columns, "RIGHT": left.columns, "FULL": slices.Concat(left.columns, right.columns)}[kind]
 	if slices.ContainsFunc(nullable, column.isRecursive) {

@@ -39,6 +39,7 @@ type scope struct {
 	targets []target // whose aliases count where no column has the name
 	windows map[string]*ast.WindowDef
 	uses    int // of its columns
+	isJoin  bool
 
 	// clause names the place of an expression that cannot have an aggregate. It is "" in the select list, HAVING and ORDER BY.
 	clause   string

@@ -54,6 +54,8 @@ type Plan struct {
 	Tables    []*Table
 	// Scans counts the places that read a table. One that is evaluated several times counts so often.
 	Scans int
+	// IsRandom is set if it calls a random function, which must be evaluated in the query where it is written.
+	IsRandom bool
 }
 
 // Output is a column of the result.
@@ -106,7 +108,7 @@ func (s *Statement) Translate(open Tables, catalog *function.Catalog) (plan *Pla
 		}
 	}()
 	q := t.query(s.tree, nil)
-	t.SQL = q.sql()
+	t.SQL, t.IsRandom = q.sql(), t.draws > 0
 	for _, c := range q.columns {
 		t.Columns = append(t.Columns, Output{c.heading, c.settled().typ, c.isStored})
 	}
