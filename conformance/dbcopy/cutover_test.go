@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
 // cutoverServer is for the tests that hold a transaction open or make the server read-only, which concerns all of its databases. They
@@ -110,6 +111,39 @@ func TestOwnerOfTheTargetIsNoSuperuser(t *testing.T) {
 	says(t, c.Do("verify", "--repair", "--yes"), 0, "delete 1 row")
 	says(t, c.Do("finish"), 0)
 	target.has("SELECT id FROM orders", "2")
+}
+
+func TestOwnerOfTheTargetCopiesTablesThatInherit(t *testing.T) {
+	t.Parallel()
+	for name, early := range map[string]bool{"from the start": true, "later": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := create(t, postgres), create(t, postgres)
+			c := copycmd.New(t, source.URL, target.ownedByUser().URL)
+			const child = "CREATE TABLE refunds (PRIMARY KEY (id)) INHERITS (orders); INSERT INTO refunds VALUES (1, 0), (2, 0), (3, 0)"
+			source.run("CREATE TABLE orders (id int PRIMARY KEY, n int)", "INSERT INTO orders VALUES (1, 0), (2, 0), (3, 0)",
+				"CREATE TABLE events (n int)", "CREATE TABLE team_events () INHERITS (events)", "INSERT INTO team_events VALUES (1)")
+			if early {
+				source.run(child)
+			}
+			c.Run()
+			source.run("INSERT INTO orders VALUES (4, 0)")
+			if target.await("SELECT count(*) FROM ONLY orders", "4"); !early {
+				source.run(child)
+			}
+			const refunds = "SELECT string_agg(refunds::text, '' ORDER BY id) FROM refunds"
+			target.await(refunds, "(1,0)(2,0)(3,0)")
+
+			source.run("DELETE FROM ONLY orders WHERE id = 1", "UPDATE ONLY orders SET n = 1", "UPDATE ONLY orders SET id = 5 WHERE id = 3")
+			target.await("SELECT sum(id) FROM ONLY orders", "11")
+			target.has(refunds, "(1,0)(2,0)(3,0)")
+			source.run("TRUNCATE ONLY orders")
+			target.await("SELECT count(*) FROM ONLY orders", "0")
+			target.has(refunds, "(1,0)(2,0)(3,0)")
+			says(t, c.Do("finish"), 0, "can take over")
+			target.has("SELECT n FROM team_events", "1")
+		})
+	}
 }
 
 func TestURLOptionsReachEveryConnection(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 // fitPrivileges returns the keys that let the owner of a target write it without being a superuser. The tables that a copy creates get
 // their triggers and foreign keys only in the cutover, so the sink need not write as a replica. Without that key, it stops before it runs a
-// trigger that appears later. It also takes the rows of inheriting tables for those of their parent, so a parent needs the privilege.
+// trigger that appears later.
 func (c *Copy) fitPrivileges(ctx context.Context, d plan.Databases) (keys plan.Connectors, err error) {
 	if c.Target == nil {
 		return keys, nil
@@ -20,17 +20,12 @@ func (c *Copy) fitPrivileges(ctx context.Context, d plan.Databases) (keys plan.C
 	if err != nil {
 		return keys, err
 	}
-	theirParents, err := c.Target.ParentTables(ctx)
-	if err != nil {
-		return keys, err
-	}
-	parents, err := c.Source.ParentTables(ctx)
 	for _, t := range c.Selection.Of(d.Source) {
-		if existing := d.Target.Find(d.TargetName(t)); parents[t.Name] || existing != nil && (acting[existing.Name] || theirParents[existing.Name]) {
-			return keys, err
+		if existing := d.Target.Find(d.TargetName(t)); existing != nil && acting[existing.Name] {
+			return keys, nil
 		}
 	}
-	return plan.Connectors{Sink: plan.Config{"write.as.replica": ""}}, err
+	return plan.Connectors{Sink: plan.Config{"write.as.replica": ""}}, nil
 }
 
 // checkPrivileges adjusts the connectors of a new copy to its users, and warns of what the cutover will need.

@@ -23,29 +23,17 @@ func (db *DB) MayWriteAsReplica(ctx context.Context) (bool, error) {
 }
 
 // Foreign keys are triggers too, on both of their tables.
-const (
-	postgresActing = `SELECT tgrelid AS id FROM pg_trigger WHERE tgenabled = 'O'
-		AND NOT EXISTS (SELECT FROM pg_constraint WHERE oid = tgconstraint AND contype IN ('p', 'u', 'x'))
-		UNION SELECT ev_class FROM pg_rewrite WHERE ev_enabled = 'O' AND ev_type <> '1'`
-	postgresParents = `SELECT inhparent AS id FROM pg_inherits JOIN pg_class ON oid = inhparent WHERE relkind = 'r'`
-)
+const postgresActing = `SELECT tgrelid AS id FROM pg_trigger WHERE tgenabled = 'O'
+	AND NOT EXISTS (SELECT FROM pg_constraint WHERE oid = tgconstraint AND contype IN ('p', 'u', 'x'))
+	UNION SELECT ev_class FROM pg_rewrite WHERE ev_enabled = 'O' AND ev_type <> '1'`
 
-// ActingTables returns the tables of PostgreSQL on which triggers, rules or foreign keys act, unless a replica writes them.
+// ActingTables returns the tables of PostgreSQL on which triggers, rules or foreign keys act, unless a replica writes them. A partition
+// counts as its table.
 func (db *DB) ActingTables(ctx context.Context) (map[Name]bool, error) {
-	return db.rootsOf(ctx, postgresActing)
-}
-
-// ParentTables returns the tables of PostgreSQL from which others inherit.
-func (db *DB) ParentTables(ctx context.Context) (map[Name]bool, error) {
-	return db.rootsOf(ctx, postgresParents)
-}
-
-// rootsOf returns the tables whose ids a query has, with partitions replaced by their tables.
-func (db *DB) rootsOf(ctx context.Context, ids string) (map[Name]bool, error) {
 	if db.Kind != PostgreSQL {
 		return nil, nil
 	}
-	rows, err := db.Rows(ctx, "SELECT nspname, relname FROM ("+ids+") x JOIN pg_class c ON c.oid = coalesce(pg_partition_root(id)::oid, id) "+
+	rows, err := db.Rows(ctx, "SELECT nspname, relname FROM ("+postgresActing+") x JOIN pg_class c ON c.oid = coalesce(pg_partition_root(id)::oid, id) "+
 		"JOIN pg_namespace n ON n.oid = relnamespace")
 	tables := map[Name]bool{}
 	for _, row := range rows {

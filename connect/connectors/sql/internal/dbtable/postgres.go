@@ -71,6 +71,7 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *Table) e
 // version relies on xmin, which changes with each new version of a row of the catalog.
 func (p postgres) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
 	return QueryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) ||
+		(SELECT relkind = 'r' AND relhassubclass FROM pg_class WHERE oid = to_regclass($1))::text ||
 		ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = to_regclass($1) AND indisunique AND indisvalid ORDER BY 1)::text ||
 		ARRAY(SELECT oid::text || tgenabled::text FROM pg_trigger WHERE tgrelid = to_regclass($1) ORDER BY 1)::text FROM pg_attribute
 		WHERE attrelid = to_regclass($1) AND attnum > 0`, database.Quoted(p, t))
