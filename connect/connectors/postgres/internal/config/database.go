@@ -43,11 +43,12 @@ func Files(c plugin.Config) []string {
 }
 
 // sessionParams returns the parameters that make the server format values as package change expects, whatever the
-// defaults of the user and the database are.
+// defaults of the user and the database are. A query of the catalog that the planner overestimates would take far longer to compile
+// than to run.
 func sessionParams() map[string]string {
 	return map[string]string{
 		"client_encoding": "UTF8", "datestyle": "ISO, YMD", "intervalstyle": "iso_8601", "timezone": "UTC", "extra_float_digits": "3",
-		"bytea_output": "hex", "lc_monetary": "C", "statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
+		"bytea_output": "hex", "lc_monetary": "C", "statement_timeout": "0", "idle_in_transaction_session_timeout": "0", "jit": "off",
 	}
 }
 
