@@ -173,6 +173,22 @@ func TestReplicaLeavesTheRowsOfTablesThatInherit(t *testing.T) {
 	equal(t, db.rows("SELECT id, v FROM p ORDER BY id"), "id=1 v=1", "id=3 v=3")
 }
 
+func TestChangeEventsLeaveTheRowsOfATablesFirstHeir(t *testing.T) {
+	for name, keys := range map[string]map[string]string{"replica": {"write.as.replica": "true"}, "owner": {}} {
+		t.Run(name, func(t *testing.T) {
+			db := open(t, "postgresql")
+			db.run("CREATE TABLE p (id int PRIMARY KEY, v int)")
+			var e events
+			s, _ := db.notingSink(debeziumSink(keys))
+			s.apply(e.row("p", 0, "c", 1, 2), e.row("p", 0, "c", 2, 2))
+			db.run("CREATE TABLE c (PRIMARY KEY (id)) INHERITS (p)", "INSERT INTO c VALUES (1, 1)")
+			s.apply(e.row("p", 0, "d", 1, 2))
+			s.apply(e.next("p", 0, "t"))
+			equal(t, db.rows("SELECT id, v FROM p"), "id=1 v=1")
+		})
+	}
+}
+
 func TestTruncationOfATableWithAPrefixKey(t *testing.T) {
 	db := open(t, "mariadb")
 	db.run("CREATE TABLE t (url text, path varchar(2000), v int, PRIMARY KEY (url(100), path(100)))")

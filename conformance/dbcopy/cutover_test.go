@@ -113,13 +113,17 @@ func TestOwnerOfTheTargetIsNoSuperuser(t *testing.T) {
 	target.has("SELECT id FROM orders", "2")
 }
 
-func TestOwnerOfTheTargetCopiesTablesThatInherit(t *testing.T) {
+func TestChangesOfAParentLeaveTheTablesThatInherit(t *testing.T) {
 	t.Parallel()
-	for name, early := range map[string]bool{"from the start": true, "later": false} {
+	for _, name := range []string{"owner-early", "owner-late", "superuser-early", "superuser-late"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			source, target := create(t, postgres), create(t, postgres)
-			c := copycmd.New(t, source.URL, target.ownedByUser().URL)
+			to, early := target, strings.HasSuffix(name, "early")
+			if strings.HasPrefix(name, "owner") {
+				to = target.ownedByUser()
+			}
+			c := copycmd.New(t, source.URL, to.URL)
 			const child = "CREATE TABLE refunds (PRIMARY KEY (id)) INHERITS (orders); INSERT INTO refunds VALUES (1, 0), (2, 0), (3, 0)"
 			source.run("CREATE TABLE orders (id int PRIMARY KEY, n int)", "INSERT INTO orders VALUES (1, 0), (2, 0), (3, 0)",
 				"CREATE TABLE events (n int)", "CREATE TABLE team_events () INHERITS (events)", "INSERT INTO team_events VALUES (1)")
@@ -131,9 +135,10 @@ func TestOwnerOfTheTargetCopiesTablesThatInherit(t *testing.T) {
 			if target.await("SELECT count(*) FROM ONLY orders", "4"); !early {
 				source.run(child)
 			}
-			const refunds = "SELECT string_agg(refunds::text, '' ORDER BY id) FROM refunds"
+			const refunds = "SELECT string_agg((id, n)::text, '' ORDER BY id) FROM refunds"
 			target.await(refunds, "(1,0)(2,0)(3,0)")
 
+			target.run("ALTER TABLE orders ADD own int") // so that a new key is an update
 			source.run("DELETE FROM ONLY orders WHERE id = 1", "UPDATE ONLY orders SET n = 1", "UPDATE ONLY orders SET id = 5 WHERE id = 3")
 			target.await("SELECT sum(id) FROM ONLY orders", "11")
 			target.has(refunds, "(1,0)(2,0)(3,0)")

@@ -20,6 +20,7 @@ type Catalog struct {
 	Db          *Conn
 	Log         *slog.Logger
 	AsReplica   bool
+	ReadsEvents bool // its records are change events
 	ExactlyOnce bool
 	IsOwned     func(context.Context, database.Table) (bool, error)
 	Tables      map[database.Table]*Table
@@ -95,10 +96,10 @@ func (ca *Catalog) Verify(ctx context.Context, q database.Querier, tables []*Tab
 	return stale
 }
 
-// OwnRows returns a table as a statement names it to change its rows. For a replica and for captured changes, those are not the rows of the
-// tables that inherit from it, which have topics of their own; unless a trigger runs, which may have routed its rows there.
+// OwnRows returns a table as a statement names it to change its rows. For a replica and for change events, those are not the rows of the
+// tables that inherit from it, which have topics of their own; unless a trigger or a rule runs, which may have routed its rows there.
 func (ca *Catalog) OwnRows(t *Table) string {
-	if t.inherited && (ca.AsReplica || t.Effects != nil && len(t.Effects.Triggers) == 0) {
+	if t.inherited && (ca.AsReplica || ca.ReadsEvents && !t.mayRoute) {
 		return "ONLY " + database.Quoted(ca.Db, t.Table)
 	}
 	return database.Quoted(ca.Db, t.Table)

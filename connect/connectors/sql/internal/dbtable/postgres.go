@@ -31,8 +31,9 @@ func RecordFullName(d database.Dialect, t database.Table) string {
 func (p postgres) describe(ctx context.Context, db *database.DB, t *Table) error {
 	var comment string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false),
-		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p'))
-		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.HidesKeys)
+		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p')),
+		EXISTS (SELECT FROM pg_trigger WHERE tgrelid = id AND NOT tgisinternal AND tgenabled <> 'D') OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = id)
+		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.HidesKeys, &t.mayRoute)
 	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && truncateName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL truncates the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)

@@ -29,6 +29,7 @@ type Table struct {
 	HidesKeys      bool      // it is a view, or the user may not see its indexes
 	rowSecurity    bool      // PostgreSQL's policies apply to the sink
 	inherited      bool      // other tables in PostgreSQL inherit from it
+	mayRoute       bool      // a trigger or a rule may write its rows to those
 	Effects        *Effects  // nil until a captured change has arrived
 	bulk           bulkState // for PostgreSQL
 

@@ -20,6 +20,7 @@ import (
 type Table struct {
 	DB        *database.DB
 	Name      database.Table
+	OwnRows   string // names it without the tables that inherit from it
 	AsReplica bool
 	Discards  bool // the values and rows that are in the way of a change may go. Otherwise it fails with [ErrLoss].
 	Log       *slog.Logger
@@ -88,7 +89,7 @@ func (t Table) SetKey(ctx context.Context, columns []string) (deleted bool, err 
 	for i, name := range columns {
 		nulls[i] = t.DB.Quote(name) + " IS NULL"
 	}
-	keyless := " FROM " + database.Quoted(t.DB, t.Name) + " WHERE " + strings.Join(nulls, " OR ")
+	keyless := " FROM " + t.OwnRows + " WHERE " + strings.Join(nulls, " OR ")
 	if err := t.DB.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1"+keyless+")").Scan(&deleted); err != nil {
 		return false, err
 	}
@@ -143,7 +144,7 @@ func (t Table) alter(clause string) string {
 	return "ALTER TABLE " + database.Quoted(t.DB, t.Name) + " " + clause
 }
 
-func (t Table) deleteAll() string { return "DELETE FROM " + database.Quoted(t.DB, t.Name) }
+func (t Table) deleteAll() string { return "DELETE FROM " + t.OwnRows }
 
 // allowLoss takes the result of a change that keeps all values. Unless the table may lose them, it turns a failure that they cause into [ErrLoss].
 func (t Table) allowLoss(err error) error {

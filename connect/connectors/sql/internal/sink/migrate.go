@@ -77,7 +77,8 @@ func (fo *follower) newMigration(ctx context.Context, t *dbtable.Table, seen *si
 	if _, err := fo.loadProvenance(ctx, &origin, seen.table, seen.at.Topic); err != nil {
 		return nil, err
 	}
-	m := &migration{fo, t, seen.record, reshape.Table{DB: fo.db.DB, Name: t.Table, AsReplica: fo.asReplica, Log: fo.log}, origin.IsCopy()}
+	change := reshape.Table{DB: fo.db.DB, Name: t.Table, OwnRows: fo.catalog.OwnRows(t), AsReplica: fo.asReplica, Log: fo.log}
+	m := &migration{fo, t, seen.record, change, origin.IsCopy()}
 	if m.isCopy && fo.resends.Promised != nil {
 		m.change.Discards, err = fo.resends.Promised(ctx, seen.at.Topic)
 	}

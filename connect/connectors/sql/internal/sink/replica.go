@@ -133,7 +133,7 @@ func (gd *guard) addKeyChange(ctx context.Context, b *batch, t *dbtable.Table, r
 	if r.kind != dbtable.Remove {
 		oldKey, newKey = newKey, oldKey
 	}
-	st, name := &dbtable.Statement{Table: t, Kind: dbtable.Update}, database.Quoted(gd.db, t.Table)
+	st, name := &dbtable.Statement{Table: t, Kind: dbtable.Update}, gd.catalog.OwnRows(t)
 	key, sets := make([]dbtable.Field, len(r.key)), make([]string, len(r.key))
 	for i, column := range r.key {
 		key[i] = dbtable.Field{Column: gd.catalog.Column(t, column)}

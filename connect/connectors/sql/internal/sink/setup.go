@@ -54,7 +54,10 @@ func newSetup(t plugin.Task, m mapping, db *dbtable.Conn) *setup {
 	}
 	s.ownsRows = sinkkeys.Enum(c, sinkstate.StaleRowsKey) == "delete"
 	s.adopts = s.create && !c.Has("auto.evolve") && !c.Has("schema.evolution")
-	s.catalog = &dbtable.Catalog{Db: db, Log: t.Log, Report: s.report, AsReplica: s.asReplica, ExactlyOnce: s.exactlyOnce, Tables: map[database.Table]*dbtable.Table{}}
+	s.catalog = &dbtable.Catalog{
+		Db: db, Log: t.Log, Report: s.report, AsReplica: s.asReplica, ReadsEvents: m.events != nil, ExactlyOnce: s.exactlyOnce,
+		Tables: map[database.Table]*dbtable.Table{},
+	}
 	s.composer = &dbtable.Composer{Db: db, Report: s.report, Catalog: s.catalog}
 	return s
 }
