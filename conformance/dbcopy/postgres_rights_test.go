@@ -51,6 +51,31 @@ func TestPostgresRoutineAndViewKeepTheirOwnersRights(t *testing.T) {
 	}
 }
 
+func TestPostgresMaterializedViewHidesWhatItsOwnerMayNotSee(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres)
+	owner := "reporter" + source.name()
+	source.run("CREATE ROLE "+owner, "GRANT CREATE ON SCHEMA public TO "+owner, "CREATE TABLE notes (id int PRIMARY KEY)", "GRANT SELECT ON notes TO "+owner,
+		"ALTER TABLE notes ENABLE ROW LEVEL SECURITY", "CREATE POLICY first ON notes USING (id = 1)",
+		"CREATE FUNCTION total() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM public.notes'",
+		"CREATE VIEW invoked WITH (security_invoker) AS SELECT id FROM notes", "GRANT SELECT ON invoked TO "+owner,
+		"SET ROLE "+owner, "CREATE TABLE own (id int PRIMARY KEY)", "ALTER TABLE own ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY",
+		"CREATE POLICY first ON own USING (id = 1)", "CREATE MATERIALIZED VIEW forced AS SELECT count(*) AS n FROM own",
+		"CREATE MATERIALIZED VIEW direct AS SELECT count(*) AS n FROM notes", "CREATE MATERIALIZED VIEW called AS SELECT total() AS n",
+		"CREATE MATERIALIZED VIEW nested AS SELECT count(*) AS n FROM invoked", "RESET ROLE", "CREATE MATERIALIZED VIEW whole AS SELECT count(*) AS n FROM notes")
+	s := newPGSchemas(t, source, target)
+	s.reach(ddl.Current)
+	for _, d := range []database{source, target} {
+		d.run("INSERT INTO notes VALUES (1), (2)", "INSERT INTO own VALUES (1), (2)")
+	}
+	s.finish()
+	for view, want := range map[string]string{"direct": "1", "called": "1", "nested": "1", "forced": "1", "whole": "2"} {
+		source.run("REFRESH MATERIALIZED VIEW " + view)
+		s.sameFor("postgres", "SELECT n FROM "+view, want)
+	}
+	s.same("SELECT concat(relrowsecurity, relforcerowsecurity) FROM pg_class WHERE relname IN ('notes', 'own') ORDER BY relname")
+}
+
 func TestPostgresOwnerThatCannotBeKeptIsListedWhereItMatters(t *testing.T) {
 	t.Parallel()
 	target := create(t, otherPostgres).ownedByUser()

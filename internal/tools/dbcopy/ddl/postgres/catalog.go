@@ -27,6 +27,7 @@ const (
 	foreignKeyKind     = "foreign key"
 	identityKind       = "identity"
 	inheritanceKind    = "inheritance"
+	materializedKind   = "materialized view"
 	notNullKind        = "not null"
 	partitionKind      = "partition" // the attachment of a table to its parent
 	primaryKeyKind     = "primary key"

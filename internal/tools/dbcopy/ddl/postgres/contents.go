@@ -125,13 +125,42 @@ func readSequences(ctx context.Context, db *sqldb.DB, names []string) ([]sequenc
 const sessionQuery = `SELECT 'SELECT ' || string_agg(format('set_config(%L, %L, true)', name, reset_val), ', ') FROM pg_settings
 	WHERE lower(name) IN ('search_path', 'timezone', 'datestyle', 'intervalstyle', 'bytea_output', 'extra_float_digits', 'default_text_search_config')`
 
-// refreshes fills the materialized views that have rows in the source, each after those that it reads.
+// refreshes fills the materialized views that have rows in the source, each after those that it reads. Row security comes only with the
+// seal, so a refresh that it may concern has it for the time of its transaction. Otherwise the view would show what its owner may not see.
 func (x *comparison) refreshes(ctx context.Context) (differences []ddl.Difference, err error) {
+	var secured []*object
+	var enable, disable []string
+	for _, o := range x.want.objects {
+		if (o.Kind == rowSecurityKind || o.Kind == forcedSecurityKind) && !o.leftOut && o.twin == nil && o.owner.twin != nil {
+			secured, enable, disable = append(secured, o.owner), append(enable, o.Create), append(disable, o.Drop)
+		}
+	}
 	settings, err := x.from.Value(ctx, sessionQuery)
 	for _, o := range x.want.sorted(needsOf) {
-		if o.Populated && !o.leftOut && o.twin != nil {
-			differences = append(differences, difference(o, ddl.Cutover, settings, "REFRESH MATERIALIZED VIEW "+o.Relation))
+		if !o.Populated || o.leftOut || o.twin == nil {
+			continue
 		}
+		statements := []string{settings, "SET LOCAL row_security = on", "REFRESH MATERIALIZED VIEW " + o.Relation}
+		if slices.ContainsFunc(secured, o.mayQuery) { // all, since a policy may read other tables
+			statements = slices.Concat(enable, statements, disable)
+		}
+		differences = append(differences, difference(o, ddl.Cutover, statements...))
 	}
 	return differences, err
 }
+
+// mayQuery reports whether a view may read a table, also through other views. The catalog does not know what a routine reads.
+func (o *object) mayQuery(table *object) bool {
+	for i, views := 0, []*object{o}; i < len(views); i++ {
+		for _, other := range views[i].needs {
+			if other = other.top(); other == table || other.isRoutine() {
+				return true
+			} else if other.Kind == viewKind && !slices.Contains(views, other) {
+				views = append(views, other)
+			}
+		}
+	}
+	return false
+}
+
+func (o *object) isRoutine() bool { return strings.HasPrefix(o.Address, "1255/") }

@@ -15,9 +15,9 @@ import (
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
-// A SECURITY DEFINER routine and a view lend their owner's rights, and a foreign key is checked with those of its table's owner. Giving
-// only such an object to its owner would break it, since the owner could not read the tables. So the cutover gives every object its
-// owner and its privileges, as far as the target has the roles and the copy's user may. The rest stays that user's.
+// A SECURITY DEFINER routine and a view, also a materialized one, lend their owner's rights, and a foreign key is checked with those of its
+// table's owner. Giving only such an object to its owner would break it, since the owner could not read the tables. So the cutover gives
+// every object its owner and its privileges, as far as the target has the roles and the copy's user may. The rest stays that user's.
 
 //go:embed rights.sql
 var rightsQuery string
@@ -129,7 +129,7 @@ func (h *handover) supplyOwner(o *owned) {
 	if !o.Lends || h.theirs.Roles[o.Owner] != nil || ours.Super || !h.theirs.Roles[h.theirs.User].Super || o.twin.Owner != h.theirs.User {
 		return
 	}
-	if o.object.Kind == viewKind && !slices.ContainsFunc(h.ours.Objects, func(table *owned) bool { return table.Secured && o.mayRead(table) }) {
+	if !o.object.isRoutine() && !slices.ContainsFunc(h.ours.Objects, func(table *owned) bool { return table.Secured && o.mayRead(table) }) {
 		return
 	}
 	create := "CREATE ROLE " + quote(o.Owner) + " NOLOGIN"
@@ -141,7 +141,10 @@ func (h *handover) supplyOwner(o *owned) {
 
 // mayRead reports whether a view or a routine may read a table with its owner's rights. The catalog does not know what a routine reads.
 func (o *owned) mayRead(table *owned) bool {
-	return o.object.Kind != viewKind || slices.ContainsFunc(o.object.needs, func(other *object) bool { return other.top() == table.object })
+	if o.object.Kind == materializedKind {
+		return o.object.mayQuery(table.object)
+	}
+	return o.object.isRoutine() || slices.ContainsFunc(o.object.needs, func(other *object) bool { return other.top() == table.object })
 }
 
 // give changes the owner of an object, unless the user has chosen one. Only a superuser can give it to a role that may not create it.

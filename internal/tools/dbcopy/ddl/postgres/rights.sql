@@ -10,7 +10,7 @@ owned AS MATERIALIZED (
 		false AS lends, false AS secured, false AS forced FROM spaces
 	UNION ALL SELECT 1 + (relkind = 'S')::int, '1259/' || oid, what, '', schema, relowner,
 		coalesce(relacl, acldefault(CASE relkind WHEN 'S' THEN 's' ELSE 'r' END::"char", relowner)),
-		relkind = 'v' AND NOT EXISTS (SELECT FROM pg_options_to_table(reloptions) WHERE CASE option_name WHEN 'security_invoker' THEN option_value::bool END),
+		relkind IN ('v', 'm') AND NOT EXISTS (SELECT FROM pg_options_to_table(reloptions) WHERE CASE option_name WHEN 'security_invoker' THEN option_value::bool END),
 		relrowsecurity, relforcerowsecurity FROM rels
 	UNION ALL SELECT 3, '1255/' || p.oid, 'ROUTINE ' || p.oid::regprocedure, '', what, proowner, coalesce(proacl, acldefault('f', proowner)), prosecdef, false, false
 	FROM pg_proc p JOIN spaces n ON n.oid = pronamespace WHERE (1255, p.oid) NOT IN (SELECT * FROM members)
