@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/counters"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
@@ -109,7 +110,7 @@ func (f *cutover) checkEarly(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if missing := missingGrants(d); len(missing) > 0 {
+	if missing := counters.MissingGrants(d); len(missing) > 0 {
 		return errors.New(strings.Join(missing, "\n"))
 	}
 	var leftOut []string
@@ -296,7 +297,7 @@ func (f *cutover) commit(ctx context.Context) (err error) {
 	if err := f.stop(ctx, f.Name.Sink()); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{f.completeSchema, f.advanceSequences, f.copyContents, f.checkStillQuiet, f.seal} {
+	for _, step := range []func(context.Context) error{f.completeSchema, f.setSequences, f.copyContents, f.checkStillQuiet, f.seal} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -344,6 +345,16 @@ func (f *cutover) conclude(r *schemaResult) error {
 		f.Say("accepted: %s is not as in the source", name)
 	}
 	return nil
+}
+
+func (f *cutover) setSequences(ctx context.Context) error { return f.moveSequences(ctx, f.acceptsRows) }
+
+func (c *Copy) moveSequences(ctx context.Context, mayStayAhead func(name string) bool) error {
+	d, err := c.databases(ctx)
+	if err != nil {
+		return err
+	}
+	return counters.Mover{Source: c.Source, Target: c.Target, Catalogs: d, MayStayAhead: mayStayAhead, Say: c.Say}.Move(ctx)
 }
 
 // copyContents copies what is outside of the tables, such as large objects.
@@ -408,5 +419,5 @@ func (f *cutover) proveAgain(ctx context.Context) (err error) {
 		return fmt.Errorf("the databases have changed since then (%s), and the copy cannot go on. If the application uses the target, "+
 			"clean up with weir copy remove. If it uses the source, do that too, and start another copy", abridge(changes))
 	}
-	return f.advanceSequences(ctx)
+	return f.moveSequences(ctx, func(string) bool { return true })
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/tools/dbcopy/counters"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
@@ -103,7 +104,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	counters, err := f.readCounters(ctx)
+	values, err := f.readCounters(ctx)
 	if err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 	}
 	now.tables, now.ends = t.tables, t.ends
 	activity := append(f.activity(f.quiet, now), unfollowed...)
-	for name, last := range counters {
+	for name, last := range values {
 		if before, known := f.counters[name]; known && last != before && !f.acceptsRows(name) {
 			activity = append(activity, "the sequence "+name+" has advanced")
 		}
@@ -150,25 +151,18 @@ func (f *cutover) readCounters(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	counters, uses := map[string]string{}, sequenceUses(d)
-	for _, t := range d.Selection.Of(d.Source) { // the target may get a counter only in the cutover
-		for _, column := range d.Selection.Columns(t) {
-			if !slices.Contains(d.Source.Lacking[column.Sequence], "SELECT") {
-				uses = append(uses, sequenceUse{source: column.Sequence})
-			}
-		}
-	}
-	for _, use := range uses {
-		if _, isRead := counters[use.source.Name.String()]; isRead || use.source == (sqldb.Sequence{}) {
+	values := map[string]string{}
+	for _, s := range counters.Sources(d) {
+		if _, isRead := values[s.Name.String()]; isRead {
 			continue
 		}
-		counter, err := f.Source.Counter(ctx, use.source)
+		counter, err := f.Source.Counter(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		counters[use.source.Name.String()] = counter.Last.String()
+		values[s.Name.String()] = counter.Last.String()
 	}
-	return counters, nil
+	return values, nil
 }
 
 // openTransactions is the name by which a user takes over the check for open transactions.

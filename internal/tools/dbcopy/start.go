@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/tools/admin/copystate"
+	"github.com/weirstream/weir/internal/tools/dbcopy/counters"
 	"github.com/weirstream/weir/internal/tools/dbcopy/plan"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 	"github.com/weirstream/weir/internal/tools/dbcopy/verify"
@@ -124,7 +125,7 @@ func (c *Copy) generalWarnings(d plan.Databases) (warnings []string) {
 	if d.Source.MayHideTables && !c.Selection.NamesEachTable() {
 		warnings = append(warnings, "MySQL hides the tables that the source's user may not read; grant it SELECT on the whole database, or name each table with --table")
 	}
-	return append(warnings, missingGrants(d)...)
+	return append(warnings, counters.MissingGrants(d)...)
 }
 
 func (c *Copy) planTables(ctx context.Context, d plan.Databases, consent plan.Consent, p *Plan) (tables []string, err error) {

@@ -73,3 +73,16 @@ func (db *DB) Advance(ctx context.Context, s Sequence, last *big.Int) error {
 	}
 	return db.Exec(ctx, fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", name, new(big.Int).Add(last, big.NewInt(1))))
 }
+
+// Rewind is [DB.Advance] for a sequence that has passed last. The counter of a table stays beyond the values in its column.
+func (db *DB) Rewind(ctx context.Context, s Sequence, last *big.Int) error {
+	if db.Kind != MySQL || s.OfTable {
+		return db.Advance(ctx, s, last)
+	}
+	name := db.Kind.Qualified(s.Name) // SETVAL only moves forward
+	next, err := db.Value(ctx, fmt.Sprintf("SELECT %d + if(increment = 0, 1, increment) FROM %s", last, name))
+	if err != nil {
+		return err
+	}
+	return db.Exec(ctx, "ALTER SEQUENCE "+name+" RESTART WITH "+next)
+}
