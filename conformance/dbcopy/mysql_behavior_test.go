@@ -171,6 +171,7 @@ func TestMySQLOddDefinitionsBehaveAlike(t *testing.T) {
 	t.Parallel()
 	for name, definition := range map[string][]string{
 		"float":        {"CREATE TABLE t (v float DEFAULT 1.2345678, w float NOT NULL DEFAULT 1.0000001, x float DEFAULT 0.1); INSERT INTO t () VALUES ()", "v * 1e0, w * 1e0, x"},
+		"empty float":  {"CREATE TABLE t (v float NOT NULL DEFAULT 1.2345678)", "v * 1e0"},
 		"double":       {"CREATE TABLE t (v double DEFAULT 0.12345678901234567)"},
 		"binary":       {`CREATE TABLE t (v varbinary(9) DEFAULT x'00ff5c27f09f918b80')`},
 		"binary enum":  {`CREATE TABLE t (v enum(x'ff', 'b') CHARACTER SET binary NOT NULL)`},

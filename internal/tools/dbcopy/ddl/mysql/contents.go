@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -22,20 +23,30 @@ func (c *Comparer) Contents(ctx context.Context) ([]ddl.Difference, error) {
 			if printed == "" {
 				continue
 			}
-			// The join gives an empty table a row. MySQL has no default in it for a column that is NOT NULL.
-			exact, err := c.source.Value(ctx, fmt.Sprintf("SELECT DEFAULT(weir_table.%s) * 1e0 FROM (SELECT 1) weir_row LEFT JOIN %s weir_table ON true LIMIT 1",
-				quote(col.name), quote(t.source.name)))
+			exact, err := c.exactDefault(ctx, t.source.name, col.name)
 			if err != nil {
 				return nil, fmt.Errorf("read the default of %s.%s: %w", t.name(t.source.name), col.name, err)
-			} else if exact != "" {
-				clauses, isRounded = append(clauses, "ALTER "+quote(col.name)+" SET DEFAULT "+exact), isRounded || asFloat(exact) != asFloat(printed)
 			}
+			clauses, isRounded = append(clauses, "ALTER "+quote(col.name)+" SET DEFAULT "+exact), isRounded || asFloat(exact) != asFloat(printed)
 		}
 		if isRounded {
 			found = append(found, t.difference("defaults", "", ddl.Cutover, strings.Join(clauses, ", ")))
 		}
 	}
 	return found, nil
+}
+
+// exactDefault returns the default of a FLOAT with all its digits. A join gives an empty table a row, but MySQL has no default in that for
+// a column that is NOT NULL. It has one in the row of an aggregate.
+func (c *Comparer) exactDefault(ctx context.Context, table, column string) (string, error) {
+	for _, query := range []string{
+		"SELECT DEFAULT(weir_table.%s) * 1e0 FROM (SELECT 1) weir_row LEFT JOIN %s weir_table ON true LIMIT 1", "SELECT DEFAULT(%s) * 1e0, count(*) FROM %s",
+	} {
+		if exact, err := c.source.Value(ctx, fmt.Sprintf(query, quote(column), quote(table))); exact != "" || err != nil {
+			return exact, err
+		}
+	}
+	return "", errors.New("the server shows all its digits only if the table has a row; insert one, and finish again")
 }
 
 // floatDefault returns the default of a FLOAT if that is a number other than 0, or "".
