@@ -136,6 +136,28 @@ func TestMySQLColumnsOfANamesakeStay(t *testing.T) {
 	target.has(named("SELECT n + y FROM $db, years"), "2022")
 }
 
+func TestMySQLNameOfTheDatabaseInAStringIsListed(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, mysql)
+	for _, statement := range []string{
+		"CREATE TABLE t (id int PRIMARY KEY)", "CREATE PROCEDURE wipe() BEGIN PREPARE s FROM 'DELETE FROM `$db`.t'; EXECUTE s; END",
+		"CREATE PROCEDURE wipe_any(name text) BEGIN SET @s = concat('DELETE FROM ', '$db', '.', name); PREPARE s FROM @s; EXECUTE s; END",
+		"CREATE FUNCTION wiping() RETURNS text DETERMINISTIC RETURN 'DELETE FROM $db.t'",
+		"CREATE VIEW names AS SELECT table_name FROM information_schema.tables WHERE table_schema = '$db'",
+		"CREATE FUNCTION greeting() RETURNS text DETERMINISTIC RETURN 'write to $db at help@$db.example'",
+		"CREATE PROCEDURE other() BEGIN PREPARE s FROM 'SELECT 1 AS $db_id, 2 AS my$db'; EXECUTE s; END",
+	} {
+		source.run(strings.ReplaceAll(statement, "$db", source.name()))
+	}
+	c.Run()
+	const why = ": a string in it has the name of the database"
+	says(t, c.Do("finish"), 1, ".wipe"+why, ".wipe_any"+why, ".wiping"+why, ".names"+why)
+	target.run("CREATE PROCEDURE wipe() DELETE FROM t")
+	says(t, c.Do("finish", "--accept", "wip*", "--accept", "names"), 0)
+	target.run("CALL wipe()", "CALL other()")
+	haveAlike(source, target, "SELECT greeting()")
+}
+
 // The connector reads the rows of a repair with a query, where a document is only text.
 func TestMySQLRepairKeepsTheTypesInDocuments(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -85,6 +86,35 @@ func (x *comparison) missingDatabase(p *program) string {
 		if isQualifier && x.from.databases[x.from.fold(t.text)] && x.from.table(t.text) == nil && x.lacksDatabase(t.text) {
 			return t.text
 		}
+	}
+	return ""
+}
+
+// quotesDatabase reports whether a program has a string that may stand for the source's database, although the target's has another name.
+// Only the user knows whether it does. Any mention counts in a program that runs strings or reads the catalog, and elsewhere one that
+// qualifies a table.
+func (x *comparison) quotesDatabase(p *program) bool {
+	if x.from.name == x.to.name {
+		return false
+	}
+	ts := lex(p.text, p.mode)
+	isDynamic := slices.ContainsFunc(ts, func(t token) bool {
+		return t.is("PREPARE", "EXECUTE") || t.isName() && slices.Contains([]string{"information_schema", "performance_schema"}, strings.ToLower(t.text))
+	})
+	mention := regexp.MustCompile(`(?:^|[^\w$]|\\[nrt])` + regexp.QuoteMeta(x.from.fold(x.from.name)) + "(?:[`\"]?\\.[`\"]?([\\w$]*)|[^\\w$])")
+	return slices.ContainsFunc(ts, func(t token) bool {
+		return t.kind == literal && slices.ContainsFunc(mention.FindAllStringSubmatch(x.from.fold(t.text), -1), func(found []string) bool {
+			return isDynamic || x.from.table(found[1]) != nil
+		})
+	})
+}
+
+// databaseObstacle says why a program would not find its databases in the target, or returns "".
+func (x *comparison) databaseObstacle(p *program) string {
+	if name := x.missingDatabase(p); name != "" {
+		return usesDatabase(name)
+	} else if x.quotesDatabase(p) {
+		return "a string in it has the name of the database " + x.from.name + ", which is " + x.to.name + " in the target; create it there as it should be, and accept it"
 	}
 	return ""
 }

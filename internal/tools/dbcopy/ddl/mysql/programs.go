@@ -63,7 +63,7 @@ func (x *comparison) lostTriggers() (found []ddl.Difference) {
 // hasProgram reports whether the target's program, which may be nil, is the one that it should have.
 func (x *comparison) hasProgram(ctx context.Context, p, existing *program) (bool, error) {
 	switch {
-	case existing == nil, x.missingDatabase(p) != "":
+	case existing == nil, x.databaseObstacle(p) != "":
 		return false, nil
 	case x.to.listsAccounts && existing.definer != "" && !x.to.accounts[existing.definer]: // as from a dump; it fails when it runs
 		return false, nil
@@ -267,8 +267,8 @@ func (x *comparison) programObstacle(p, existing *program) string {
 		return "the source's user may not read it. Run there: " + x.from.routinesGrant()
 	case p.text == "":
 		return "the source's user may not read it. Run there: " + x.from.grant(read)
-	case x.missingDatabase(p) != "":
-		return usesDatabase(x.missingDatabase(p))
+	case x.databaseObstacle(p) != "":
+		return x.databaseObstacle(p)
 	case existing != nil && existing.text == "" && read == "":
 		return "the target's user may not read it. Run there: " + x.to.routinesGrant()
 	case slices.ContainsFunc(strings.Split(write, ", "), func(privilege string) bool { return !x.to.grants.Has(privilege, p.table) }):
