@@ -168,6 +168,7 @@ func TestMySQLRepairKeepsTheTypesInDocuments(t *testing.T) {
 	documents := []string{
 		"json_object('a', CAST(19.99 AS decimal(8,2)))", "json_object('a', CAST(19.99 AS decimal(10,2)), 'b', date'2026-01-02')",
 		"json_object('a', '2026-01-02', 'b', date'2026-01-02')", "CAST(time'-10:00:00' AS json)", "json_object('a', CAST(7 AS decimal))",
+		"json_object('a', CAST(7 AS unsigned), 'b', 5000000000)", `'{"a": 4294967295, "b": 4294967296}'`, "json_object('a', CAST(4294967295 AS unsigned), 'b', -1)",
 		"json_object('a', json_array(1.5e0, json_object('b', 1.5, 'c', json_array(1.5e0, 1.5)), NULL, 1.5), 'b', timestamp'2026-01-02 03:04:05', 'c', json_object('b', 1.5e0))",
 	}
 	source.run("CREATE TABLE t (id int PRIMARY KEY, doc json, plain json)")
@@ -181,7 +182,10 @@ func TestMySQLRepairKeepsTheTypesInDocuments(t *testing.T) {
 		}
 	}
 	c.Run()
-	target.await("SELECT count(*) FROM t", "6")
+	target.await("SELECT count(*) FROM t", "9")
+	haveTypes()
+	source.run("UPDATE t SET id = id + 100")
+	target.await("SELECT min(id) FROM t", "100")
 	haveTypes()
 	target.run("UPDATE t SET doc = NULL")
 	c.Must("verify", "--repair", "--yes")

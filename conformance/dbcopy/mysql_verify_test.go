@@ -15,9 +15,9 @@ func TestMySQLVerifySeesTheTypesInDocuments(t *testing.T) {
 	source, target := create(t, mysql), create(t, mysql)
 	for i, d := range []database{source, target} {
 		d.run("CREATE TABLE t (id int PRIMARY KEY, doc json)", "INSERT INTO t VALUES (1, json_array("+[]string{"19.99", "19.99e0"}[i]+")), "+
-			"(2, json_array(date'2026-01-02', "+[]string{"date", ""}[i]+"'2026-01-02'))")
+			"(2, json_array(date'2026-01-02', "+[]string{"date", ""}[i]+"'2026-01-02')), (3, json_array(CAST(7 AS "+[]string{"un", ""}[i]+"signed)))")
 	}
-	says(t, copyOf(t, source, target).Do("verify", "--max-lag", "1s"), 1, "id=1: differs", "id=2: differs")
+	says(t, copyOf(t, source, target).Do("verify", "--max-lag", "1s"), 1, "id=1: differs", "id=2: differs", "id=3: differs")
 }
 
 func TestMySQLVerifySeesTheBytesOfAKey(t *testing.T) {

@@ -25,7 +25,12 @@ const (
 	Date     = "DATE"
 	Time     = "TIME"
 	DateTime = "DATETIME"
+	Unsigned = "UNSIGNED INTEGER" // only below [FirstUnsigned]
+	Signed   = "INTEGER"          // only from there on
 )
+
+// FirstUnsigned is the lowest integer that the parser of JSON takes for an unsigned one.
+const FirstUnsigned = 1 << 32
 
 // AppendType appends an entry of [Types].
 func AppendType(types []byte, position int, name string) []byte {
@@ -48,14 +53,14 @@ func (t Types) parse() map[int]string {
 
 // Listing returns the expression that lists the values of a column whose types JSON lacks, or is NULL. Equal documents have equal listings.
 //
-// It looks at each value only if there may be such a one. A time or a blob differs from its text, a whole decimal takes more bytes than an
-// integer, and only a decimal with a fraction can pass for a double in both ways.
+// It looks at each value only if there may be such a one. A time or a blob differs from its text, but a number shows no sign of its type.
 func Listing(column string) string {
 	return fmt.Sprintf("COALESCE(/*!80014 IF(%s = CAST(CAST(%[1]s AS CHAR) AS JSON) AND JSON_STORAGE_SIZE(%[1]s) = JSON_STORAGE_SIZE(CAST(%[1]s AS CHAR)) "+
-		"AND CAST(%[1]s AS CHAR) NOT REGEXP '[.][0-9]+([],}]|$)', NULL, "+
+		"AND CAST(%[1]s AS CHAR) NOT REGEXP '[0-9]([],}]|$)', NULL, "+
 		"(SELECT JSON_ARRAYAGG(CONCAT(weir_number, ':', JSON_TYPE(weir_value))) "+
 		"FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_number FOR ORDINALITY, weir_value JSON PATH '$')) weir_values "+
-		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s', 'BLOB', 'BIT', 'OPAQUE'))), */ NULL)", column, Decimal, Date, Time, DateTime)
+		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s', 'BLOB', 'BIT', 'OPAQUE', IF(weir_value < %d, '%s', '%s')))), */ NULL)",
+		column, Decimal, Date, Time, DateTime, int64(FirstUnsigned), Unsigned, Signed)
 }
 
 // Locate finds the values of a [Listing] in the document's text.
@@ -66,7 +71,7 @@ func Locate(text, listing []byte) Types {
 	}
 	positions, names := listedPositions(text), map[int]string{}
 	for number, name := range Types(strings.Join(entries, ",")).parse() {
-		if number >= 1 && number <= len(positions) && slices.Contains([]string{Decimal, Date, Time, DateTime}, name) {
+		if number >= 1 && number <= len(positions) && slices.Contains([]string{Decimal, Date, Time, DateTime, Unsigned, Signed}, name) {
 			names[positions[number-1]] = name
 		}
 	}
@@ -189,7 +194,12 @@ func formatPath(path []step) []byte {
 
 // exactLiteral returns SQL for a number or a string, or "" if the parser of JSON reads it as it is.
 func exactLiteral(value []byte, name string) string {
-	if value[0] != '"' {
+	switch isDigits := len(bytes.Trim(value, "0123456789")) == 0; {
+	case isDigits && name == Unsigned:
+		return "CAST(" + string(value) + " AS UNSIGNED)"
+	case isDigits && name == Signed:
+		return "CAST(" + string(value) + " AS SIGNED)"
+	case value[0] != '"':
 		return exactNumber(string(value), name == Decimal)
 	}
 	content := value[1 : len(value)-1]

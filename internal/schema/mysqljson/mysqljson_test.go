@@ -20,6 +20,7 @@ func TestReplacements(t *testing.T) {
 		},
 		{`["2026-01-02", "2026-01-02"]`, `["3:DATE", "4:DATE", "0:DATE"]`, ",$[1],CAST('2026-01-02' AS DATE)"},
 		{`{"a": [1.5, {"b": 1.5}], "c": null, "d": 1.5}`, `["4:DECIMAL", "6:DECIMAL"]`, `,$."a"[0],CAST(1.5 AS DECIMAL(2,1)),$."a"[1]."b",CAST(1.5 AS DECIMAL(2,1))`},
+		{`[7, 5000000000, 7]`, `["2:UNSIGNED INTEGER", "3:INTEGER"]`, ",$[0],CAST(7 AS UNSIGNED),$[1],CAST(5000000000 AS SIGNED)"},
 		{`"base64:type15:YQ=="`, `["1:BLOB"]`, ""},
 		{`["1') or ('1"]`, `["2:DATE"]`, ""},
 	} {

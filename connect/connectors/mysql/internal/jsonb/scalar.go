@@ -79,9 +79,14 @@ func appendDouble(dst []byte, f float64) []byte {
 	return strconv.AppendFloat(dst, f, 'f', -1, 64)
 }
 
-// sqlType returns the type of a scalar that is printed like a double or a string, but is neither; or "".
+// sqlType returns the type of a scalar whose text would be parsed as another; or "".
 func sqlType(kind int, data []byte) string {
-	if kind != typeOpaque || len(data) == 0 {
+	switch c := (logevent.Cursor{Rest: data}); {
+	case kind == typeUint16, kind == typeUint32:
+		return mysqljson.Unsigned
+	case kind == typeInt64 && int64(c.Uint(8)) >= mysqljson.FirstUnsigned:
+		return mysqljson.Signed
+	case kind != typeOpaque || len(data) == 0:
 		return ""
 	}
 	switch data[0] {
