@@ -175,3 +175,23 @@ func TestAcceptedDefaultWaivesNothingElseOfItsColumn(t *testing.T) {
 	says(t, c.Do("finish", accept("rows:t", "t.n")...), 1, "required column "+source.name()+".t.n")
 	says(t, c.Do("finish", accept("rows:t", "t.n", "required column t.n")...), 0, "accepted: required column", "accepted: default")
 }
+
+func TestUnsignedColumnsRejectNegativeNumbers(t *testing.T) {
+	t.Parallel()
+	for name, to := range map[string]*rig.Server{"postgres": postgres, "sqlite": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newTranslator(t, mysql, to)
+			r.source.run("CREATE TABLE t (id int unsigned AUTO_INCREMENT PRIMARY KEY, big bigint unsigned, padded int(5) zerofill, price decimal(5,2) unsigned, " +
+				"ratio double unsigned, flag tinyint(1) unsigned, plain int)")
+			r.converge(ddl.Current)
+			r.lacks()
+			r.takeBack()
+			r.target.run("INSERT INTO t (id, big) VALUES (1, -1)", "DELETE FROM t") // a migration may drop UNSIGNED
+			r.lacks()
+			for column := range strings.FieldsSeq("id big padded price ratio plain") {
+				agree(r.source, r.target, "INSERT INTO t ("+column+") VALUES (-1)", "INSERT INTO t ("+column+") VALUES (0)")
+			}
+		})
+	}
+}

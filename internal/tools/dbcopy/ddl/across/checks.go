@@ -46,6 +46,19 @@ func (c *comparison) compareChecks(t *table) {
 		if labels := labelsOf(col.Column); labels != nil && col.isAlterable() {
 			c.compareLabels(t, col, labels)
 		}
+		c.compareSign(t, col)
+	}
+}
+
+// compareSign keeps negative numbers out of the copy of an unsigned column, unless the user has chosen its type.
+func (c *comparison) compareSign(t *table, col *column) {
+	isUnsigned := c.from == sqldb.MySQL && strings.HasSuffix(strings.TrimSuffix(col.Declared, " zerofill"), " unsigned")
+	if !isUnsigned || c.to == c.from || col.given || !col.isAlterable() || c.to == sqldb.PostgreSQL && !c.shapeOf(col.def.declared).isNumber() {
+		return
+	}
+	name, condition := t.name.Table+"_"+col.def.name+"_unsigned", c.to.Quote(col.def.name)+" >= 0"
+	if o := c.note(t.object("unsigned", col.Name)); !c.hasCheck(t, name, condition) {
+		c.addCheck(t, o, name, condition)
 	}
 }
 
