@@ -13,7 +13,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/weirstream/weir/internal/schema/mysqljson"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
 )
 
@@ -145,11 +144,16 @@ func readingOf(own, from, to typed) string {
 	return name
 }
 
+// withTypes is a document of MySQL with the number and the type of each value that has none of the usual types.
+const withTypes = `concat(%s, coalesce(/*!80014 (SELECT concat(' with the types ', json_arrayagg(concat(weir_number, ':', json_type(weir_value))))
+	FROM json_table(json_extract(json_array(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_number FOR ORDINALITY, weir_value json PATH '$')) weir_values
+	WHERE json_type(weir_value) NOT IN ('OBJECT', 'ARRAY', 'STRING', 'INTEGER', 'DOUBLE', 'BOOLEAN', 'NULL')), */ ''))`
+
 // storedInMySQL returns an expression that also differs for the values that MySQL prints alike.
 func storedInMySQL(c *sqldb.Column, name string) string {
 	switch {
 	case c.Type == "json": // a date or a blob in a document is printed as a string, and a decimal as a double
-		return "concat(" + name + ", coalesce(concat(' with the types ', " + mysqljson.Listing(name) + "), ''))"
+		return fmt.Sprintf(withTypes, name)
 	case hasTwins(c):
 		return "CAST(" + name + " AS BINARY)"
 	}
