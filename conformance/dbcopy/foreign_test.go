@@ -47,7 +47,7 @@ func TestVerifyTellsLagFromLoss(t *testing.T) {
 		n++
 		statement := fmt.Sprintf("INSERT INTO stock VALUES (%d, 0)", n)
 		source.run(statement, "UPDATE stock SET n = n + 2 WHERE id = 0")
-		for queue = append(queue, change{time.Now().Add(2 * time.Second), statement}); time.Now().After(queue[0].due); queue = queue[1:] {
+		for queue = append(queue, change{time.Now().Add(2 * time.Second), statement}); len(queue) > 0 && time.Now().After(queue[0].due); queue = queue[1:] {
 			target.run(queue[0].statement)
 		}
 	}
