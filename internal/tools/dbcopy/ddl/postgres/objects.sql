@@ -167,6 +167,7 @@ SELECT s.address AS owner, ARRAY[c.address] AS needs, 'sequence owner' AS kind, 
 FROM rels s JOIN pg_depend ON classid = 1259 AND objid = s.oid AND refclassid = 1259 AND deptype = 'a'
 JOIN cols c ON attrelid = refobjid AND attnum = refobjsubid WHERE s.relkind = 'S' ORDER BY s.oid
 
+-- The server keeps options of its own for a column, such as pg_attver, which differ in each database.
 SELECT address AS owner, o.kind, name, true AS inline, setting AS definition,
 	format('%s SET %s', head, setting) AS create, format('%s %s', head, reset) AS drop
 FROM cols JOIN pg_type t ON t.oid = atttypid CROSS JOIN LATERAL (VALUES
@@ -174,7 +175,8 @@ FROM cols JOIN pg_type t ON t.oid = atttypid CROSS JOIN LATERAL (VALUES
 		'SET STORAGE ' || ('{"p": "PLAIN", "e": "EXTERNAL", "m": "MAIN", "x": "EXTENDED"}'::jsonb ->> typstorage::text)),
 	('column compression', @14{CASE attcompression WHEN 'p' THEN 'COMPRESSION pglz' WHEN 'l' THEN 'COMPRESSION lz4' END}{NULL}, 'SET COMPRESSION DEFAULT'),
 	('column statistics', 'STATISTICS ' || nullif(attstattarget, -1), 'SET STATISTICS -1'),
-	('column options', '(' || array_to_string(attoptions, ', ') || ')', 'RESET (n_distinct, n_distinct_inherited)')) o(kind, setting, reset)
+	('column options', (SELECT '(' || string_agg(item, ', ') || ')' FROM unnest(attoptions) item WHERE item !~ '^pg_'),
+		'RESET (n_distinct, n_distinct_inherited)')) o(kind, setting, reset)
 WHERE (attstorage <> typstorage OR attstattarget >= 0 OR attoptions IS NOT NULL OR @14{attcompression <> ''}{false}) AND setting IS NOT NULL
 
 SELECT address AS owner, o.kind, name, true AS inline, true AS implied, phase, setting AS definition, true AS overwrites,
