@@ -171,10 +171,11 @@ func TestMySQLRepairKeepsTheTypesInDocuments(t *testing.T) {
 		"json_object('a', CAST(7 AS unsigned), 'b', 5000000000)", `'{"a": 4294967295, "b": 4294967296}'`, "json_object('a', CAST(4294967295 AS unsigned), 'b', -1)",
 		"json_object('a', json_array(1.5e0, json_object('b', 1.5, 'c', json_array(1.5e0, 1.5)), NULL, 1.5), 'b', timestamp'2026-01-02 03:04:05', 'c', json_object('b', 1.5e0))",
 	}
-	source.run("CREATE TABLE t (id int PRIMARY KEY, doc json, plain json)")
+	source.run("CREATE TABLE t (id int PRIMARY KEY, doc json, plain json, at timestamp DEFAULT '2026-01-02')")
 	for i, document := range documents {
-		source.run(fmt.Sprintf("INSERT INTO t VALUES (%d, %s, '[1.5]')", i, document))
+		source.run(fmt.Sprintf("INSERT INTO t VALUES (%d, %s, '[1.5]', DEFAULT)", i, document))
 	}
+	source.run("UPDATE t SET doc = json_set(doc, '$.b', at) WHERE id = 0")
 	haveTypes := func() {
 		t.Helper()
 		for path := range strings.FieldsSeq("$ $.a $.b $.a[0] $.a[1].b $.a[1].c[0] $.a[1].c[1] $.a[3] $.c.b") {

@@ -21,12 +21,13 @@ type Types string
 
 // The types, as JSON_TYPE names them.
 const (
-	Decimal  = "DECIMAL"
-	Date     = "DATE"
-	Time     = "TIME"
-	DateTime = "DATETIME"
-	Unsigned = "UNSIGNED INTEGER" // only below [FirstUnsigned]
-	Signed   = "INTEGER"          // only from there on
+	Decimal   = "DECIMAL"
+	Date      = "DATE"
+	Time      = "TIME"
+	DateTime  = "DATETIME"
+	Timestamp = "TIMESTAMP"
+	Unsigned  = "UNSIGNED INTEGER" // only below [FirstUnsigned]
+	Signed    = "INTEGER"          // only from there on
 )
 
 // FirstUnsigned is the lowest integer that the parser of JSON takes for an unsigned one.
@@ -59,8 +60,8 @@ func Listing(column string) string {
 		"AND CAST(%[1]s AS CHAR) NOT REGEXP '[0-9]([],}]|$)', NULL, "+
 		"(SELECT JSON_ARRAYAGG(CONCAT(weir_number, ':', JSON_TYPE(weir_value))) "+
 		"FROM JSON_TABLE(JSON_EXTRACT(JSON_ARRAY(%[1]s), '$**.*', '$**[*]'), '$[*]' COLUMNS (weir_number FOR ORDINALITY, weir_value JSON PATH '$')) weir_values "+
-		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s', 'BLOB', 'BIT', 'OPAQUE', IF(weir_value < %d, '%s', '%s')))), */ NULL)",
-		column, Decimal, Date, Time, DateTime, int64(FirstUnsigned), Unsigned, Signed)
+		"WHERE JSON_TYPE(weir_value) IN ('%s', '%s', '%s', '%s', '%s', 'BLOB', 'BIT', 'OPAQUE', IF(weir_value < %d, '%s', '%s')))), */ NULL)",
+		column, Decimal, Date, Time, DateTime, Timestamp, int64(FirstUnsigned), Unsigned, Signed)
 }
 
 // Locate finds the values of a [Listing] in the document's text.
@@ -71,7 +72,7 @@ func Locate(text, listing []byte) Types {
 	}
 	positions, names := listedPositions(text), map[int]string{}
 	for number, name := range Types(strings.Join(entries, ",")).parse() {
-		if number >= 1 && number <= len(positions) && slices.Contains([]string{Decimal, Date, Time, DateTime, Unsigned, Signed}, name) {
+		if number >= 1 && number <= len(positions) && slices.Contains([]string{Decimal, Date, Time, DateTime, Timestamp, Unsigned, Signed}, name) {
 			names[positions[number-1]] = name
 		}
 	}
@@ -203,14 +204,23 @@ func exactLiteral(value []byte, name string) string {
 		return exactNumber(string(value), name == Decimal)
 	}
 	content := value[1 : len(value)-1]
-	if name != Date && name != Time && name != DateTime || len(bytes.Trim(content, "0123456789-:. ")) > 0 {
+	if len(bytes.Trim(content, "0123456789-:. ")) > 0 {
 		return ""
 	}
-	if name != Date {
-		name += "(6)"
+	switch name {
+	case Date:
+		return fmt.Sprintf("CAST('%s' AS DATE)", content)
+	case Time, DateTime:
+		return fmt.Sprintf("CAST('%s' AS %s(6))", content, name)
+	case Timestamp:
+		return fmt.Sprintf(asTimestamp, content)
 	}
-	return "CAST('" + string(content) + "' AS " + name + ")"
+	return ""
 }
+
+// asTimestamp has a column, since no cast gives that type. A time that the session's zone lacks would change, and stays a DATETIME.
+const asTimestamp = `(SELECT IF(weir_time = '%s', CAST(weir_time AS JSON), CAST(CAST('%[1]s' AS DATETIME(6)) AS JSON)) ` +
+	`FROM JSON_TABLE('"%[1]s"', '$' COLUMNS (weir_time TIMESTAMP(6) PATH '$')) weir_times)`
 
 // IsDecimal reports whether a DECIMAL can hold a number of JSON as it is written.
 func IsDecimal(number string) bool {

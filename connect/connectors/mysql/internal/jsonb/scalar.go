@@ -96,8 +96,10 @@ func sqlType(kind int, data []byte) string {
 		return mysqljson.Date
 	case mysql.MYSQL_TYPE_TIME:
 		return mysqljson.Time
-	case mysql.MYSQL_TYPE_DATETIME, mysql.MYSQL_TYPE_TIMESTAMP:
+	case mysql.MYSQL_TYPE_DATETIME:
 		return mysqljson.DateTime
+	case mysql.MYSQL_TYPE_TIMESTAMP:
+		return mysqljson.Timestamp
 	}
 	return ""
 }
