@@ -68,7 +68,7 @@ func (s *sink) findField(from *plugin.Record, schema *plugin.Schema, r *record, 
 func (s *sink) isPlain(b *batch, schema *plugin.Schema, r *record) bool {
 	keyIsInValue := s.keys.mode != sinkkeys.KafkaKey && s.keys.mode != sinkkeys.RecordHeader
 	tracksFields := r.kind != dbtable.Insert && !r.captured && (s.missingFields == sinkkeys.ClearMissing || !hasFixedFields(schema))
-	isWhole := !r.partial && !r.outdated && len(r.omitted) == 0
+	isWhole := !r.partial && !r.outdated && len(r.omitted) == 0 && r.exact == nil
 	return keyIsInValue && !tracksFields && isWhole && len(s.timestamps) == 0 && !r.placed.store && !b.waits && len(b.overtaken) == 0
 }
 
