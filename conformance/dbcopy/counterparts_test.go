@@ -150,6 +150,60 @@ func TestSinkNarrowsNothingAfterARestore(t *testing.T) {
 	}
 }
 
+// The tables have a key that loses its zeros, text that is no UUID, and a timestamp that loses its date.
+var (
+	beforeConversions = []string{
+		"CREATE TABLE codes (id varchar(9) PRIMARY KEY)", "CREATE TABLE tokens (id int PRIMARY KEY, token text)", "CREATE TABLE visits (id int PRIMARY KEY, at timestamp)",
+		"INSERT INTO codes VALUES ('007')", "INSERT INTO tokens VALUES (1, 'x')", "INSERT INTO visits VALUES (1, '2026-01-01 10:30')",
+	}
+	conversions = []string{
+		"ALTER TABLE codes ALTER id TYPE int USING id::int + 1", "ALTER TABLE tokens ALTER token TYPE uuid USING md5(token)::uuid", "ALTER TABLE visits ALTER at TYPE time",
+		"UPDATE tokens SET id = 2", "UPDATE visits SET id = 2",
+	}
+)
+
+func TestSinkConvertsNothingAfterARestore(t *testing.T) {
+	t.Parallel()
+	for name, to := range servers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, to)
+			source.run(beforeConversions...)
+			run := c.Run()
+			says(t, c.Do("verify"), 0)
+			run.Stop()
+			const slots = " FROM pg_replication_slots WHERE database = current_database()"
+			source.await("SELECT count(*)"+slots+" AND active", "0")
+			source.run(append([]string{"SELECT pg_drop_replication_slot(slot_name)" + slots}, conversions...)...)
+			c.Run()
+			target.await("SELECT count(*) FROM codes", "2")
+			target.await("SELECT count(*) FROM tokens", "2")
+			says(t, c.Do("finish"), 1, "as after a restore")
+			target.has("SELECT count(*) FROM codes, tokens, visits WHERE concat(codes.id, token) = '007x' AND concat(at, '') LIKE '2026-01-01%'", "1")
+			says(t, c.Do("verify", "--repair", "--yes"), 0)
+			says(t, c.Do("finish"), 0)
+			agree(source, target, "SELECT id FROM codes", "SELECT id FROM tokens", "SELECT id FROM visits")
+		})
+	}
+}
+
+func TestConversionsFollowAMigration(t *testing.T) {
+	t.Parallel()
+	for name, to := range servers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, to)
+			source.run(beforeConversions...)
+			c.Run()
+			says(t, c.Do("verify"), 0)
+			source.run(conversions...)
+			target.await("SELECT sum(visits.id + tokens.id) FROM codes, tokens, visits WHERE concat(at, '') LIKE '10:30%'", "4")
+			says(t, c.Do("verify"), 0, "3 rows in 3 tables")
+			says(t, c.Do("finish"), 0)
+		})
+	}
+}
+
 func TestNarrowerTypesFollowAMigration(t *testing.T) {
 	t.Parallel()
 	eachPair(t, func(t *testing.T, from, to *rig.Server) {

@@ -106,11 +106,17 @@ func (r *repair) planSchema(ctx context.Context) (fixes []Fix, err error) {
 		text := "drop " + d.String() + ", which the source no longer has"
 		if d.Empties {
 			text = "create its copy again, and send all rows, because it has changed in a way that ALTER TABLE cannot follow"
+		} else if d.Converts {
+			text = "make " + d.String() + " as it is in the source, which may change its values"
 		}
 		fixes = append(fixes, Fix{d.Table.String(), text, func(ctx context.Context) error {
 			outcome, err := s.apply(ctx, []ddl.Difference{d})
 			for _, failure := range outcome.Failures {
-				err = errors.Join(err, failure)
+				if d.Converts { // the rows that the source has lost may be in its way
+					r.Say("%s stays as it is until the rows are repaired: %v", d.Object, failure.Err)
+				} else {
+					err = errors.Join(err, failure)
+				}
 			}
 			return err
 		}})

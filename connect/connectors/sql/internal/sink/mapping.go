@@ -34,7 +34,7 @@ type mapping struct {
 
 	missingFields string
 	keepsDropped  bool // the values of a column that the source has dropped
-	narrows       bool // a column that takes the values of its new type
+	narrows       bool // a column to a new type that may not hold its values
 
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known

@@ -143,7 +143,7 @@ func (m *migration) retype(ctx context.Context, c *database.Column, i int) error
 	}
 	m.follower.definer.awaitRows(ctx, m.table.Table, m.row, c.Name, "has a new type, and its older rows may have other values in the source")
 	// A conversion may round. The column stays, and stops the task if a value does not fit.
-	if !m.isCopy || !m.follower.narrows && c.Key == 0 && m.table.Types[c.Name].Covers(fresh) {
+	if !m.isCopy || !m.follower.narrows && !fresh.Covers(m.table.Types[c.Name]) {
 		return nil
 	}
 	return m.setType(ctx, c, i)
@@ -154,7 +154,9 @@ func (m *migration) setType(ctx context.Context, c *database.Column, i int) erro
 	if err != nil {
 		return err
 	}
-	return m.change.Retype(ctx, c, declared)
+	change := m.change
+	change.Discards = change.Discards && m.follower.narrows
+	return change.Retype(ctx, c, declared)
 }
 
 // refill gives a column that was emptied the value that the source's rows got when it was added again.

@@ -59,6 +59,7 @@ func (c *comparison) reshape(t *table) {
 	if t.rebuild.reshapes {
 		t.add(ddl.Difference{
 			Object: ddl.Object{Kind: "columns of", Name: t.Name.String()}, Phase: t.rebuild.phase, Statements: c.rebuildSQL(t, c.tableSQL(t, nil), allRows),
+			Converts: slices.ContainsFunc(t.columns, func(col *column) bool { return col.converts }),
 		})
 	}
 }

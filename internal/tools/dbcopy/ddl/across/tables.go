@@ -59,6 +59,9 @@ func (c *comparison) settledPhase(t *table) ddl.Phase {
 	return ddl.Open
 }
 
+// misfitPhase is for a column whose type may reject the new values. A sink that fails on one never gets beyond [ddl.Loaded].
+func (c *comparison) misfitPhase(t *table) ddl.Phase { return min(c.settledPhase(t), ddl.Loaded) }
+
 func (c *comparison) pairTable(source, existing *sqldb.Table) *table {
 	t := &table{
 		Table: source, objects: c.sourceObjects.Of(source.Name.Schema, source.Name.Table), byName: map[string]*column{},
@@ -180,7 +183,7 @@ func (c *comparison) recreate(t *table) []ddl.Difference {
 	last := len(c.last)
 	d := c.compareTable(fresh)[0]
 	c.last = c.last[:last]
-	d.Missing, d.Empties, d.Phase = false, true, c.settledPhase(t)
+	d.Missing, d.Empties, d.Phase = false, true, c.misfitPhase(t)
 	d.Statements = append([]string{"DROP TABLE IF EXISTS " + c.to.Qualified(t.name)}, d.Statements...)
 	return []ddl.Difference{d}
 }

@@ -241,7 +241,7 @@ func (c *comparison) compareFamilies(t *table, col *column, have, want shape) {
 	case want.family == texts && (have.isScalar() || have.family == "uuid"):
 		c.retype(t, col, ddl.Open, "")
 	case c.converts(have, want):
-		c.retype(t, col, c.settledPhase(t), "")
+		c.retype(t, col, c.misfitPhase(t), "")
 	case isDocument(have) && isDocument(want), col.late && isSinksForm(col, have, want):
 		c.retype(t, col, c.settledPhase(t), " USING "+quoted+"::text::"+col.want.Declared)
 	case t.created:
@@ -281,7 +281,7 @@ func (c *comparison) retype(t *table, col *column, phase ddl.Phase, using string
 	want := c.shapeOf(col.want.Declared)
 	ch := change{object: t.object("type", col.Name), phase: phase, reshapes: true, postgres: []string{c.alterClause(col, "TYPE "+col.want.Declared+using)}}
 	dropsDefault := want.family != c.shapeOf(col.def.declared).family && col.def.value.kind != counter
-	col.converts = phase == ddl.Current && want.family != texts
+	col.converts = (phase == ddl.Loaded || phase == ddl.Current) && want.family != texts
 	if dropsDefault {
 		ch.postgres = slices.Insert(ch.postgres, 0, c.alterClause(col, "DROP DEFAULT"))
 	}
