@@ -148,6 +148,8 @@ func TestQueryFindsColumnsBeyondItsSample(t *testing.T) {
 		"select rar from t", "error: no such column: rar; did you mean rare?\n  select rar from t\n         ^",
 		`select "nothing" from t`, "error: no such column: nothing; DESCRIBE…single quotes…",
 		"select n.x from t", "error: …write n ->> 'x'…",
+		"select * from cases where value is not null", "0 0 … NULL 1 2 9.50 3",
+		"select value ->> 'price' from (select * from cases)", "9.50",
 		"select id from cases", "1; warning: …its field ID is the column ID_2",
 		"select id, id_2, _key, decimal(price) < 10 from cases", "1 2 3 1",
 		"select price < 10 from cases", "error: a comparison cannot have both text and integer; x::numeric…",

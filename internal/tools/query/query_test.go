@@ -128,6 +128,7 @@ func TestRefusals(t *testing.T) {
 		"select 'a' regexp '(aaaa){1000}'":                          "the pattern is too large",
 		`select 'a' ~ '\ba'`:                                        `\b is not supported`,
 		"select substring('a' from 'a*b*?')":                        "both greedy and not",
+		"select 'ς' ~* 'σ'":                                         "more than two cases",
 		"select regexp_extract('a', 'a', 1)":                        "no group 1",
 		`select '{"a": {}}'::jsonb ->> '$.a'`:                       "and no path",
 		"select now() at time zone 'CET'":                           "not a time zone",

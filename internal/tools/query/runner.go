@@ -96,7 +96,9 @@ func (r *runner) prepare(ctx context.Context) (a *attempt, err error) {
 
 func columnsOf(t *table.Table) (columns []translate.Column) {
 	for i, names := range t.Names() {
-		columns = append(columns, translate.Column{Names: names, Type: t.Type(i), IsRecord: i <= table.Timestamp})
+		columns = append(columns, translate.Column{
+			Names: names, Type: t.Type(i), IsRecord: i <= table.Timestamp, IsOnRequest: i < table.FirstField && !t.IsOfUse(i),
+		})
 	}
 	return columns
 }
@@ -162,11 +164,15 @@ func (r *runner) checkColumns(a *attempt) error {
 	return nil
 }
 
+func isSame(a, b translate.Column) bool {
+	return slices.Equal(a.Names, b.Names) && a.IsOnRequest == b.IsOnRequest
+}
+
 func (r *runner) change(before *translate.Table, t *table.Table) string {
 	takesAll := before.TakesAll || r.statement.Mentions("natural")
 	for i, column := range columnsOf(t) {
 		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {
-		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !slices.Equal(column.Names, before.Columns[i].Names):
+		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !isSame(column, before.Columns[i]):
 			return "the column " + name
 		case !isNew && before.Used[i] && column.Type != before.Columns[i].Type:
 			return "another type in " + name

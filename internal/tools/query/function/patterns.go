@@ -74,6 +74,15 @@ func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	return p, p.study(tree)
 }
 
+// foldsOtherwise reports whether a pattern may meet a third form of a letter. Go takes all for equal, and PostgreSQL only upper and lower case.
+func foldsOtherwise(text, source string) bool {
+	return strings.ContainsFunc(text, func(r rune) bool {
+		upper, lower := unicode.ToUpper(r), unicode.ToLower(r)
+		isThird := r > unicode.MaxASCII && (unicode.ToLower(upper) != lower || unicode.ToUpper(lower) != upper)
+		return isThird && strings.ContainsAny(source, "["+string([]rune{upper, lower, unicode.ToLower(upper), unicode.ToUpper(lower)}))
+	})
+}
+
 // patternFor returns the pattern with which a text is searched, or nil after an error.
 func (c *Catalog) patternFor(d dialect, source, text string) *pattern {
 	p, err := cached(c.patterns, d.name+source, func(key string) (*pattern, error) {
@@ -85,6 +94,8 @@ func (c *Catalog) patternFor(d dialect, source, text string) *pattern {
 	})
 	if err == nil && p.size*len(text) > maxSteps {
 		err = errTooLong
+	} else if d.name == "~i:" && foldsOtherwise(source+text, source) {
+		err = errors.New("a letter such as ς or ſ has more than two cases, so it cannot be matched without case; write lower(x) ~ PATTERN")
 	}
 	if c.check(err); err != nil {
 		return nil

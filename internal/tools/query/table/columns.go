@@ -134,10 +134,10 @@ func (t *Table) Names() [][]string {
 	}
 	for i, c := range columns[:failure] {
 		plain, prefixed := t.catalog.Mentions(c.Name), t.catalog.Mentions("_"+c.Name)
-		if isFree := !taken[c.Name]; isFree && (plain || !prefixed && t.isOfUse(i)) {
+		if isFree := !taken[c.Name]; isFree && (plain || !prefixed && t.IsOfUse(i)) {
 			names[i] = []string{take(c.Name)}
 		}
-		if prefixed || names[i] == nil && t.isOfUse(i) {
+		if prefixed || names[i] == nil && t.IsOfUse(i) {
 			names[i] = append(names[i], take("_"+c.Name))
 		}
 	}
@@ -160,7 +160,8 @@ func (t *Table) Rival() string {
 	return ""
 }
 
-func (t *Table) isOfUse(column int) bool {
+// IsOfUse reports whether one of the columns that every table has says something in this one.
+func (t *Table) IsOfUse(column int) bool {
 	kinds := t.shape.columns[column].Kinds &^ cell.Set(cell.Null)
 	switch column {
 	case Partition, Offset, Timestamp, Key:

@@ -94,12 +94,17 @@ func (t *translator) targets(s *scope, items []*ast.Node, ignoresStar bool) (all
 	return all
 }
 
+// leavesOut reports whether * lacks a column that a table offers only because the statement names it. A subquery passes that on.
+func (t *translator) leavesOut(c *column) bool {
+	return t.depth == 1 && c.source != nil && c.source.Columns[c.index].IsOnRequest
+}
+
 func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
 	table, _ := splitName(ref)
 	t.spend(len(s.columns))
 	for i := range s.columns {
 		c := &s.columns[i]
-		if table.name == "" && c.isHidden || table.name != "" && !table.means(c.table) || c.isHidden && !c.needsTable {
+		if table.name == "" && c.isHidden || table.name != "" && !table.means(c.table) || c.isHidden && !c.needsTable || t.leavesOut(c) {
 			continue
 		}
 		if all = append(all, target{column: c, name: c.name, heading: c.heading}); c.source != nil {

@@ -40,9 +40,10 @@ type Table struct {
 
 // Column is a column of a [Table].
 type Column struct {
-	Names    []string // none if it is not offered
-	Type     value.Type
-	IsRecord bool // it says where a record is, and not what it has
+	Names       []string // none if it is not offered
+	Type        value.Type
+	IsRecord    bool // it says where a record is, and not what it has
+	IsOnRequest bool // the result of * lacks it
 }
 
 // Plan is a translated statement. In its text, constant i is the parameter ?i+1.
