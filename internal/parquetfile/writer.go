@@ -64,7 +64,7 @@ func (o *Options) sizes() (rowGroup int64, page int) {
 
 // Writer writes one file.
 type Writer struct {
-	file *parquet.Writer
+	file *parquet.GenericWriter[any]
 	// Each row group has new buffers. One that was reused would keep the size of the longest value that its column ever had.
 	group       *parquet.ConcurrentRowGroupWriter
 	size, limit int64 // of the values of group
@@ -83,7 +83,7 @@ func NewWriter(out io.Writer, o Options) *Writer {
 			options = append(options, parquet.SkipPageBounds(path...))
 		}
 	}
-	file := parquet.NewWriter(out, options...)
+	file := parquet.NewGenericWriter[any](out, options...)
 	return &Writer{file: file, group: file.BeginRowGroup(), limit: rowGroupBytes}
 }
 

@@ -94,7 +94,7 @@ func TestRefusals(t *testing.T) {
 		"select interval '1 2' day to hour":                                    "write its units in the quotes",
 		"select date '2026-01-01'::int":                                        "date cannot be cast to integer",
 		"select ifnull(1, 2)":                                                  "write coalesce",
-		"select lenght('a')":                                                   "did you mean length?",
+		"select lengt('a')":                                                    "did you mean length?",
 		"select round(1.5::float8, 1)":                                         "cast its arguments to",
 		"select array[1]":                                                      "arrays and subscripts",
 		"select 'a' collate nocase":                                            "a collation other than",

@@ -107,7 +107,7 @@ func (c *Catalog) addJSON() {
 	add2(c, "?", b, c.text, c.bool, func(d document, key string) bool {
 		return member(d, key) != nil || d[0] != '{' && containsAtTop(d, value.AppendJSONString(nil, key))
 	})
-	for _, name := range strings.Fields("to_json to_jsonb json_build_object jsonb_build_object json_build_array jsonb_build_array json_agg jsonb_agg") {
+	for name := range strings.FieldsSeq("to_json to_jsonb json_build_object jsonb_build_object json_build_array jsonb_build_array json_agg jsonb_agg") {
 		c.byName[name] = nil
 	}
 }

@@ -121,7 +121,7 @@ func (s *Statement) is(i int, words string) bool {
 func (s *Statement) respell() string {
 	const beforeOperand = "( , [ = <> != < <= > >= + - * / % || select distinct where and or not by on case when then else having between from"
 	var out strings.Builder
-	for i := 0; i < len(s.tokens); i++ {
+	for i := range s.tokens {
 		t, text := &s.tokens[i], s.tokens[i].text
 		switch {
 		case s.is(i, "offset") && s.is(i-1, beforeOperand):

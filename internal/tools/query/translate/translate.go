@@ -187,7 +187,7 @@ func (t *translator) constant(typ value.Type, v value.Value) expr {
 }
 
 func (t *translator) nameOf(f *function.Function) string {
-	key := fmt.Sprint(f.Name, f.Params)
+	key := f.Name + "(" + list(f.Params, value.Type.String)
 	if _, known := t.functions[key]; !known {
 		t.functions[key], t.Functions = len(t.Functions), append(t.Functions, f)
 	}

@@ -27,7 +27,8 @@ func textOf(e expr) string { return e.sql }
 
 // ordered returns the text for a place in which SQLite compares. That would otherwise take a collation from any part of the expression.
 func ordered(e expr) string {
-	if collation := e.typ.Collation(); collation != "" {
+	isPlain := e.isStored && e.typ == value.Text && !strings.Contains(e.sql, "COLLATE") // SQLite would sort it twice, as a key and as a column
+	if collation := e.typ.Collation(); collation != "" && !isPlain {
 		return e.sql + " COLLATE " + collation
 	}
 	return e.sql

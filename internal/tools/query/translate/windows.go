@@ -164,10 +164,20 @@ func (t *translator) frame(s *scope, w *ast.WindowDef, order []sortKey) string {
 		bit  int32
 		text string
 	}{
-		{frameRange, " RANGE BETWEEN"}, {frameRows, " ROWS BETWEEN"}, {frameGroups, " GROUPS BETWEEN"},
-		{startsUnbounded, "UNBOUNDED PRECEDING AND"}, {startsAtRow, "CURRENT ROW AND"}, {startsBefore, start + " PRECEDING AND"}, {startsAfter, start + " FOLLOWING AND"},
-		{endsUnbounded, "UNBOUNDED FOLLOWING"}, {endsAtRow, "CURRENT ROW"}, {endsBefore, end + " PRECEDING"}, {endsAfter, end + " FOLLOWING"},
-		{excludesRow, "EXCLUDE CURRENT ROW"}, {excludesGroup, "EXCLUDE GROUP"}, {excludesTies, "EXCLUDE TIES"},
+		{frameRange, " RANGE BETWEEN"},
+		{frameRows, " ROWS BETWEEN"},
+		{frameGroups, " GROUPS BETWEEN"},
+		{startsUnbounded, "UNBOUNDED PRECEDING AND"},
+		{startsAtRow, "CURRENT ROW AND"},
+		{startsBefore, start + " PRECEDING AND"},
+		{startsAfter, start + " FOLLOWING AND"},
+		{endsUnbounded, "UNBOUNDED FOLLOWING"},
+		{endsAtRow, "CURRENT ROW"},
+		{endsBefore, end + " PRECEDING"},
+		{endsAfter, end + " FOLLOWING"},
+		{excludesRow, "EXCLUDE CURRENT ROW"},
+		{excludesGroup, "EXCLUDE GROUP"},
+		{excludesTies, "EXCLUDE TIES"},
 	} {
 		if options&part.bit != 0 {
 			parts = append(parts, part.text)
