@@ -363,3 +363,30 @@ select a offset from t offset 4
 select 'a' 'b'
 select 5 - -1, 5- - 1, 2 ^ -1, -2 ^ 2, 5%-3, 1<-1, - 2147483648::int8
 select 1 from t right join generate_series(1, t.a) g on true
+select substring('ab' from '(a?(ab)?)b?') -- refused
+select substring('ab' from '(a?(ab|c?))b?') -- refused
+select substring('ab' from 'a?(?:ab)?(b?)') -- refused
+select substring('ab' from '(?:a?(ab)?)b?') -- refused
+select regexp_replace('x ab', '(x?)(a?(ab)?)b?', '<\2>', 'g') -- refused
+select substring('a' from '(a?(ab)?)b?'), substring('a.é.c' from '^(?:.*\.)?([^.]+\.[^.]+)$'), substring('www.com' from '(?:www\.)?([^/]+)\.com'), substring('foobar' from '(foo|foobar)bar')
+select regexp_replace('http://www.a.b/c', '^https?://(?:www\.)?([^/]+)/.*$', '\1'), substring('1.5 kg' from '(\d+(\.\d+)?)\s*(kg|g)'), substring('(:a' from '\(?:[(?:]?(A|a)'), regexp_replace('AB c', '(ab)?(x(yz)?w)? (c)', '\4\1', 'i')
+select to_char(v, '9,099'), to_char(v, 'FM9.09'), to_char(v, '99.90'), to_char(v, '0G999D9 %'), to_char(v, 'FM$9,990.0 '), to_char(v, 'FM0.999'), to_char(v, '9'), to_char(v, 'FM90.99') from (values (0), (0.004), (-0.04), (0.5), (-9.996), (12), (100), (-123456.7)) x(v)
+select to_char(b, '99.99'), to_char(-b, 'FM999.99'), to_char(b, 'FM9.9'), to_char(0, 'FM9.9'), to_char(0, '9.9'), to_char(a::int2, '00') from t
+select to_char(0.1::float8, '0.99999999999999999999'), to_char(2.5::float8, '9') -- refused
+select b from t where (a = 2 and b not between 15 and 25) or (a = 2 and n not in (1.5, 7)) or (a = 2)
+select b from t where (a = 2 and b > 10 or a = 2 and s = 'y') and (b not between symmetric 35 and 15 or a is null)
+select t.b, u.b from t left join u on (t.a = u.a and t.b = 10) or (t.a = u.a and u.s = 'x') or (t.a = u.a and t.z is distinct from null)
+select t.b, u.b from t full join u on (t.a = u.a and t.b = 10) or (t.a = u.a and t.n = u.n)
+select count(distinct x.n), max(x.n), count(*) filter (where x.n = 1.500) from t, lateral (select t.n) x
+select t.b, x.n from t, lateral (select t.n * 10 as n) x order by x.n, t.b -- ordered
+select t.b, x.c, u.b from t cross join lateral (select t.a + 1 as c) x right join u on u.a = x.c
+select t.b, x.c, u.b from t left join lateral (select t.a + 1 as c where t.b > 10) x on true full join u on u.a = x.c
+select t.b, x.c, y.d from t left join lateral (select count(*) c from u where u.a = t.a) x on x.c > 0 left join lateral (select x.c as d union select t.a) y on true
+select t.b, x.* from t, lateral (select u.b, row_number() over (order by u.b desc) from u where u.b >= t.a order by u.b limit 1 offset 1) x
+select t.b, (select sum(c) from u, lateral (select u.b + t.b as c) x) from t
+select a, sum(c) from t, lateral (select t.b as c from u) x where c in (10, 20) and x.c = t.b group by a
+select t.b, u.b from t left join lateral (select * from u where u.a = t.a) u using (s)
+select unnest(string_to_array(x, ',')) from (values (''), (null), ('a,,b')) v(x)
+select unnest(string_to_array('1, 2', ',')::int[]) + 1
+select * from unnest(regexp_split_to_array('', ',')) with ordinality
+select substring('a' from repeat('(ab)?', 40)) -- refused

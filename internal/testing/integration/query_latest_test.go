@@ -157,8 +157,8 @@ func TestLatestRowsObeyMarks(t *testing.T) {
 		"whole":    {finished, "", "0; 5"},
 		"scoped":   {finished, scope, "0; 2; 3; 5"},
 		"grown":    {`"start":[2],"end":[3]`, "", "0; 1; 3; 5"},
-		"unended":  {`"start":[2,2]`, "", "0; 1; 2; 3; 5; warning: …is sending the rows of public.orders again…"},
-		"ahead":    {`"start":[2,2],"end":[9,9]`, "", "0; 1; 2; 3; 5; warning: …is sending the rows of public.orders again…"},
+		"unended":  {`"start":[2,2]`, "", "error: …is sending the rows of public.orders again…"},
+		"ahead":    {`"start":[2,2],"end":[9,9]`, "", "error: …is sending the rows of public.orders again…"},
 		"doubtful": {finished + `,"shared":true`, "", "error: doubtful-0, offset 1: …may have been deleted…"},
 	} {
 		q.fill(topic, pairs(row(0), row(1), row(2), row(3), row(0), row(5))...)
@@ -173,12 +173,21 @@ func TestLatestRowsObeyMarks(t *testing.T) {
 	q.mark("reborn", "former/log", `"start":[1,0],"end":[1,0]`, "")
 	q.expect("select id from latest.shared order by id", "0; 2", "select id from latest.plain", "2", "select id from latest.reborn", "0")
 	q.fill("trimmed", pairs(row(0), row(2))...)
-	q.origin("trimmed", "")
 	_, err := kafka.Check(kadm.NewClient(q.Client).DeleteRecords(t.Context(), kadm.Offsets{"trimmed": {0: {Topic: "trimmed", At: 1}}}))
 	q.must(err)
-	q.expect("select id from latest.trimmed", "2; warning: …no longer has its first records…")
+	q.expect("select id from latest.trimmed", "2")
+	q.origin("trimmed", "")
+	q.expect("select id from latest.trimmed", "error: …no longer has its first records…",
+		`SELECT id FROM (SELECT DISTINCT ON (_key) * FROM "trimmed" ORDER BY _key, _offset DESC) t`, "2")
 	q.mark("trimmed", q.log("trimmed"), `"start":[1,0],"end":[2,0]`, "")
 	q.expect("select id from latest.trimmed", "2")
+	q.origin("trimmed", `,"shared":true`)
+	q.expect("select id from latest.trimmed", "error: …no longer has its first records…")
+	q.fill("keyless", pairs(strings.TrimPrefix(row(0), "0"))...)
+	q.origin("keyless", "")
+	q.expect("select id from latest.keyless", "error: …needs a key…")
+	q.fill("keyless", pairs(row(0))...)
+	q.expect("select id from latest.keyless", "0; warning: records without a key…")
 	q.fill("_weir-marks", pairs(`{"kind":"mark"}={"version":2}`)...)
 	q.expect("select id from latest.plain", "error: …_weir-marks…version 2…")
 }
@@ -210,20 +219,28 @@ func TestLatestRowsFollowTheEpochOfTheirSource(t *testing.T) {
 	q.expect("select value from latest.t", "new; warning: keys that are in several partitions…")
 }
 
-func TestLatestRowsWarnOfMarksThatMayNotBeRead(t *testing.T) {
+func TestLatestRowsNeedTheMarksOfTheirOwnSources(t *testing.T) {
 	t.Parallel()
 	cluster := logintest.Start(t, "reader")
-	cluster.CreateTopics("captured", "plain")
-	cluster.Allow("reader", "Read", "captured", "plain")
+	cluster.CreateTopics("captured", "foreign", "flat", "plain")
+	cluster.Allow("reader", "Read", "captured", "foreign", "flat", "plain")
 	q := &querier{t, query.Options{Client: cluster.Client, Reader: &readable.Reader{}, Limits: query.Limits{Memory: 64 << 20, Disk: 1 << 30}}}
-	q.fill("captured", pairs(capturedTable{name: "t"}.event(0, ""))...)
+	for topic, version := range map[string]string{"captured": "1.0.0", "foreign": "3.0.8.Final"} {
+		q.fill(topic, pairs(strings.Replace(capturedTable{name: "t"}.event(0, ""), `"source":{`, `"source":{"version":"`+version+`",`, 1))...)
+	}
+	q.fill("flat", pairs(capturedTable{name: "t"}.flat(0, ""))...)
 	q.fill("plain", pairs(`a={"id":1}`)...)
 	reader, err := kafka.FromProperties(cluster.Broker.Properties("reader"), nil)
 	q.must(err)
 	q.Client, err = reader.Client(t.Context())
 	q.must(err)
 	t.Cleanup(q.Client.Close)
-	q.expect("select id from latest.captured", "0; warning: …needs Read on the topic _weir-marks", "select id from latest.plain", "1")
+	q.expect(
+		"select id from latest.captured", "error: …needs Read on the topic _weir-marks…",
+		"select id from latest.flat", "0; warning: …needs Read on the topic _weir-marks",
+		"select id from latest.foreign", "0",
+		"select id from latest.plain", "1",
+	)
 }
 
 func TestLatestRowsObeyMarksBeyondTheirMemory(t *testing.T) {
@@ -262,6 +279,27 @@ func TestQueryPrefersExactValues(t *testing.T) {
 	}
 	q.fill("t", records...)
 	q.expect("select seen, n from latest.t order by id", "1970-01-01…00:00:00.001234… 18446744073709551615; 1970-01-01…00:00:00.002… 2")
+}
+
+func TestQueryTakesOrRefusesWhatAFieldCannotHold(t *testing.T) {
+	q := newQuerier(t)
+	const duration = `,"name":"io.debezium.time.MicroDuration"`
+	table := capturedTable{"t", []string{
+		column("span", "int64", duration), column("clock", "int32", `,"name":"org.apache.kafka.connect.data.Time"`),
+		column("n", "bytes", nullable+`,"name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"0"}`),
+		column("born", "int32", `,"name":"io.debezium.time.Date"`), column("spans", "array", `,"items":{"type":"int64"`+duration+`}`),
+	}}
+	const members = `,"span":1000000,"clock":1,"n":null,"born":0,"spans":[1]`
+	records := pairs(table.event(0, members), table.event(2, members))
+	values := map[string]string{"span": "P1Y2M-3DT4.5S", "clock": "00:00:00.001234", "n": "NaN", "born": "0000-00-00", "spans": "{P1M}"}
+	records[0].Headers = []kgo.RecordHeader{{Key: exact.Row, Value: []byte(exact.Seal(exact.Format(values), records[0].Value))}}
+	q.fill("t", records...)
+	q.expect(
+		"select span, clock from latest.t order by id", "1 year 2 mons -3 days +00:00:04.5 00:00:00.001234; 00:00:01 00:00:00.001",
+		"select n from latest.t", "error: …the column n cannot hold…NaN…",
+		"select born from latest.t", "error: …the column born cannot hold…",
+		"select spans from latest.t", "error: …the column spans cannot hold…",
+	)
 }
 
 // avroWriter starts a registry, and returns a function that gives the records for some values of a schema.

@@ -7,10 +7,12 @@ import (
 )
 
 // groups has what tells where PostgreSQL may divide a match among the groups of a pattern otherwise than Go does: in a group that is
-// repeated, and where the order of alternatives matters.
+// repeated, where the order of alternatives matters, and in [divisions].
 type groups struct {
 	repeated []int
 	mirror   *regexp.Regexp // the pattern with its alternatives reversed, if it has any
+	// divisions is nil for a pattern that is not greedy.
+	divisions func() *divisions
 }
 
 // study changes the tree.
@@ -31,8 +33,12 @@ func (g *groups) walk(t *syntax.Regexp, isRepeated bool) {
 		slices.Reverse(t.Sub)
 	}
 	for _, part := range t.Sub {
-		g.walk(part, isRepeated || t.Op == syntax.OpStar || t.Op == syntax.OpPlus || t.Op == syntax.OpRepeat && t.Max != 1)
+		g.walk(part, isRepeated || isRepetition(t))
 	}
+}
+
+func isRepetition(t *syntax.Regexp) bool {
+	return t.Op == syntax.OpStar || t.Op == syntax.OpPlus || t.Op == syntax.OpRepeat && t.Max != 1
 }
 
 // checkGroup fails unless a group of some matches in a text is the same in PostgreSQL.
@@ -45,5 +51,10 @@ func (c *Catalog) checkGroup(p *pattern, group int, text string, matches ...[]in
 	isSame := func(a, b []int) bool { return slices.Equal(a[2*group:][:2], b[2*group:][:2]) }
 	if p.mirror != nil && !slices.EqualFunc(matches, p.mirror.FindAllStringSubmatchIndex(text, len(matches)), isSame) {
 		c.fail("several alternatives of the pattern fit %.40q; make them exclude each other, or use regexp_extract", text)
+	} else if p.divisions != nil {
+		d := p.divisions()
+		if c.check(d.err); d.err == nil && !d.agree(text, len(matches), maxSteps/p.size) {
+			c.fail("the optional parts of the pattern fit %.40q in several ways; make them exclude each other, or use regexp_extract", text)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"regexp/syntax"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -70,6 +71,7 @@ func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	p.hasAnchor = has(tree, func(t *syntax.Regexp) bool { return syntax.OpBeginLine <= t.Op && t.Op <= syntax.OpNoWordBoundary })
 	if p.isAmbiguous = repeats(true) && (repeats(false) || strings.Contains(expression, "|")); !repeats(true) {
 		p.Longest()
+		p.divisions = sync.OnceValue(func() *divisions { return divisionsOf(expression) })
 	}
 	return p, p.study(tree)
 }

@@ -124,20 +124,29 @@ func exactValues(r *kgo.Record) map[string]string {
 	return nil
 }
 
-// refine returns a timestamp or a number with all its digits, from a value of [exactValues]. Other cells stay as they are.
-func refine(c cell.Cell, s *data.Schema, value string) cell.Cell {
-	switch _, unit := retype.TimeType(s); {
+// refine returns a time, an interval or a number in full, from a value of [exactValues]. Other cells stay as they are. It reports false
+// if the cell only stands in for a value that its column cannot hold, such as a zero date.
+func refine(c cell.Cell, s *data.Schema, value string) (_ cell.Cell, ok bool) {
+	form, _ := exact.CutStored(value)
+	switch counts, unit := retype.TimeType(s); {
+	case form != "", isFloat(s):
+	case counts == "duration", counts == "time":
+		return cell.Cell{Kind: cell.Text, Text: []byte(value)}, true
 	case c.Kind == cell.Time:
-		if _, err := time.Parse(time.RFC3339Nano, value); err != nil {
-			return c
-		} else if !bytes.HasSuffix(c.Text, []byte("Z")) {
+		_, err := time.Parse(time.RFC3339Nano, value)
+		if !bytes.HasSuffix(c.Text, []byte("Z")) {
 			value = strings.TrimSuffix(value, "Z")
 		}
-		return cell.Cell{Kind: cell.Time, Text: []byte(value)}
-	case c.Kind.IsNumber() && unit == 0 && !isFloat(s) && strings.Trim(value, "-.0123456789") == "" && json.Valid([]byte(value)):
-		return jsonCell([]byte(value), s)
+		return cell.Cell{Kind: cell.Time, Text: []byte(value)}, err == nil
+	case s.Kind == data.List:
+		return c, retype.Unit(s.Elem) == 0
+	case unit == 0 && (c.Kind.IsNumber() || retype.IsDecimal(s)):
+		if strings.Trim(value, "-.0123456789") != "" || !json.Valid([]byte(value)) {
+			return c, false
+		}
+		return jsonCell([]byte(value), s), true
 	}
-	return c
+	return c, true
 }
 
 // appendHeaders appends an object, in which a name that several headers have has an array.

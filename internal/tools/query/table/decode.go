@@ -41,6 +41,7 @@ type decoder struct {
 	source    *source           // of a change event, or nil
 	fields    []byte            // the row as a JSON object, or nil
 	exact     map[string]string // see [exactValues]
+	inexact   string            // a field in use whose column cannot hold its exact value
 	replaced  []string          // the fields for which a [rule] has given the cell
 }
 
@@ -180,7 +181,7 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	if d.table.IsLatest {
 		d.source = d.sourceOf(row.Source)
 	}
-	d.fields, d.exact = row.Text, exactValues(r)
+	d.fields, d.exact, d.inexact = row.Text, exactValues(r), ""
 	stale := d.applyRules(&row)
 	switch d.addFields(&row); {
 	case d.table.IsLatest && row.Operation == "update" && row.Text == nil:
@@ -188,6 +189,8 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	case stale != "":
 		return d.fail(r, "value", fmt.Errorf("it is older than a migration of the column %s, and does not tell what that has now; "+
 			"wait until the source has sent the row again, or take a snapshot", stale))
+	case d.inexact != "":
+		return d.fail(r, "value", fmt.Errorf("the column %s cannot hold its value %.40q; leave that column out", d.inexact, d.exact[d.inexact]))
 	}
 	return nil
 }
@@ -250,7 +253,11 @@ func (d *decoder) addField(position int, name, text []byte, schema *data.Schema)
 	case d.table.IsLatest && d.table.store == nil && d.operation == "" && readable.IsPlaceholder(text): // of a flattened event
 		d.add(column, cell.Cell{Kind: cell.Unknown}, schema)
 	case schema != nil && d.exact[string(name)] != "":
-		d.add(column, refine(jsonCell(text, schema), schema, d.exact[string(name)]), schema)
+		if c, ok := refine(jsonCell(text, schema), schema, d.exact[string(name)]); ok {
+			d.add(column, c, schema)
+		} else if d.add(column, cell.Cell{}, schema); d.uses(column) {
+			d.inexact = string(name)
+		}
 	default:
 		d.add(column, jsonCell(text, schema), schema)
 	}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -112,7 +113,8 @@ type tracker struct {
 	recent     map[sightingKey]*sighting // nil for rows without rules
 	sources    map[string]*source
 	sourceName []byte
-	sawCapture bool
+
+	sawOwnEvent, sawFlattened bool
 }
 
 func newTracker(known history) tracker {
@@ -121,9 +123,11 @@ func newTracker(known history) tracker {
 
 // sourceOf takes [readable.Row.Source], and returns nil if that names no table.
 func (tr *tracker) sourceOf(object []byte) *source {
-	var server, database, schema, table []byte
+	var version, server, database, schema, table []byte
 	for name, value := range readable.Members(object) {
 		switch string(name) {
+		case "version":
+			version = value
 		case "name":
 			server = value
 		case "db":
@@ -137,6 +141,7 @@ func (tr *tracker) sourceOf(object []byte) *source {
 	if table == nil {
 		return nil
 	}
+	tr.sawOwnEvent = tr.sawOwnEvent || isOwnVersion(version)
 	tr.sourceName = append(append(append(append(tr.sourceName[:0], server...), database...), schema...), table...)
 	s := tr.sources[string(tr.sourceName)]
 	if s == nil {
@@ -146,9 +151,16 @@ func (tr *tracker) sourceOf(object []byte) *source {
 		}
 		name, _ := readable.Unquote(table)
 		s = &source{id: int32(len(tr.sources) + 1), name: string(tr.sourceName), table: string(prefix) + "." + string(name)}
-		tr.sources[s.name], tr.sawCapture = s, true
+		tr.sources[s.name] = s
 	}
 	return s
+}
+
+// isOwnVersion takes JSON from the source of an event. The versions of Debezium have a word, as in 3.0.8.Final.
+func isOwnVersion(version []byte) bool {
+	return version != nil && !slices.ContainsFunc([]string{".Final", ".CR", ".Beta", ".Alpha", "-SNAPSHOT"}, func(word string) bool {
+		return bytes.Contains(version, []byte(word))
+	})
 }
 
 // rulesFor notes the layout of the last record's row, and returns its rules.
@@ -183,7 +195,7 @@ func (d *decoder) sight(row readable.Row) *sighting {
 	}
 	// An app may pass flattened rows on, and only an event names its table.
 	l := lineage{row.Schema.Name, d.table.store == nil && (isEvent || isFlattened && d.table.capture.isOfOneTable)}
-	if d.sawCapture = d.sawCapture || isFlattened; d.source != nil {
+	if d.sawFlattened = d.sawFlattened || isFlattened; d.source != nil {
 		l.name = d.source.name
 	}
 	seen := d.seen[l]

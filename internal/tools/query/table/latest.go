@@ -88,10 +88,14 @@ func (t *Table) newLatest(o *outcome) *latest {
 
 // readLatest returns the rows of the keys that are not deleted.
 func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, error) {
-	o, sweeps := &outcome{rows: t.catalog.Disk.NewSpool()}, t.sweeps()
+	sweeps, err := t.sweeps()
+	if err != nil {
+		return nil, err
+	}
+	o := &outcome{rows: t.catalog.Disk.NewSpool()}
 	l := t.newLatest(o)
 	defer func() { l.close() }()
-	err := t.settle(used, func(d *decoder) error {
+	err = t.settle(used, func(d *decoder) error {
 		l.close()
 		l, o.truncations, o.keyless = t.newLatest(o), map[truncation]moment{}, 0
 		return l.read(ctx, d, sweeps)
@@ -114,6 +118,8 @@ func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, er
 
 func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 	var key []byte
+	var last moment
+	isFirst, endsKeyless := true, false // a table that gets a key is sent again
 	err := l.table.read(ctx, Everything(), true, func(r *kgo.Record) error {
 		if err := d.decode(ctx, r); err != nil {
 			return err
@@ -121,6 +127,9 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 		v := version{moment: d.at, isDeleted: d.isDeleted}
 		if d.source != nil {
 			v.source = d.source.id
+		}
+		if d.operation != "truncate" && (isFirst || d.at.compare(&last) > 0) {
+			last, isFirst, endsKeyless = d.at, false, r.Key == nil
 		}
 		switch {
 		case d.operation == "truncate":
@@ -134,8 +143,10 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 		}
 		return nil
 	})
-	l.table.warnOfCapture(d)
-	return err
+	if err == nil && endsKeyless && l.table.capture.isCaptured {
+		return fmt.Errorf("%s needs a key, and the captured table has none; give it one, or query its changes in %q", l.table, l.table.topic.Name)
+	}
+	return cmp.Or(err, l.table.checkAccess(d))
 }
 
 // appendIdentity appends what makes two keys the same. That is not their schema, which may have a new id or version.

@@ -22,10 +22,11 @@ import (
 type capture struct {
 	marks        marktopic.Reader
 	isDenied     bool // the user may not read them
-	isOfOneTable bool // a source writes the topic, with the rows of one table
+	isCaptured   bool // a source of Weir writes the topic
+	isOfOneTable bool // and with the rows of one table
 }
 
-// readMarks reads what is new in the topic of the marks. ACLs from before that topic must not stop a query.
+// readMarks reads what is new in the topic of the marks. ACLs from before that topic must not stop a query of other topics.
 func (t *Table) readMarks(ctx context.Context) error {
 	if !t.IsLatest || t.store != nil {
 		return nil
@@ -36,16 +37,21 @@ func (t *Table) readMarks(ctx context.Context) error {
 		return fmt.Errorf("read the topic %s: %w", marktopic.Topic, err)
 	}
 	origin, found := c.marks.Origin(t.topic.Name)
-	c.isOfOneTable = found && !origin.Shared
+	c.isCaptured, c.isOfOneTable = found, found && !origin.Shared
 	return nil
 }
 
-// warnOfCapture takes the decoder of all records.
-func (t *Table) warnOfCapture(d *decoder) {
-	if t.capture.isDenied && d.sawCapture {
-		t.catalog.warn("marks "+t.String(), "%s may have rows that a repair of its source has removed; to leave them out, the user needs Read on the topic %s",
-			t, marktopic.Topic)
+// checkAccess takes the decoder of all records. Without the marks, only a change event tells whether Weir has written the topic.
+func (t *Table) checkAccess(d *decoder) error {
+	const text = "%s may have rows that a repair of its source has removed; to leave them out, the user needs Read on the topic %s"
+	switch {
+	case !t.capture.isDenied:
+	case d.sawOwnEvent:
+		return fmt.Errorf(text, t, marktopic.Topic)
+	case d.sawFlattened:
+		t.catalog.warn("marks "+t.String(), text, t, marktopic.Topic)
 	}
+	return nil
 }
 
 // sweep has the finished marks whose scopes have the same fields. Those of a whole table have none.
@@ -56,24 +62,30 @@ type sweep struct {
 
 type sweeps []*sweep
 
-// sweeps returns the marks that the table has passed. It warns if the table ends within a repair, or has lost rows that none has brought back.
-func (t *Table) sweeps() (all sweeps) {
+// sweeps returns the marks that the table has passed. It fails if the table ends within a repair, or has lost rows that none has brought back.
+func (t *Table) sweeps() (all sweeps, _ error) {
 	log := kafka.LogID{Cluster: t.catalog.metadata.Cluster, Topic: kafka.TopicID(t.topic.TopicID)}.String()
-	isWhole := !slices.ContainsFunc(t.spans, func(s span) bool { return s.from > 0 })
+	isWhole := t.hasAllFrom(nil)
 	for _, e := range t.capture.marks.Marks(t.topic.Name) {
 		switch {
 		case e.Log != log || !t.reaches(e.Start):
 		case e.Open() || !t.reaches(e.End):
-			t.catalog.warn("repair "+t.String(), "the source is sending the rows of %s again; until it has ended, %s may have some that are gone", e.Table, t)
+			return nil, fmt.Errorf("the source is sending the rows of %s again, so %s may have some that are gone; "+
+				"run this again when the connector %s has ended its repair", e.Table, t, e.Connector)
 		default:
 			all = all.with(&e.Mark)
-			isWhole = isWhole || e.Scope == nil && !slices.ContainsFunc(t.spans, func(s span) bool { return s.from > offsetOf(e.Start, s.log.Index) })
+			isWhole = isWhole || e.Scope == nil && t.capture.isOfOneTable && t.hasAllFrom(e.Start)
 		}
 	}
-	if !isWhole && t.capture.isOfOneTable {
-		t.catalog.warn("start "+t.String(), "%s no longer has its first records, so %s lacks the rows that have not changed since; take a snapshot", t.topic.Name, t)
+	if !isWhole && t.capture.isCaptured {
+		return nil, fmt.Errorf("%s no longer has its first records, so %s may lack the rows that have not changed since; capture the table into a new, "+
+			"compacted topic, or read what is left with SELECT DISTINCT ON (_key) * FROM %[1]q ORDER BY _key, _offset DESC", t.topic.Name, t)
 	}
-	return all
+	return all, nil
+}
+
+func (t *Table) hasAllFrom(offsets []int64) bool {
+	return !slices.ContainsFunc(t.spans, func(s span) bool { return s.from > offsetOf(offsets, s.log.Index) })
 }
 
 // offsetOf returns 0 for a partition that was added later.
