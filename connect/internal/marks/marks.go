@@ -17,13 +17,17 @@ import (
 // Topic is [marktopic.Topic].
 const Topic = marktopic.Topic
 
-// The contents of the topic.
-type (
-	Mark   = marktopic.Mark
-	Scope  = marktopic.Scope
-	Entry  = marktopic.Entry
-	Origin = marktopic.Origin
-)
+// Mark is [marktopic.Mark].
+type Mark = marktopic.Mark
+
+// Scope is [marktopic.Scope].
+type Scope = marktopic.Scope
+
+// Entry is [marktopic.Entry].
+type Entry = marktopic.Entry
+
+// Origin is [marktopic.Origin].
+type Origin = marktopic.Origin
 
 // Reader holds the current marks and origins.
 type Reader struct{ marktopic.Reader }

@@ -235,15 +235,15 @@ func TestQueryReadsOnlyWhatItNeeds(t *testing.T) {
 	since := queryTime.Add(90 * time.Second).Format("'" + time.RFC3339 + "'")
 	for statement, want := range map[string]string{
 		"a where partition = 1": "50 of 50",
-		"a where partition in (0, 7) and offset between 10 and 19":  "10 of 10",
-		"a where timestamp >= " + since:                             "10 of 10",
-		"a where timestamp < " + since:                              "90 of 100",
-		"a where timestamp > ago('0s') or offset = 1":               "2 of 100",
-		"a join b using (n)":                                        "100 of 200",
-		"a join b using (n) where b.timestamp >= interval '0' + timestamptz " + since:      "10 of 110",
-		"a x join a y on x.n = y.n + 1":                             "99 of 100",
-		"a where exists (select 1 from b where b.n > a.n)":          "99 of 200",
-		"latest.a x join latest.a y using (key) where x.offset > 9": "80 of 100",
+		"a where partition in (0, 7) and offset between 10 and 19":                    "10 of 10",
+		"a where timestamp >= " + since:                                               "10 of 10",
+		"a where timestamp < " + since:                                                "90 of 100",
+		"a where timestamp > ago('0s') or offset = 1":                                 "2 of 100",
+		"a join b using (n)":                                                          "100 of 200",
+		"a join b using (n) where b.timestamp >= interval '0' + timestamptz " + since: "10 of 110",
+		"a x join a y on x.n = y.n + 1":                                               "99 of 100",
+		"a where exists (select 1 from b where b.n > a.n)":                            "99 of 200",
+		"latest.a x join latest.a y using (key) where x.offset > 9":                   "80 of 100",
 	} {
 		if got := fmt.Sprint(q.answer("select count(*) from "+statement), " of ", q.Progress.Records.Load()); got != want {
 			t.Errorf("%s: got %s records, want %s", statement, got, want)

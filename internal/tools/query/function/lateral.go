@@ -22,7 +22,7 @@ func (c *Catalog) Packing(types []value.Type) (pack, unpack *Function) {
 	}, types...)
 	pack.TakesNulls = true
 
-	unpack = &Function{Name: fmt.Sprint("unpack", types), Params: []value.Type{value.Bytes}}
+	unpack = &Function{Name: fmt.Sprintf("unpack %d", types), Params: []value.Type{value.Bytes}}
 	for _, t := range types {
 		unpack.Columns = append(unpack.Columns, Column{Type: t})
 	}

@@ -101,7 +101,9 @@ func (t *translator) groupCall(s *scope, name string, c *ast.FuncCall) (e expr) 
 // aggregate returns the call of an aggregate, with its FILTER. isMoving says that it is over a frame that loses rows.
 func (t *translator) aggregate(s *scope, name string, c *ast.FuncCall, isMoving bool) expr {
 	arguments, order := t.exprs(s, c.GetArgs()), t.sortKeys(c.GetAggOrder(), func(n *ast.Node) expr { return t.expr(s, n) })
-	callee, typ, written := "", value.Int8, list(arguments[:min(len(arguments), 1)], textOf)
+	var callee string
+	var typ value.Type
+	written := list(arguments[:min(len(arguments), 1)], textOf)
 	if c.GetAggWithinGroup() {
 		var f *function.Function
 		f, arguments = t.orderedSet(name, arguments, order)

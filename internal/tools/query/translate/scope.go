@@ -135,7 +135,7 @@ func (t *translator) targetNamed(s *scope, name string) (found *target) {
 }
 
 // read notes that a table's column is needed.
-func (c *column) read() expr {
+func (c column) read() expr {
 	if c.source != nil {
 		c.source.Used[c.index] = true
 	}
