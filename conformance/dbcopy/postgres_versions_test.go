@@ -3,8 +3,9 @@ package dbcopy
 import (
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // The servers differ in their versions if $PGBIN is set.

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // An upgrade of the C library can change a collation under an index. A search for the keys after one key then skips rows.

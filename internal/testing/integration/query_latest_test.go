@@ -65,6 +65,12 @@ func (q *querier) origin(topic, members string) {
 	q.fill("_weir-marks", pairs(fmt.Sprintf(`{"kind":"origin","topic":%q}={"version":1,"origin":{"topic":%[1]q%s}}`, topic, members))...)
 }
 
+func TestLatestRowsKeepTextThatLooksLikeTimes(t *testing.T) {
+	q := newQuerier(t)
+	q.fill("t", pairs(capturedTable{"t", []string{column("c", "string", nullable)}}.event(0, `,"c":"2026-05-17T10:00+02"`))...)
+	q.expect("select c, c like '2026%' from latest.t", "2026-05-17T10:00+02 1")
+}
+
 func TestLatestRowsFollowMigrations(t *testing.T) {
 	q := newQuerier(t)
 	with := func(fields ...string) capturedTable { return capturedTable{"t", fields} }
@@ -237,7 +243,7 @@ func TestLatestRowsNeedTheMarksOfTheirOwnSources(t *testing.T) {
 	t.Cleanup(q.Client.Close)
 	q.expect(
 		"select id from latest.captured", "error: …needs Read on the topic _weir-marks…",
-		"select id from latest.flat", "0; warning: …needs Read on the topic _weir-marks",
+		"select id from latest.flat", "error: …needs Read on the topic _weir-marks",
 		"select id from latest.foreign", "0",
 		"select id from latest.plain", "1",
 	)

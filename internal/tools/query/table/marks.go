@@ -41,15 +41,10 @@ func (t *Table) readMarks(ctx context.Context) error {
 	return nil
 }
 
-// checkAccess takes the decoder of all records. Without the marks, only a change event tells whether Weir has written the topic.
+// checkAccess takes the decoder of all records. Without the marks, a flattened row does not tell whether Weir has written the topic.
 func (t *Table) checkAccess(d *decoder) error {
-	const text = "%s may have rows that a repair of its source has removed; to leave them out, the user needs Read on the topic %s"
-	switch {
-	case !t.capture.isDenied:
-	case d.sawOwnEvent:
-		return fmt.Errorf(text, t, marktopic.Topic)
-	case d.sawFlattened:
-		t.catalog.warn("marks "+t.String(), text, t, marktopic.Topic)
+	if t.capture.isDenied && (d.sawOwnEvent || d.sawFlattened) {
+		return fmt.Errorf("%s may have rows that a repair of its source has removed; to leave them out, the user needs Read on the topic %s", t, marktopic.Topic)
 	}
 	return nil
 }

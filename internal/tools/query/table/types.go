@@ -91,8 +91,10 @@ func (t *Table) Type(column int) value.Type {
 	if column < FirstField {
 		return t.ownType(column, c)
 	}
+	// A string that looks like a time is text if others do not, or if a table has declared it so.
+	isDeclared := c.Schema != nil && c.Schema.Name == "" && (t.capture.isCaptured || t.shape.columns[Operation].Kinds != 0)
 	switch f := c.typing.family; {
-	case c.SchemaKinds == 1<<data.String && c.Kinds.Has(cell.Text): // its schema says that its times are text too
+	case c.SchemaKinds == 1<<data.String && (c.Kinds.Has(cell.Text) || isDeclared):
 		return c.typeIn(texts, format{})
 	case c.typing.isMixed && f < documents && t.catalog.OnError != Skip && t.catalog.OnError != Keep:
 		return value.Mixed
