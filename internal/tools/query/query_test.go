@@ -68,6 +68,21 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
+// SQLite must not find the rows of a join by their bytes.
+func TestJoinsMatchEqualValuesOfOtherForms(t *testing.T) {
+	t.Parallel()
+	for _, forms := range [][2]string{
+		{"n * 1.5", "n * 1.500"}, {"n * interval '1 day'", "n * interval '24 hours'"}, {"('[' || n || ']')::jsonb", "('[ ' || n || '.0]')::jsonb"},
+	} {
+		with := fmt.Sprintf("with a as (select %s as x from generate_series(1, 200) n limit 999), b as (select %s as x from generate_series(1, 200) n limit 999) ", forms[0], forms[1])
+		for _, rest := range []string{"a join b using (x)", "a left join b on a.x = b.x where b.x is not null", "a where x in (select x from b)"} {
+			if _, got := answer(t, with+"select count(*) from "+rest); got != "200" {
+				t.Errorf("%s, %s: got %s rows, want 200", forms[1], rest, got)
+			}
+		}
+	}
+}
+
 func TestHeadingsAreAsWritten(t *testing.T) {
 	t.Parallel()
 	headings, _ := answer(t, `select COUNT(*), 1 as Total, 2 "a ""b""", t.N, n is distinct from 1, * from (select 1 as N, max(2)) t group by 4, 7`)

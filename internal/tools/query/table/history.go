@@ -58,6 +58,13 @@ func (h history) with(seen map[lineage][]*sighting) (_ history, hasChanged bool)
 // absorb adds what a decoder has learned, and reports whether the history has changed.
 func (t *Table) absorb(d *decoder) (hasChanged bool) {
 	t.shape.merge(&d.shape)
+	for _, sightings := range d.seen {
+		for _, s := range sightings {
+			if d.isClockless { // then only the order within a partition shows that a column was dropped
+				s.last.time = 0
+			}
+		}
+	}
 	t.history, hasChanged = t.history.with(d.seen)
 	return hasChanged
 }
@@ -115,6 +122,10 @@ type tracker struct {
 	sourceName []byte
 
 	sawOwnEvent, sawFlattened bool
+
+	previous moment
+	// isClockless is set if events have no time of their own, and their records' timestamps contradict the order of a partition.
+	isClockless bool
 }
 
 func newTracker(known history) tracker {
@@ -169,6 +180,7 @@ func (d *decoder) rulesFor(row *readable.Row) []*rule {
 	if row.Schema == nil || row.Text == nil {
 		return nil
 	}
+	d.watchClock(row)
 	key := sightingKey{d.source, row.Schema}
 	s, found := d.recent[key]
 	if !found {
@@ -185,6 +197,13 @@ func (d *decoder) rulesFor(row *readable.Row) []*rule {
 		s.last = d.at
 	}
 	return s.rules
+}
+
+func (d *decoder) watchClock(row *readable.Row) {
+	if row.Operation != "" && d.at.eventTime == 0 && d.at.partition == d.previous.partition && d.at.time < d.previous.time {
+		d.isClockless = true
+	}
+	d.previous = d.at
 }
 
 func (d *decoder) sight(row readable.Row) *sighting {
