@@ -218,6 +218,8 @@ func (g *generator) combine(s *scope, isNested bool) (q selection) {
 		for _, k := range q.kinds {
 			if k == numeric && !isNested {
 				items = append(items, column{sql: g.expression(s, pick(g.Rand, []kind{numeric, numeric, integer}), g.IntN(2))})
+			} else if k == numeric { // all arms need one scale, or either of 0 and 0.00 could stand for both
+				items = append(items, column{sql: "round(" + g.canonical(s, k, g.IntN(2)) + ", 2)"})
 			} else {
 				items = append(items, column{sql: g.canonical(s, k, g.IntN(2))})
 			}
