@@ -150,7 +150,7 @@ func TestSinkNarrowsNothingAfterARestore(t *testing.T) {
 	}
 }
 
-// The tables have a key that loses its zeros, text that is no UUID, and a timestamp that loses its date.
+// The tables have a key that loses its zeros, text that is not a UUID, and a timestamp that loses its date.
 var (
 	beforeConversions = []string{
 		"CREATE TABLE codes (id varchar(9) PRIMARY KEY)", "CREATE TABLE tokens (id int PRIMARY KEY, token text)", "CREATE TABLE visits (id int PRIMARY KEY, at timestamp)",

@@ -20,7 +20,7 @@ func (d database) asUser(user string) database {
 	return d
 }
 
-// ownedByUser gives a database to a new user, who is no superuser.
+// ownedByUser gives a database to a new user without superuser rights.
 func (d database) ownedByUser() database {
 	user := "owner_of_" + d.name()
 	d.run("CREATE USER "+user, "ALTER DATABASE "+d.name()+" OWNER TO "+user)

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/tools/query/cell"
 )
 
-// null is no value's text, since PostgreSQL's text has no zero byte.
+// null is not the text of any value, since PostgreSQL's text has no zero byte.
 const null = "\x00NULL"
 
 // answer has each value in the one spelling of its type, except for floats.

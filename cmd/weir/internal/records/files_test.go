@@ -67,7 +67,7 @@ func TestTimestampField(t *testing.T) {
 		}
 	}
 	for _, value := range []string{`1589673600`, `1589673600000000`, `null`, `"05/06/2020"`, `"1969-12-31"`, `"infinity"`} {
-		if _, err := at(value); err == nil || !strings.Contains(err.Error(), "is no time") {
+		if _, err := at(value); err == nil || !strings.Contains(err.Error(), "is not a time") {
 			t.Errorf("%s: %v", value, err)
 		}
 	}

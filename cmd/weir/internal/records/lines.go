@@ -38,7 +38,7 @@ type lineProducer struct {
 	made    int        // number of records made of them
 	hasText bool       // a line that is not blank was read
 	isJSON  bool       // the lines are JSON objects, as the first one was
-	blanks  [][]byte   // the blank lines since the last text; what follows decides whether they are records
+	blanks  [][]byte   // the blank lines since the last text; the next line decides whether they are records
 
 	mu      sync.Mutex      // guards the fields below
 	pending map[int]attempt // the unacknowledged records, by their number
@@ -170,7 +170,7 @@ func (p *lineProducer) sendBlanks(ctx context.Context, before int) {
 	p.blanks = nil
 }
 
-// recognizeJSON looks at the first text. After an object, the input is JSON Lines, in which a blank line is no value. After the
+// recognizeJSON looks at the first text. After an object, the input is JSON Lines, in which a blank line is not a value. After the
 // start of a longer JSON value, lines would be fragments that no reader can use.
 func (p *lineProducer) recognizeJSON(line []byte) error {
 	line = bytes.TrimSpace(line)

@@ -71,7 +71,7 @@ func (l timeLimits) timestamp(object []byte, name string) (time.Time, error) {
 		t, ok = time.UnixMilli(ms), true
 	}
 	if !ok || t.Unix() < 0 || t.Year() > 9999 {
-		return t, fmt.Errorf("%.40s is no time; want ISO 8601 from 1970 on, such as 2026-05-17 08:30:00Z, or milliseconds since 1970", value)
+		return t, fmt.Errorf("%.40s is not a time; want ISO 8601 from 1970 on, such as 2026-05-17 08:30:00Z, or milliseconds since 1970", value)
 	}
 	switch age := time.Now().UnixMilli() - t.UnixMilli(); {
 	case age > l.retention:

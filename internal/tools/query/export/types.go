@@ -30,7 +30,7 @@ type extent struct {
 
 	dates, instants, localTimes bool
 	isFar, isInfinite           bool // for nanoseconds in 64 bits, and for any unit
-	isNotClock                  bool // a text is no time of day
+	isNotClock                  bool // a text is not a time of day
 
 	inFile parquetfile.Extent
 }

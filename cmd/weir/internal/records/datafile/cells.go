@@ -76,7 +76,7 @@ func (r *cellReader) findHeader(text *bufio.Reader, o *Options) (string, error) 
 		case strings.Contains(content, "\r"):
 			return "", errors.New("it has a CR inside; save the file with LF or CRLF at the end of lines")
 		case errors.Is(err, bufio.ErrBufferFull), strings.HasPrefix(strings.TrimLeft(content, "[ "), "{"), content == "[":
-			return "", errors.New("this is no header of CSV; for JSON, use --input objects")
+			return "", errors.New("this is not a CSV header; for JSON, use --input objects")
 		case err != nil && !errors.Is(err, io.EOF):
 			return "", err
 		default:
