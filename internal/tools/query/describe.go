@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/internal/tools/query/table"
+	"github.com/weirstream/weir/internal/tools/query/translate"
 )
 
 func textResult(catalog *table.Catalog, columns []string, rows [][]string) (*Result, error) {
@@ -67,7 +68,7 @@ func TableName(text string) string {
 	}
 	var name strings.Builder
 	for _, t := range tokenize(text) {
-		name.WriteString(t.name())
+		name.WriteString(translate.Unquote(t.text))
 	}
 	return name.String()
 }

@@ -38,7 +38,7 @@ func (r *runner) execute(ctx context.Context, a *attempt, visit func([]value.Val
 	if err != nil {
 		return err
 	}
-	return conn.Run(a.SQL, a.Constants, a.Scans <= 1 && !a.IsRandom, visit)
+	return conn.Run(a.SQL, a.Constants, a.Scans <= 1 && !a.IsRandom && !a.HasJoin, visit)
 }
 
 // topicTable has the columns that the statement uses, and a last one so that it has any.

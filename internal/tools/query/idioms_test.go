@@ -84,3 +84,17 @@ func TestEqualityInEachArmOfAnOrJoins(t *testing.T) {
 			where 1 / (a = b)::int = a and a = b or 2 / (a = b)::int = a and a = b`, "2"},
 	})
 }
+
+func TestJoinOnAnExpressionComparesNotAllPairs(t *testing.T) {
+	t.Parallel()
+	// All pairs would outlast the test.
+	const tables = "with t as (select n, n::text as name from generate_series(1, 20000) n) select count(*), count(b.n) from "
+	checkAnswers(t, [][2]string{
+		{tables + "t a left join t b on a.n = b.n + 1", "20000 19999"},
+		{tables + "t a join t b on upper(a.name) = lower(b.name) and b.n > 10", "19990 19990"},
+		{tables + "t a left join (select n, n * 1.0 as m from t) b on b.m * 2 = a.n and (a.n, a.name) = (b.n + b.n, (2 * b.n)::text)", "20000 10000"},
+		{tables + "(select n::numeric from t) a left join t b using (n)", "20000 20000"},
+		{"select * from (values (1), (2)) a(n) full join (values (null), (2), (3)) b(n) on a.n = coalesce(b.n, 1) order by 1", "1 NULL; 2 2; NULL 3"},
+		{"select * from (values (1)) a(n) join (values ('x'), ('1')) b(s) on b.s ~ '^[0-9]' and a.n = b.s::int", "1 1"},
+	})
+}

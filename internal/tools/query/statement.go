@@ -32,14 +32,6 @@ func tokenize(text string) (tokens []token) {
 	return tokens
 }
 
-// name returns what a word or a quoted name stands for.
-func (t token) name() string {
-	if quoted, isQuoted := strings.CutPrefix(t.text, `"`); isQuoted {
-		return strings.ReplaceAll(strings.TrimSuffix(quoted, `"`), `""`, `"`)
-	}
-	return t.text
-}
-
 // Split returns the statements of a script that end with a semicolon, and what follows them unless that is only comments.
 func Split(script string) (statements []string, rest string) {
 	start := -1

@@ -15,6 +15,8 @@ import (
 type relation struct {
 	sql     string
 	columns []column
+	alias   string // "" if it cannot be put in a subquery that adds keys
+	keys    int
 	isJoin  bool
 	// keepsRight is set if it has a right or a full join. In SQLite, all that precedes would be on the left of that.
 	keepsRight bool
@@ -28,7 +30,7 @@ func (t *translator) from(s *scope, items []*ast.Node) (all []string) {
 		if r.keepsRight && i > 0 {
 			r.sql = "(" + r.sql + ")"
 		}
-		s.isJoin = i > 0 || r.isJoin
+		s.isJoin, t.HasJoin = i > 0 || r.isJoin, t.HasJoin || i > 0 && !r.isLateral
 		s.columns, all = append(s.columns, r.columns...), append(all, r.sql)
 	}
 	return all
@@ -91,7 +93,7 @@ func (t *translator) table(outer *scope, name *ast.RangeVar) relation {
 	t.Scans++
 	// SQLite builds no index on a virtual table, and would scan it for each row of a join. It does index the rows of a subquery.
 	alias := t.newAlias()
-	r := relation{sql: fmt.Sprintf("(SELECT * FROM %s) AS %s", TableName(slices.Index(t.Tables, table)), alias)}
+	r := relation{alias: alias, sql: fmt.Sprintf("(SELECT * FROM %s) AS %s", TableName(slices.Index(t.Tables, table)), alias)}
 	for i, c := range table.Columns {
 		for _, name := range c.Names {
 			e := expr{sql: alias + "." + ColumnName(i), typ: c.Type, isStored: true}
@@ -132,6 +134,7 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 	if right.isJoin {
 		right.sql = "(" + right.sql + ")"
 	}
+	t.HasJoin = t.HasJoin || !right.isLateral
 	kind := strings.TrimPrefix(j.GetJointype().String(), "JOIN_")
 	t.refuseIf(right.isLateral && kind != "INNER" && kind != "LEFT", "a "+kind+" JOIN with a subquery or a function that uses its left side", "write LEFT JOIN")
 	t.spend(partBytes*(len(before)+len(left.columns)+len(right.columns)) + len(left.sql) + len(right.sql))
@@ -139,30 +142,30 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 	if slices.ContainsFunc(nullable, column.isRecursive) {
 		t.refuse("a recursive query cannot read itself on the side of an outer join that may be null")
 	}
-	merged, tests := t.using(j, left.columns, right.columns)
+	merged, tests := t.using(j, left.columns, &right)
 	r := relation{columns: slices.Concat(merged, left.columns, right.columns), isJoin: true, keepsRight: left.keepsRight || kind == "RIGHT" || kind == "FULL"}
 	if j.GetQuals() != nil {
-		tests = append(tests, t.filter(&scope{parent: outer, columns: r.columns, clause: "ON"}, j.GetQuals(), "ON"))
+		tests = append(tests, t.on(&scope{parent: outer, columns: r.columns, clause: "ON"}, j.GetQuals(), &right))
 	}
 	r.sql = fmt.Sprintf("%s %s JOIN %s ON %s", left.sql, kind, right.sql, cmp.Or(strings.Join(tests, " AND "), "1"))
 	return r
 }
 
 // using returns the columns that a join merges, and the tests of their equality. It hides them on both sides.
-func (t *translator) using(j *ast.JoinExpr, left, right []column) (merged []column, tests []string) {
+func (t *translator) using(j *ast.JoinExpr, left []column, right *relation) (merged []column, tests []string) {
 	names := words(j.GetUsingClause())
 	for _, c := range left {
-		if j.GetIsNatural() && !c.isHidden && t.find(right, tableName{}, c.name) != nil {
+		if j.GetIsNatural() && !c.isHidden && t.find(right.columns, tableName{}, c.name) != nil {
 			t.refuseIf(c.isRecord, "a NATURAL JOIN of topics, which would compare their offsets too,", "write JOIN … USING (COLUMN)")
 			names = append(names, c.name)
 		}
 	}
 	for _, name := range names {
-		a, b := t.find(left, tableName{}, name), t.find(right, tableName{}, name)
+		a, b := t.find(left, tableName{}, name), t.find(right.columns, tableName{}, name)
 		if a == nil || b == nil {
 			panic(bailout{&Error{Text: "no such column on both sides of the join: " + name, Offset: -1, Missing: name}})
 		}
-		tests = append(tests, t.compare("=", []expr{a.read()}, []expr{b.read()}).sql)
+		tests = append(tests, t.equality([]expr{a.read()}, []expr{b.read()}, right))
 		both := t.unify("USING", a.expr, b.expr)
 		c := column{expr: both[0], name: a.name, heading: a.heading}
 		if j.GetJointype() == ast.JoinType_JOIN_RIGHT || j.GetJointype() == ast.JoinType_JOIN_INNER && a.typ != c.typ {

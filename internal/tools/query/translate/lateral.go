@@ -23,7 +23,7 @@ func (t *translator) rowsOfSubquery(outer *scope, before []column, x *ast.RangeS
 	q, alias := t.query(x.GetSubquery().GetSelectStmt(), s), t.newAlias()
 	r := relation{columns: columnsAs(alias, q.columns), isLateral: s.uses > 0}
 	if !r.isLateral {
-		r.sql = "(" + q.sql() + ") AS " + alias
+		r.sql, r.alias = "("+q.sql()+") AS "+alias, alias
 		return r
 	}
 	t.refuseIf(len(q.columns) > maxLateralColumns, "a LATERAL subquery with so many columns", "name those that you need")

@@ -25,12 +25,12 @@ type token struct {
 	parsed int32 // its start in the parser's text, to which the tree refers
 }
 
-// name returns what a word or a quoted name stands for, in its own case.
-func (t token) name() string {
-	if quoted, isQuoted := strings.CutPrefix(t.text, `"`); isQuoted {
+// Unquote returns what a word or a quoted name stands for, in its own case.
+func Unquote(name string) string {
+	if quoted, isQuoted := strings.CutPrefix(name, `"`); isQuoted {
 		return strings.ReplaceAll(strings.TrimSuffix(quoted, `"`), `""`, `"`)
 	}
-	return t.text
+	return name
 }
 
 // maxDepth bounds the nesting of parentheses and of expressions.
@@ -59,7 +59,7 @@ func Parse(text string) (*Statement, error) {
 		}
 		s.tokens = append(s.tokens, token{text: text[t.GetStart():t.GetEnd()], start: int(t.GetStart())})
 		last := s.tokens[len(s.tokens)-1]
-		s.names[strings.ToLower(last.name())] = true
+		s.names[strings.ToLower(Unquote(last.text))] = true
 		if s.mayNest(len(s.tokens) - 1) {
 			openers++
 		}
@@ -164,7 +164,7 @@ func (s *Statement) offsetOf(location int32) int {
 // written returns the parts of a qualified name, which the parser has folded to lower case and cut to 63 bytes.
 func (s *Statement) written(location int32) (parts []string) {
 	for i := s.tokenAt(location); i < len(s.tokens); i += 2 {
-		if parts = append(parts, s.tokens[i].name()); s.word(i+1) != "." {
+		if parts = append(parts, Unquote(s.tokens[i].text)); s.word(i+1) != "." {
 			break
 		}
 	}
@@ -180,7 +180,7 @@ func (s *Statement) heading(target *ast.ResTarget) string {
 	}
 	last := s.tokens[end-1]
 	if target.GetName() != "" {
-		return last.name()
+		return Unquote(last.text)
 	}
 	return s.text[s.tokens[first].start : last.start+len(last.text)]
 }

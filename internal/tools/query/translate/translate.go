@@ -57,6 +57,8 @@ type Plan struct {
 	Scans int
 	// IsRandom is set if it calls a random function, which must be evaluated in the query where it is written.
 	IsRandom bool
+	// HasJoin is set if it joins tables that do not depend on each other, so that one of them needs an index.
+	HasJoin bool
 }
 
 // Output is a column of the result.

@@ -27,6 +27,9 @@ func (t *translator) readCTE(c *cte) relation {
 	for i := range r.columns {
 		r.columns[i].isUnfinished = !c.isDone
 	}
+	if c.isDone { // SQLite lets a recursive query read itself in no subquery
+		r.alias = alias
+	}
 	return r
 }
 
