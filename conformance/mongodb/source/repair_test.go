@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -236,4 +237,48 @@ func TestAnotherServerEmptiesNoCopyUnasked(t *testing.T) {
 	if got := m.records(t.Context(), "a"); len(got) != 3 {
 		t.Errorf("got %q, want two inserts and a delete", cdc.FormatRecords(got))
 	}
+}
+
+func TestACloneIsRepairedWhenItIsFull(t *testing.T) {
+	f := newFixture(t)
+	f.insert("a", `{_id: "first"}, {_id: "last"}`)
+	m := f.startMirror(config{"change.stream.full.document": "updateLookup"})
+	m.awaitEqual("a")
+
+	// The server holds the clone between its event and its first document, until the source has looked at it or waits for it.
+	clone := f.Name() + ".clone"
+	f.run(`{profile: 2}`)
+	f.runIn("admin", `{configureFailPoint: "hangAfterCollectionInserts", mode: "alwaysOn", data: {collectionNS: %q, first_id: "first"}}`, clone)
+	release := sync.OnceFunc(func() { f.runIn("admin", `{configureFailPoint: "hangAfterCollectionInserts", mode: "off"}`) })
+	defer release()
+	cloned := make(chan error, 1)
+	go func() {
+		command := bson.D{{Key: "cloneCollectionAsCapped", Value: "a"}, {Key: "toCollection", Value: "clone"}, {Key: "size", Value: 4096}}
+		cloned <- f.RunCommand(t.Context(), command).Err()
+	}()
+	rig.Wait(t, "the source's look at the clone", func() bool {
+		waiting, err := f.Client().Database("admin").Aggregate(t.Context(), bson.A{
+			bson.M{"$currentOp": bson.M{}}, bson.M{"$match": bson.M{"ns": bson.M{"$regex": "^" + f.Name()}, "waitingForLock": true}},
+		})
+		return err == nil && waiting.Next(t.Context()) || f.Collection("system.profile").FindOne(t.Context(), bson.M{"ns": clone, "op": "query"}).Err() == nil
+	})
+	release()
+	if err := <-cloned; err != nil {
+		t.Fatal(err)
+	}
+	m.awaitEqual("a", "clone")
+}
+
+func TestACappedCollectionMayBeGoneWhenItsEventIsRead(t *testing.T) {
+	f := newFixture(t)
+	f.insert("a", `{_id: 1}`)
+	task := f.streaming(1, nil)
+	task.Stop()
+	for _, name := range []string{"gone", "view"} {
+		f.run(`{create: %q, capped: true, size: 4096}`, name)
+		f.run(`{drop: %q}`, name)
+	}
+	f.run(`{create: "view", viewOn: "a", pipeline: []}`)
+	f.insert("a", `{_id: 2}`)
+	want(t, task.MustStart(), "gone drop", "view drop", "a insert {_id: 2}")
 }

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
@@ -162,26 +163,41 @@ func (s *source) isClone(ctx context.Context, c change) (bool, error) {
 	if !c.isCapped() || s.client.IsSharded() || !s.isCopied(name) {
 		return false, nil
 	}
-	oldest, err := s.collectionOf(name).FindOne(ctx, bson.D{}, options.FindOne().SetProjection(stage("_id", 1)).SetHint(stage("$natural", 1))).Raw()
+	if found, err := s.withScope(name).listNamespaces(ctx, s.client); err != nil || len(found) == 0 { // it is gone, or is a view now
+		return false, err
+	}
+	end, err := s.awaitFilled(ctx, name)
+	if err != nil {
+		return false, err
+	}
+	primary := s.collectionOf(name).Clone(options.Collection().SetReadPreference(readpref.Primary()))
+	oldest, err := primary.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(stage("_id", 1)).SetHint(stage("$natural", 1))).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return false, nil
 	} else if err != nil {
-		return false, err
-	}
-	now, err := readClock(ctx, s.client)
-	if err != nil {
 		return false, err
 	}
 	database, collection, _ := strings.Cut(name, ".")
 	filter := bson.M{"ns.db": database, "ns.coll": collection, "operationType": "insert", "documentKey._id": stage("$eq", oldest.Lookup("_id"))}
 	inserts := s.newCursor(s.client, c.token, idleWait, stage("$match", filter), stage("$project", stage("_id", 1)))
 	defer inserts.close()
-	for !s.hasScanned(inserts, now.latest) {
+	for !s.hasScanned(inserts, end) {
 		if next, err := inserts.peek(ctx); err != nil || next != nil {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// awaitFilled returns a time at which no clone was being filled under a name. The event of a clone precedes its documents, and a query
+// takes no lock, so it may find none or some of them. The command dataSize waits for the lock that the server holds until the last one.
+func (s *source) awaitFilled(ctx context.Context, name string) (clusterTime, error) {
+	var response struct {
+		OperationTime bson.Timestamp `bson:"operationTime"`
+	}
+	database, _, _ := strings.Cut(name, ".")
+	err := s.client.Database(database).RunCommand(ctx, bson.D{{Key: "dataSize", Value: name}, {Key: "estimate", Value: true}}).Decode(&response)
+	return timeOf(response.OperationTime), err
 }
 
 // wouldSend reports whether the pipeline lets through the insert of one of the first documents of a namespace.
