@@ -90,6 +90,9 @@ func connectSuites() []suite {
 			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true, notNewer: true},
 			{name: "values", run: "^Test(VerifyFindsEach|VerifyTellsLag|ValueThat|ChangedKey|Speed)", fullOnly: true},
 			{name: "interrupted", run: "^Test(FinishIsInterrupted|UpgradeOf)", fullOnly: true},
+			{name: "postgres", run: "^TestPostgres", fullOnly: true},
+			{name: "mysql", run: "^TestMySQL", fullOnly: true},
+			{name: "tables", run: "^Test(Table|Load|Rows|Migration|Generated|Rest|Repair)", fullOnly: true},
 		}},
 		{dir: "incidents", newer: true, part: part{components: "connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "copy", run: "^TestCopyIsEqualOrSaysSo$", seeds: 50, perUnit: 25},
@@ -146,7 +149,7 @@ func otherSuites() []suite {
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
-		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", seeds: 100, perUnit: 50}},
+		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", seeds: 100, perUnit: 25}},
 		{dir: "trial", part: part{components: "broker"}, parts: []part{
 			{name: "oracle", run: "^TestOracleOnWeir$", tests: "streams streams/trial", seeds: 100, perUnit: 50, fullOnly: true, alone: true},
 			{name: "on-kafka", run: "OnKafka$", tests: "streams streams/trial", needs: "kafka", fullOnly: true, alone: true},
