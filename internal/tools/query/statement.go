@@ -13,26 +13,54 @@ import (
 // MaxStatementBytes bounds the text of a statement.
 const MaxStatementBytes = 256 << 10
 
-// tokenPattern matches a comment, a string or a quoted name, which may lack their ends, a word, or any other character. It finds the ends
-// of statements in a script that may be incomplete, which the parser's scanner refuses.
-var tokenPattern = regexp.MustCompile(`(?s)--[^\r\n]*|/\*.*?(?:\*/|$)|[eE]'(?:[^'\\]|\\.?|'')*(?:'|$)|(?:'[^']*(?:'|$))+|(?:"[^"]*(?:"|$))+|` +
-	`\$\$.*?(?:\$\$|$)|[\w$\x{80}-\x{10ffff}]+|\S`)
+// tokenPattern matches a line's comment, a string or a quoted name, which may lack their ends, what opens another comment or string, a word,
+// or any other character. It finds the ends of statements in a script that may be incomplete, which the parser's scanner refuses.
+var tokenPattern = regexp.MustCompile(`(?s)--[^\r\n]*|[eE]'(?:[^'\\]|\\.?|'')*(?:'|$)|(?:'[^']*(?:'|$))+|(?:"[^"]*(?:"|$))+|` +
+	`/\*|(\$(?:[\pL_][\pL\w]*)?\$)|[\w$\x{80}-\x{10ffff}]+|\S`)
 
 type token struct {
 	text  string
 	start int
 }
 
+// tokenize leaves out the comments, except one that does not end.
 func tokenize(text string) (tokens []token) {
-	for _, at := range tokenPattern.FindAllStringIndex(text, -1) {
-		if t := text[at[0]:at[1]]; !strings.HasPrefix(t, "--") && !strings.HasPrefix(t, "/*") {
-			tokens = append(tokens, token{t, at[0]})
+	for end := 0; ; {
+		at := tokenPattern.FindStringSubmatchIndex(text[end:])
+		if at == nil {
+			return tokens
+		}
+		start := end + at[0]
+		end += at[1]
+		first := text[start:end]
+		isComment := strings.HasPrefix(first, "--")
+		if first == "/*" {
+			end, isComment = endOfComment(text, end)
+		} else if at[2] >= 0 { // a dollar quote ends as it began
+			_, after, _ := strings.Cut(text[end:], first)
+			end = len(text) - len(after)
+		}
+		if !isComment {
+			tokens = append(tokens, token{text[start:end], start})
 		}
 	}
-	return tokens
 }
 
-// Split returns the statements of a script that end with a semicolon, and what follows them unless that is only comments.
+// endOfComment returns the end of a comment that is open at an offset, or else that of the text. Comments nest.
+func endOfComment(text string, at int) (end int, found bool) {
+	for depth := 1; depth > 0; at++ {
+		if at+2 > len(text) {
+			return len(text), false
+		} else if pair := text[at : at+2]; pair == "/*" {
+			depth, at = depth+1, at+1
+		} else if pair == "*/" {
+			depth, at = depth-1, at+1
+		}
+	}
+	return at, true
+}
+
+// Split returns the statements of a script that end with a semicolon, and what follows them unless that is only whole comments.
 func Split(script string) (statements []string, rest string) {
 	start := -1
 	for _, t := range tokenize(script) {
@@ -45,9 +73,6 @@ func Split(script string) (statements []string, rest string) {
 	}
 	if start >= 0 {
 		return statements, script[start:]
-	}
-	if open := strings.LastIndex(script, "/*"); open > strings.LastIndex(script, "*/") && len(tokenize(script+"\nx")) == len(tokenize(script)) {
-		return statements, "/*" // a comment goes on
 	}
 	return statements, ""
 }
@@ -80,7 +105,9 @@ func oneStatement(text string) (string, error) {
 	if rest != "" {
 		all = append(all, strings.TrimSuffix(rest, "\n;"))
 	}
-	if len(all) != 1 {
+	if strings.HasPrefix(rest, "/*") {
+		return "", errors.New("a comment does not end; write */ after it")
+	} else if len(all) != 1 {
 		return "", fmt.Errorf("want one statement, got %d", len(all))
 	}
 	return strings.TrimSpace(all[0]), nil

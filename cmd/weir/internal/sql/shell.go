@@ -35,7 +35,7 @@ func (s *session) runScript(ctx context.Context, in io.Reader) error {
 		return err
 	}
 	statements, rest := query.Split(string(text) + "\n")
-	if rest != "" && rest != "/*" {
+	if rest != "" {
 		statements = append(statements, rest)
 	}
 	if len(statements) == 0 {
