@@ -51,7 +51,7 @@ var (
 	groups = split("1 ¦ 2 ¦ 3 ¦ 4 ¦ 0")
 	counts = split("7 ¦ 0 ¦ 1 ¦ -1 ¦ 2 ¦ 3 ¦ -7 ¦ 10 ¦ 12 ¦ 100 ¦ -25")
 	longs  = split("9007199254740993 ¦ 9007199254740992 ¦ 9223372036854775807 ¦ -9223372036854775808 ¦ 2147483648 ¦ -2147483649 ¦ 0 ¦ -1 ¦ 5 ¦ 1700000000000")
-	names  = split("Ada ¦ ada ¦ ADA ¦  ¦ Bo ¦ a b  c ¦   padded  ¦ École ¦ école ¦ straße ¦ Ünï çödé ¦ Жук ¦ 日本語 ¦ a😀b ¦ 50% ¦ a_b ¦ it's ¦ a\\b ¦ " +
+	names  = split("Ada ¦ Ada  ¦ ada ¦ ADA ¦  ¦ Bo ¦ a b  c ¦   padded  ¦ École ¦ école ¦ straße ¦ Ünï çödé ¦ Жук ¦ 日本語 ¦ a😀b ¦ 50% ¦ a_b ¦ it's ¦ a\\b ¦ " +
 		"a,b,,c ¦ two\nlines ¦ 10 ¦ 9 ¦ 1.50 ¦ true ¦ null ¦ n/a ¦ 2026-05-17 ¦ 2026-05-17T10:05:00Z ¦ {\"a\":1} ¦ say \"hi\" ¦ ada@example.com")
 	codes = split("007 ¦ 7 ¦ 12 ¦ -3 ¦ 0 ¦ 100 ¦ 9 ¦ +5 ¦  42 ")
 	flags = split("true ¦ false")

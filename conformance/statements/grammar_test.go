@@ -45,9 +45,10 @@ var words = map[string][]string{
 	"ofspan": list(`year ¦ month ¦ day ¦ hour ¦ minute ¦ second ¦ epoch`),
 	"format": list(`'YYYY-MM-DD' ¦ 'YYYY-MM' ¦ 'HH24:MI:SS' ¦ 'YYYY-MM-DD HH24:MI:SS.MS' ¦ 'DD.MM.YY' ¦ 'Mon DD, YYYY' ¦ 'FMMonth FMDD' ¦ 'Day' ¦ 'Dy DY dy'
 		'HH12:MI AM' ¦ 'IYYY-IW' ¦ 'YYYY"Q"Q' ¦ 'DDD D' ¦ 'Month' ¦ 'yyyy-mm-dd"T"hh24:mi:ss.us'`),
-	"key":  list(`'size' ¦ 'size' ¦ 'tag' ¦ 'tag' ¦ 'n' ¦ 'o' ¦ 'ok' ¦ 'list' ¦ 'x' ¦ 'a' ¦ 'a.b' ¦ '0'`),
-	"at":   list(`0 ¦ 1 ¦ 2 ¦ -1 ¦ 9`),
-	"path": list(`'{o,x}' ¦ '{o,y,0}' ¦ '{o,y,-1}' ¦ '{tag}' ¦ '{list,1}' ¦ '{0}' ¦ '{o}' ¦ '{no,such}'`),
+	"stamp": list(`'YYYY-MM-DD HH24:MI:SS' ¦ 'YYYY-MM-DD HH24:MI:SS.MS'`),
+	"key":   list(`'size' ¦ 'size' ¦ 'tag' ¦ 'tag' ¦ 'n' ¦ 'o' ¦ 'ok' ¦ 'list' ¦ 'x' ¦ 'a' ¦ 'a.b' ¦ '0'`),
+	"at":    list(`0 ¦ 1 ¦ 2 ¦ -1 ¦ 9`),
+	"path":  list(`'{o,x}' ¦ '{o,y,0}' ¦ '{o,y,-1}' ¦ '{tag}' ¦ '{list,1}' ¦ '{0}' ¦ '{o}' ¦ '{no,such}'`),
 	"rows": list(`rows unbounded preceding ¦ rows between 1 preceding and current row ¦ rows between 2 preceding and 1 following ¦ rows 2 preceding
 		rows between unbounded preceding and unbounded following ¦ rows between 1 following and 3 following ¦ rows between current row and unbounded following
 		rows between unbounded preceding and 1 preceding ¦ rows between 1 preceding and 1 following exclude current row`),
@@ -135,6 +136,7 @@ var expressions = map[kind][]string{
 		«int» «#cmp» «float» ¦ «real» «#cmp» «num» ¦ «date» «#cmp» «ts» ¦ «tz» «#cmp» «date» ¦ «ts» «#cmp» «tz» ¦ «U» is «#not»null ¦ «U» is «#not»null ¦ «json» is null
 		«U» is «#not»distinct from «U» ¦ «U» «#not»between «U» and «U» ¦ «U» between «'U» and «'U» ¦ «num» between 0.06 - 0.01 and «num» + 0.01
 		«U» «#not»in («U», «U») ¦ «U» «#not»in («'U», «'U», «'U») ¦ «int» «#not»in (1, 2.0, null) ¦ («int», «text») «#cmp» («int», «text»)
+		«text» «#cmp» case when «U» «#cmp» «U» then «text» else «text» end ¦ «text» between 'A' and case «U» when «U» then 'Ada' else 'b' end
 		«bool» and «bool» ¦ «bool» or «bool» ¦ not «bool» ¦ «bool» or «bool» and not «bool» ¦ «bool» is «#not»true ¦ «bool» is «#not»false ¦ «int»::int::boolean
 		«text» «#not»like «#like» ¦ «text» «#not»ilike «#like» ¦ «text» like '%' || «#piece» || '%' ¦ «text» like 'a!_%' escape '!' ¦ «text» ~ «#regexp»
 		«text» ~* «#regexp» ¦ «text» !~ «#regexp» ¦ starts_with(«text», «#piece») ¦ «json» @> «'json» ¦ «list» @> «'list» ¦ «json» <@ «json» ¦ «json» ? «#key»
@@ -148,7 +150,8 @@ var expressions = map[kind][]string{
 		date_bin('15 minutes', «ts», timestamp '2001-01-01')`),
 	timestamptz: list(`
 		«tz» «#add» «step» ¦ «tz» «#add» «step» ¦ date_trunc(«#unit», «tz») ¦ date_trunc(«#unit», «tz», «#zone») ¦ date_trunc(«#unit», «date»)
-		«ts» at time zone «#zone» ¦ «ts»::timestamptz ¦ cast(«date» as timestamptz) ¦ to_timestamp(1700000000 + «int» % 100000) ¦ to_timestamp(«dyadic»)`),
+		«ts» at time zone «#zone» ¦ «ts»::timestamptz ¦ cast(«date» as timestamptz) ¦ to_timestamp(1700000000 + «int» % 100000) ¦ to_timestamp(«dyadic»)
+		to_timestamp(to_char(«ts», 'YYYY-MM-DD HH24:MI:SS.MS'), «#stamp»)`),
 	clock:  list(`«ts»::time ¦ cast(«tz» as time) ¦ «time» «#add» «step»`),
 	"step": list(`interval «'interval» ¦ interval «'interval» ¦ «'interval»::interval ¦ «small» * interval «'interval» ¦ interval '3' month ¦ interval '90' day`),
 	interval: list(`

@@ -18,6 +18,12 @@ select "A", a from (select 1 as "A", 2 as a) x
 with t as (select a + 1 as a from t) select a from t
 with x as (select 1 a) select (with x as (select a + 1 as a from x) select a from x), a from x
 with x as (select 1 a) (with x as (select 2 a) select a from x) union all select a from x
+select -b as "B" from t order by b -- ordered
+select b, -b as "B" from t order by "B" -- ordered
+select distinct on (a) a / 9 as "A" from t
+select a / 9 as "A", count(*) from t group by "A"
+select a / 9 as "A", count(*) from t group by a
+select "A" / 9 as a, count(*) from (select a as "A" from t) x group by a
 -- Joins
 select * from (select a, b from t) x join (select a, s from u) y using (a) full join (select a, n from u) w using (a)
 select x.*, y.*, a from (select a, b from t) x full join (select a, s from u) y using (a) right join (select a, n from u) w using (a)
@@ -179,6 +185,14 @@ select concat(null, z, true, 1.50), to_jsonb(z), jsonb_build_object('a', z, 'b',
 select 1 limit null offset null
 select make_interval(1, days => 2), make_interval()
 select make_interval(days => 1, days => 2)
+select 16777217 in (16777216::real, 2), 0.1 in (r, r + r), '0.1' in (r, r) from (select 0.1::real r) x
+select b, s = case when n > 0 then 'y' end, s between 'a' and case when n > 0 then 'y' end, case s when case when n > 0 then 'y' end then 1 end from t
+select b, (s, a) = (case when n > 0 then 'y' end, 2), s is distinct from case when n > 0 then 'y' end, nullif((select s), case when n > 0 then 'y' end) from t
+select b from t where s < case when b * interval '1 hour' < interval '1 day' then 'yy' end
+select '{"null":1}'::jsonb #> '{null}' -- refused
+select '{"":1}'::jsonb #> '{,}'
+select substring('12345', '2', '2') -- refused
+select count(distinct (a, b)) from t -- refused
 -- Patterns
 select ']' ~ '[]]', '[' ~ '[[]', 'a' ~ '[^]]', '-' ~ '[a\-z]', '.' ~ '[.]', '\' ~ '[\\]', 'a{,2}' ~ '^a{,2}$', 'a' ~ '[[a]', 'w' ~ '[[]\w'
 select E'a\n' ~ 'a$', E'a\nb' ~ '^b', E'\n' ~ '.', E'\n' ~ '[^a]', 'é' ~ '\w', '٣' ~ '\d', '٣' ~ '\w', 'É' ~* 'é', 'a' ~* '[[:upper:]]', 'A' ~ '(?i)a'
@@ -200,6 +214,12 @@ select to_char(timestamp '2026-01-05 00:07:09.123456', 'FMDay, FMDD Mon YYYY HH1
 select to_char(timestamptz '2026-01-05 10:00Z', 'YYYY-MM-DD"T"HH24:MI:SSOF TZ'), to_char(timestamp '2026-01-05', 'TZ'), to_char(date '2026-01-05', '')
 select to_date('2026-02-30', 'YYYY-MM-DD')
 select to_timestamp('2026-01-05T10:00', 'YYYY-MM-DD"T"HH24:MI')
+select to_timestamp('2026-01-05 10:00:00.9', 'YYYY-MM-DD HH24:MI:SS'), to_timestamp('1960-01-05 10:00:00,5', 'YYYY-MM-DD HH24:MI:SS')
+select to_timestamp('2026-01-05 10:00:00.012', 'YYYY-MM-DD HH24:MI:SS.MS'), to_timestamp('2026-01-05T10:00:00.000123Z', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')
+select to_timestamp('2026-01-05 10:00:00.1230', 'YYYY-MM-DD HH24:MI:SS.MS')
+select to_timestamp('1/5/2026 3:04 PM', 'MM/DD/YYYY HH12:MI AM'), to_timestamp('1/5/2026 12:04 AM', 'MM/DD/YYYY HH:MI PM')
+select to_timestamp('2026-01-05 12:04', 'YYYY-MM-DD HH:MI') -- refused
+select to_date('5 2026 7', 'DD YYYY "%m"') -- refused
 -- Odd statements
 select -- refused
 select from t -- refused

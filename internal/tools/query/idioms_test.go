@@ -55,6 +55,26 @@ func TestFormatsOfNumbersAndYears(t *testing.T) {
 	})
 }
 
+func TestAnAliasAndAColumnThatDifferInCase(t *testing.T) {
+	t.Parallel()
+	const from = " from generate_series(1, 3) n"
+	checkAnswers(t, [][2]string{
+		{`select -n as "N"` + from + " order by n", "-1; -2; -3"},
+		{`select n, -n as "N"` + from + ` order by "N"`, "3 -3; 2 -2; 1 -1"},
+		{`select -n as "M"` + from + " order by m", "-3; -2; -1"},
+		{`select n / 9 as "N", count(*)` + from + ` group by "N"`, "0 3"},
+		{`select n / 9 as "N", count(*)` + from + " group by n", "0 1; 0 1; 0 1"},
+	})
+}
+
+func TestFractionsAndHalfDaysInFormats(t *testing.T) {
+	t.Parallel()
+	checkAnswers(t, [][2]string{
+		{"select to_timestamp('1960 10:00:00.9', 'YYYY HH24:MI:SS')", "1960-01-01T10:00:00Z"},
+		{"select to_timestamp('2026 12:00:00.012 AM', 'YYYY HH12:MI:SS.MS PM')", "2026-01-01T00:00:00.012Z"},
+	})
+}
+
 func TestRefusedIdioms(t *testing.T) {
 	t.Parallel()
 	const from = " from generate_series(1, 3) n"
@@ -65,6 +85,10 @@ func TestRefusedIdioms(t *testing.T) {
 		{"select 1" + from + ", lateral (select repeat('a', 999999) from generate_series(n, 99)) u", "limit of memory"},
 		{"select unnest(lower('a'))", "string_to_table"},
 		{"select to_char(1, 'RN')", "write one such as"},
+		{"select to_timestamp('2026 12', 'YYYY HH')", "write HH24"},
+		{"select '{}'::jsonb #> '{null}'", "-> takes any key"},
+		{"select substring('123', '1', '1')", "without quotes"},
+		{"select count(distinct (n, n))" + from, "SELECT DISTINCT"},
 		{"select 't'::text = true", "x::boolean"},
 	} {
 		if _, got := answer(t, c[0]); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, c[1]) {

@@ -87,9 +87,17 @@ func (c *Catalog) literalOf(part string) string {
 	return part
 }
 
+var hasFraction = regexp.MustCompile(`%[36]f`)
+
 func (c *Catalog) toTimestamp(text, format string) value.Value {
 	directives := c.directivesOf(format)
 	v := c.parseTime(text, directives, format)
+	if !hasFraction.MatchString(directives) { // Go reads one after the seconds anyway
+		v.Int -= clockOf(v.Int) % value.Second
+	}
+	if strings.Contains(directives, "%I") && !strings.Contains(directives, "%p") {
+		c.fail("the format %q has 12 hours, but no AM; write HH24", format)
+	}
 	if t := v.AsTime(); t.Year() == 1969 && strings.Contains(directives, "%y") { // two digits begin at 1970, and in C at 1969
 		return c.must(value.OfTime(t.AddDate(100, 0, 0)))
 	}
@@ -99,11 +107,14 @@ func (c *Catalog) toTimestamp(text, format string) value.Value {
 // directivesOf translates the usual formats of to_date to those of strptime.
 func (c *Catalog) directivesOf(format string) string {
 	return keyword.ReplaceAllStringFunc(format, func(part string) string {
-		directives := map[string]string{"YYYY": "%Y", "YY": "%y", "MM": "%m", "MON": "%b", "MONTH": "%B", "DD": "%d", "HH24": "%H", "MI": "%M", "SS": "%S", "%": "%%"}
+		directives := map[string]string{
+			"YYYY": "%Y", "YY": "%y", "MM": "%m", "MON": "%b", "MONTH": "%B", "DD": "%d", "HH24": "%H", "HH12": "%I", "HH": "%I", "AM": "%p", "PM": "%p",
+			"MI": "%M", "SS": "%S", "MS": "%3f", "US": "%6f",
+		}
 		if directive, found := directives[strings.ToUpper(part)]; found {
 			return directive
 		}
-		return c.literalOf(part)
+		return strings.ReplaceAll(c.literalOf(part), "%", "%%")
 	})
 }
 
@@ -124,7 +135,7 @@ func (c *Catalog) strftime(t time.Time, format string) string {
 }
 
 var (
-	directiveOrWord   = regexp.MustCompile(`%.?|[A-SU-Ya-z0-9_]+`)
+	directiveOrWord   = regexp.MustCompile(`\.%[36]f|%.?|[A-SU-Ya-z0-9_]+`)
 	adjacentDirective = regexp.MustCompile(`%[md]%`)
 )
 
@@ -132,7 +143,7 @@ var (
 func layoutOf(format string) (layout string, err error) {
 	parts := map[string]string{
 		"%Y": "2006", "%y": "06", "%m": "1", "%b": "Jan", "%B": "January", "%d": "2", "%a": "Mon", "%A": "Monday", "%H": "15", "%I": "3", "%p": "PM",
-		"%M": "04", "%S": "05", "%f": "999999999", "%z": "Z0700", "%%": "%",
+		"%M": "04", "%S": "05", "%f": "999999999", ".%3f": ".000", ".%6f": ".000000", "%z": "Z0700", "%%": "%",
 	}
 	if adjacentDirective.MatchString(format) {
 		parts["%m"], parts["%d"] = "01", "02"

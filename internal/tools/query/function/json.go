@@ -67,12 +67,15 @@ var plainPath = regexp.MustCompile(`^\{[^"\\{}]*\}$`)
 
 // path reads the literal of an array.
 func (c *Catalog) path(literal string) (steps []string) {
-	if !plainPath.MatchString(literal) {
-		c.fail("%.40q is not a path such as '{items,0,price}'", literal)
-	} else if literal != "{}" {
+	isPlain := plainPath.MatchString(literal)
+	if isPlain && literal != "{}" {
 		for step := range strings.SplitSeq(literal[1:len(literal)-1], ",") {
-			steps = append(steps, strings.TrimSpace(step))
+			step = strings.TrimSpace(step)
+			steps, isPlain = append(steps, step), isPlain && step != "" && !strings.EqualFold(step, "null") // that is no key in an array
 		}
+	}
+	if !isPlain {
+		c.fail("%.40q is not a path such as '{items,0,price}'; -> takes any key", literal)
 	}
 	return steps
 }

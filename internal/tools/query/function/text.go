@@ -69,6 +69,10 @@ func (c *Catalog) addText() {
 	add3(c, "substr", t, n, n, t, c.substring)
 	add2(c, "substr", t, n, t, func(text string, from int64) string { return text[offsetOf(text, max(from, 1)-1):] })
 	c.alias("substr", "substring")
+	add3(c, "substring", t, t, t, t, func(_, _, _ string) string { // PostgreSQL prefers it for literals in quotes
+		c.fail("substring with a pattern and an escape is not supported; write positions without quotes, or substring(x from REGEX)")
+		return ""
+	})
 	add2(c, "strpos", t, t, c.int4, func(text, part string) int64 {
 		before, _, found := strings.Cut(text, part)
 		if !found {

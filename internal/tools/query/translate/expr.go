@@ -64,6 +64,8 @@ func (t *translator) compute(s *scope, n *ast.Node) expr {
 		return e
 	case *ast.ParamRef:
 		t.refuse("the statement has a parameter; write its value")
+	case *ast.RowExpr:
+		t.refuse("a row can only be compared; for count(DISTINCT (a, b)), count the rows of a subquery with SELECT DISTINCT a, b")
 	case *ast.A_ArrayExpr, *ast.A_Indirection:
 		t.refuse("arrays and subscripts are not supported; write IN (…), or -> for a part of JSON")
 	}
@@ -124,7 +126,7 @@ func (t *translator) choice(s *scope, c *ast.CaseExpr) expr {
 		tests = mapped(tests, func(e expr) expr { return t.expect(e, value.Bool, "WHEN") })
 	}
 	for i, test := range tests {
-		parts = append(parts, "WHEN", test.sql, "THEN", results[i].sql)
+		parts = append(parts, "WHEN", ordered(test), "THEN", results[i].sql)
 	}
 	return t.make(results[0].typ, "%s ELSE %s END", strings.Join(parts, " "), results[len(tests)].sql)
 }

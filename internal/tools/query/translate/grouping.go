@@ -131,7 +131,7 @@ func (t *translator) groupKey(s *scope, g *grouping, n *ast.Node) int {
 	item := target{node: n}
 	if i := t.position(n, len(s.targets)); i >= 0 {
 		item = s.targets[i]
-	} else if name := bareName(n); name != "" && t.find(s.columns, tableName{}, name) == nil {
+	} else if name := bareName(n); name != "" && t.groupsByItem(s, name) {
 		item = *cmp.Or(t.targetNamed(s, name), &item)
 	}
 	e := t.sortable(t.target(s, item).expr)

@@ -68,7 +68,7 @@ func (t *translator) pair(left, right []expr) (_, _ []expr) {
 
 func (t *translator) compare(operator string, left, right []expr) expr {
 	left, right = t.pair(left, right)
-	return t.make(value.Bool, "((%s) %s (%s))", list(left, ordered), operator, list(right, textOf))
+	return t.make(value.Bool, "((%s) %s (%s))", list(left, ordered), operator, list(right, ordered))
 }
 
 // operator translates one that is no comparison.
@@ -107,7 +107,7 @@ func (t *translator) operandsFor(name string, operands []expr) []expr {
 
 func (t *translator) nullIf(a, b expr) expr {
 	both := t.comparable(a, b)
-	e := t.make(both[0].typ, "nullif(%s, %s)", ordered(both[0]), both[1].sql)
+	e := t.make(both[0].typ, "nullif(%s, %s)", ordered(both[0]), ordered(both[1]))
 	if a.typ.IsInteger() && e.typ.IsInteger() || a.typ.IsInstant() || a.typ.IsFloat() { // these have operators for two types
 		e.typ = a.typ
 	}
@@ -123,7 +123,7 @@ func (t *translator) between(name string, e expr, ends []expr) expr {
 	if strings.HasPrefix(name, "NOT") {
 		test = "(NOT " + test + ")"
 	}
-	return t.make(value.Bool, test, ordered(all[0]), all[1].sql, all[2].sql)
+	return t.make(value.Bool, test, ordered(all[0]), ordered(all[1]), ordered(all[2]))
 }
 
 // quantified tests whether an operator holds for any item of a list, or for all.
@@ -132,7 +132,7 @@ func (t *translator) quantified(s *scope, x *ast.A_Expr, isAny bool, items []*as
 	if in := membership(operator, isAny); in != "" && len(fields) == 1 {
 		all := append(fields, t.exprs(s, items)...)
 		if len(items) > 1 && x.GetKind() == ast.A_Expr_Kind_AEXPR_IN { // an array has a type of its own
-			all = t.unify("a comparison", all...)
+			copy(all[1:], t.unify("a comparison", all...)[1:])
 		}
 		all = t.comparable(all...)
 		return t.make(value.Bool, "(%s %s (%s))", ordered(all[0]), in, list(all[1:], ordered))

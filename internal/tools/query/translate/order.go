@@ -58,7 +58,7 @@ func (t *translator) position(n *ast.Node, count int) int {
 }
 
 // orderingOf translates DISTINCT and ORDER BY. In those, a name is that of a column of the result before it is one of FROM.
-func (t *translator) orderingOf(q *query, tree *ast.SelectStmt, translate func(*ast.Node) expr) ordering {
+func (t *translator) orderingOf(s *scope, q *query, tree *ast.SelectStmt, translate func(*ast.Node) expr) ordering {
 	o, on := ordering{visible: len(q.columns)}, tree.GetDistinctClause()
 	if q.isDistinct = len(on) > 0 && contentOf(on[0]) == nil; q.isDistinct {
 		on = nil
@@ -69,7 +69,7 @@ func (t *translator) orderingOf(q *query, tree *ast.SelectStmt, translate func(*
 	columnFor := func(n *ast.Node) expr {
 		if i := t.position(n, o.visible); i >= 0 {
 			return q.columns[i].expr
-		} else if e, found := t.resultColumn(q.columns[:o.visible], n); found {
+		} else if e, found := t.resultColumn(s, q.columns[:o.visible], n); found {
 			return e
 		}
 		e := translate(n)
@@ -102,10 +102,29 @@ func (t *translator) checkDistinctOn(o ordering) {
 	}
 }
 
-func (t *translator) resultColumn(columns []column, n *ast.Node) (e expr, found bool) {
+// spelledAs reports whether an item of the select list, and whether a column of FROM, has a name in the same case. If only one has, it wins
+// in ORDER BY and in GROUP BY: for PostgreSQL, the alias "Day" and the column day are two names.
+func (t *translator) spelledAs(s *scope, name string) (isItem, isColumn bool) {
+	t.spend(len(s.targets) + len(s.columns))
+	return slices.ContainsFunc(s.targets, func(x target) bool { return x.name == name }), slices.ContainsFunc(s.columns, func(c column) bool { return c.name == name })
+}
+
+// groupsByItem reports whether a name in GROUP BY may be that of an item. There, a column of FROM comes first.
+func (t *translator) groupsByItem(s *scope, name string) bool {
+	_, isColumn := t.spelledAs(s, name)
+	isAlias := slices.ContainsFunc(s.targets, func(x target) bool { return x.hasAlias && x.name == name })
+	return isAlias && !isColumn || t.find(s.columns, tableName{}, name) == nil
+}
+
+func (t *translator) resultColumn(s *scope, columns []column, n *ast.Node) (e expr, found bool) {
+	name := bareName(n)
+	isItem, isColumn := t.spelledAs(s, name)
+	if name == "" || isColumn && !isItem {
+		return e, false
+	}
 	t.spend(len(columns))
-	for _, c := range columns {
-		if name := bareName(n); name == "" || !sameName(name, c.name) {
+	for i, c := range columns {
+		if !sameName(name, c.name) || isItem && s.targets[i].name != name {
 			continue
 		} else if found && c.sql != e.sql {
 			t.refuseAt(n.GetColumnRef().GetLocation(), "the result has several columns %s; write a position", name)

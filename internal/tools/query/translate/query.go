@@ -71,7 +71,7 @@ func (t *translator) selection(tree *ast.SelectStmt, outer *scope, isExists bool
 		q, o = t.simpleSelect(tree, outer, isExists && len(tree.GetDistinctClause())+len(tree.GetSortClause())+len(tree.GetGroupClause()) == 0)
 	} else {
 		q = t.compound(tree, outer)
-		o = t.orderingOf(&q, tree, func(n *ast.Node) expr {
+		o = t.orderingOf(&scope{}, &q, tree, func(n *ast.Node) expr {
 			defer t.enter(n)()
 			t.refuse("here ORDER BY can only have the names and positions of the result's columns")
 			return expr{}

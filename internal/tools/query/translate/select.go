@@ -151,7 +151,7 @@ func (t *translator) simpleSelect(tree *ast.SelectStmt, outer *scope, ignoresSta
 	s.targets = nil // an item cannot refer to another
 	q.columns = mapped(targets, func(x target) column { return t.target(s, x) })
 	s.targets, s.allowsSets = targets, false
-	o = t.orderingOf(&q, tree, func(n *ast.Node) expr { return t.expr(s, n) })
+	o = t.orderingOf(s, &q, tree, func(n *ast.Node) expr { return t.expr(s, n) })
 	if items = append(items, s.sets...); len(items) > 0 {
 		q.rest = " FROM " + strings.Join(items, ", ")
 	}

@@ -26,6 +26,7 @@ type expr struct {
 func textOf(e expr) string { return e.sql }
 
 // ordered returns the text for a place in which SQLite compares. That would otherwise take a collation from any part of the expression.
+// Both sides of a comparison need it: a column has none in its text, so one within the other side would win.
 func ordered(e expr) string {
 	isPlain := e.isStored && e.typ == value.Text && !strings.Contains(e.sql, "COLLATE") // SQLite would sort it twice, as a key and as a column
 	if collation := e.typ.Collation(); collation != "" && !isPlain {
