@@ -23,6 +23,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
@@ -221,7 +222,7 @@ func (r *copyRig) log() string {
 func (r *copyRig) resend(shared bool, lose func(key, value string) bool) {
 	r.t.Helper()
 	maps.DeleteFunc(r.table, lose)
-	m := marks.Mark{Topic: "t", Log: r.log(), Connector: "source", Table: "t", Start: r.ends(), Shared: shared}
+	m := marktopic.Mark{Topic: "t", Log: r.log(), Connector: "source", Table: "t", Start: r.ends(), Shared: shared}
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(r.table)) {
 		pairs = append(pairs, key, r.table[key])
@@ -339,7 +340,7 @@ func TestSweepWhoseRecordsHaveExpiredDeletesNothing(t *testing.T) {
 	r.set("a", "1", "b", "2")
 	r.start()
 	r.waitUntilEqual()
-	m := marks.Mark{Topic: "t", Log: r.log(), Start: []int64{0}, End: r.ends()}
+	m := marktopic.Mark{Topic: "t", Log: r.log(), Start: []int64{0}, End: r.ends()}
 	trimmed := kadm.Offsets{}
 	trimmed.AddOffset("t", 0, 1, -1)
 	_, err := r.adm.DeleteRecords(t.Context(), trimmed)
@@ -373,7 +374,7 @@ func missTombstone(t *testing.T, first bool) *copyRig {
 	r := newCopyRig(t, 1, map[string]*string{
 		"cleanup.policy": new("compact"), "segment.ms": new("1"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("1"),
 	})
-	r.must(marks.Write(t.Context(), r.cl, (&marks.Origin{Topic: "t", Log: r.log(), First: first}).Record()))
+	r.must(marks.Write(t.Context(), r.cl, (&marktopic.Origin{Topic: "t", Log: r.log(), First: first}).Record()))
 	r.set("a", "1", "b", "2")
 	r.start()
 	r.waitUntilEqual()

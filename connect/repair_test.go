@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair/repairtest"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
@@ -83,9 +84,9 @@ func (c *capture) repair(want string) {
 	}
 }
 
-func (c *capture) marks() []marks.Entry { return c.readMarks().Marks(repairtest.Topic) }
+func (c *capture) marks() []marktopic.Entry { return c.readMarks().Marks(repairtest.Topic) }
 
-func (c *capture) origin() marks.Origin {
+func (c *capture) origin() marktopic.Origin {
 	origin, _ := c.readMarks().Origin(repairtest.Topic)
 	return origin
 }
@@ -274,7 +275,7 @@ func TestRepairsSayWhatToGrant(t *testing.T) {
 	c.waitUntil("the rows", func() bool { return len(c.keys()) == 2 })
 	c.db.Gap(func(rows map[int64]repairtest.Row) { delete(rows, 0) })
 	c.waitForStatus("c", `"code":"marks_denied"`, "Create, Read and Write")
-	cluster.Allow("source", "Create Read Write", marks.Topic)
+	cluster.Allow("source", "Create Read Write", marktopic.Topic)
 	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })
 	if found := c.marks(); len(found) != 1 || found[0].Open() {
 		t.Errorf("got the marks %v, want a finished one", found)
@@ -347,7 +348,7 @@ func TestAWorkerThatMustNotCreateItsTopicsAsksForThatOfTheMarks(t *testing.T) {
 	}
 	c.db.Gap(func(rows map[int64]repairtest.Row) { clear(rows) })
 	c.waitForStatus("c", `"code":"marks_missing"`)
-	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, marks.Topic); err != nil {
+	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, marktopic.Topic); err != nil {
 		t.Fatal(err)
 	}
 	c.waitUntil("the end of the repair", func() bool { return c.db.Repairs() == 1 })

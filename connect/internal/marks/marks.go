@@ -14,21 +14,6 @@ import (
 	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
-// Topic is [marktopic.Topic].
-const Topic = marktopic.Topic
-
-// Mark is [marktopic.Mark].
-type Mark = marktopic.Mark
-
-// Scope is [marktopic.Scope].
-type Scope = marktopic.Scope
-
-// Entry is [marktopic.Entry].
-type Entry = marktopic.Entry
-
-// Origin is [marktopic.Origin].
-type Origin = marktopic.Origin
-
 // Reader holds the current marks and origins.
 type Reader struct{ marktopic.Reader }
 
@@ -42,7 +27,7 @@ func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
 	replicas, err := kafka.MaxReplicas(ctx, cl, 3)
 	if err == nil {
 		_, err = kafka.EnsureTopic(ctx, cl, kafka.Topic{
-			Name: Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
+			Name: marktopic.Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
 		})
 	}
 	if err == nil {
@@ -55,7 +40,7 @@ func Write(ctx context.Context, cl *kgo.Client, records ...*kgo.Record) error {
 func Denied(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) }
 
 // ErrMissing says that the topic does not exist, and that the worker must not create it.
-var ErrMissing = errors.New("topic " + Topic + " does not exist")
+var ErrMissing = errors.New("topic " + marktopic.Topic + " does not exist")
 
 // Refused reports whether an error says that the connector may not use or create the topic.
 func Refused(err error) bool {
@@ -66,11 +51,11 @@ func explain(err error, operations string) error {
 	switch {
 	case Denied(err):
 		return &plugin.TaskError{
-			Code: "marks_denied", Cause: fmt.Errorf("topic %s: %w", Topic, err), Repair: plugin.Grant,
+			Code: "marks_denied", Cause: fmt.Errorf("topic %s: %w", marktopic.Topic, err), Repair: plugin.Grant,
 			Remedy: "grant the connector's user " + operations + " on it",
 		}
 	case err != nil:
-		return fmt.Errorf("topic %s: %w", Topic, err)
+		return fmt.Errorf("topic %s: %w", marktopic.Topic, err)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/repair/keyindex"
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 // plan is what the topic has said: either the keys to compare with, or an open mark.
@@ -22,7 +23,7 @@ type plan struct {
 	topic   Topic
 	widened bool // the table's scope cannot be used
 
-	mark     *marks.Mark
+	mark     *marktopic.Mark
 	unmarked string // why there is no mark although copies need one, or ""
 
 	index     *topicIndex
@@ -126,16 +127,16 @@ func (r *run) openMark(state TopicState, shared bool) error {
 		}
 		return nil
 	}
-	p.mark = &marks.Mark{
+	p.mark = &marktopic.Mark{
 		Topic: p.topic.Name, Log: state.Log, Connector: r.engine.config.Task.Connector, Table: r.table.Name,
 		Shared: shared, Start: state.Ends,
 	}
 	if scope := r.table.Scope; scope != nil && !p.widened {
-		p.mark.Scope = &marks.Scope{Fields: scope.Fields, Values: scope.Values}
+		p.mark.Scope = &marktopic.Scope{Fields: scope.Fields, Values: scope.Values}
 	}
 	err := r.writeMark(p.mark)
 	if marks.Refused(err) && !r.mustDelete() {
-		p.mark, p.unmarked, err = nil, "it may not write to the topic "+marks.Topic, nil
+		p.mark, p.unmarked, err = nil, "it may not write to the topic "+marktopic.Topic, nil
 	}
 	return err
 }

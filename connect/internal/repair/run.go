@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/conditions"
-	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/repair/keyindex"
 	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/exact"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 type step = sourcestate.Step
@@ -278,7 +278,7 @@ func (r *run) closeMark(trusted bool) error {
 	return r.writeMark(mark)
 }
 
-func (r *run) writeMark(mark *marks.Mark) error {
+func (r *run) writeMark(mark *marktopic.Mark) error {
 	records, err := mark.Records()
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 // WholeTopic is the offset of the mark that stands for a topic that holds every row.
@@ -37,10 +38,10 @@ type State struct {
 	TooEarly bool `json:"-"` // the next mark must wait for its end
 }
 
-func (st *State) isDone(m *marks.Entry) bool { return m.Offset < st.Next && sum(m.End) <= st.End }
+func (st *State) isDone(m *marktopic.Entry) bool { return m.Offset < st.Next && sum(m.End) <= st.End }
 
 // Finish notes the sweep of a mark.
-func (st *State) Finish(m *marks.Entry, partitions []plugin.Place, next func(plugin.Place) int64) {
+func (st *State) Finish(m *marktopic.Entry, partitions []plugin.Place, next func(plugin.Place) int64) {
 	if m.Offset != WholeTopic {
 		st.Next, st.End = m.Offset+1, max(st.End, sum(m.End))
 	}
@@ -74,10 +75,10 @@ func sum(offsets []int64) (total int64) {
 }
 
 // Pending returns the finished marks that have not been swept, oldest first.
-func (st *State) Pending(all *marks.Reader, topic string) (pending []marks.Entry) {
+func (st *State) Pending(all *marks.Reader, topic string) (pending []marktopic.Entry) {
 	if st.Missed {
 		origin, _ := all.Origin(topic)
-		pending = append(pending, marks.Entry{Mark: marks.Mark{Topic: topic, Shared: origin.Shared}, Offset: WholeTopic})
+		pending = append(pending, marktopic.Entry{Mark: marktopic.Mark{Topic: topic, Shared: origin.Shared}, Offset: WholeTopic})
 	}
 	for _, m := range all.Marks(topic) {
 		if !m.Open() && m.Log == st.Log && !st.isDone(&m) {

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 // A sweep deletes the rows whose deletes a sink has never got. A mark says that each row of a table has a record in a range of its topic,
@@ -250,7 +251,7 @@ func (s *Sink) sweepTopic(ctx context.Context, topic string) (waits bool, _ erro
 }
 
 // hasWholeTopic reports whether no other task writes the topic of a mark.
-func (s *Sink) hasWholeTopic(ctx context.Context, m *marks.Entry, owned []plugin.Place) bool {
+func (s *Sink) hasWholeTopic(ctx context.Context, m *marktopic.Entry, owned []plugin.Place) bool {
 	partitions, err := s.reader().Partitions(ctx, m.Topic)
 	return s.Number == 0 && s.order.Alone && err == nil && max(partitions, len(m.End)) == len(owned)
 }
@@ -290,7 +291,7 @@ func (s *Sink) hasWritten(ctx context.Context, partitions []plugin.Place, offset
 }
 
 // sweep has the sink delete the rows that a mark shows to be gone.
-func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Place, st *sinksweep.State) error {
+func (s *Sink) sweep(ctx context.Context, m *marktopic.Entry, partitions []plugin.Place, st *sinksweep.State) error {
 	_, deletions := s.tryDeletion(m.Topic)
 	target, isCopy := s.sink.(sinkstate.Copy)
 	if !isCopy || s.StaleRows == "keep" || len(deletions) == 0 {
@@ -316,7 +317,7 @@ func (s *Sink) sweep(ctx context.Context, m *marks.Entry, partitions []plugin.Pl
 }
 
 // reportRowsLeft takes the result of a sweep, and turns the errors that must not stop the task into conditions.
-func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sinksweep.State, err error) error {
+func (s *Sink) reportRowsLeft(m *marktopic.Entry, sweep *sinkstate.Sweep, st *sinksweep.State, err error) error {
 	left := plugin.TaskCondition{Code: conditions.RowsLeft, Table: m.Topic}
 	switch unknown, isUnknown := errors.AsType[*plugin.TaskError](err); {
 	case err == nil && m.Scope == nil && s.Conditions != nil:
@@ -340,7 +341,7 @@ func (s *Sink) reportRowsLeft(m *marks.Entry, sweep *sinkstate.Sweep, st *sinksw
 }
 
 // describeSweep gives a sweep its records, and the facts about its target.
-func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *marks.Entry, partitions []plugin.Place) error {
+func (s *Sink) describeSweep(ctx context.Context, sweep *sinkstate.Sweep, m *marktopic.Entry, partitions []plugin.Place) error {
 	if err := sweep.Load(ctx, s.State, s.order.targets[m.Topic], m.Topic); err != nil {
 		return err
 	}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/connect/internal/marks"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 // Compaction works within a partition. After partitions were added, a row's old record stays in its old partition for good, and its
@@ -20,7 +20,7 @@ const keepTombstones = 100 * 365 * 24 * time.Hour
 
 // followGrowth makes a topic keep its tombstones if it has more partitions than the worker has compacted it with. It updates the
 // origin, which the caller stores.
-func (t *tableTopics) followGrowth(ctx context.Context, origin *marks.Origin, partitions int) error {
+func (t *tableTopics) followGrowth(ctx context.Context, origin *marktopic.Origin, partitions int) error {
 	if origin.Partitions == 0 || partitions <= origin.Partitions {
 		return nil
 	}

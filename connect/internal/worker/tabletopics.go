@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/marktopic"
 )
 
 // tableTopics creates the topics of a task that captures tables, records their origins, and is the [repair.Cluster] of its repairs.
@@ -36,13 +37,13 @@ type tableTopics struct {
 	mu      sync.Mutex // a repair runs beside the stream
 	marks   marks.Reader
 	warned  bool
-	claimed map[string]marks.Origin // of the topics that this task has found, by name
+	claimed map[string]marktopic.Origin // of the topics that this task has found, by name
 }
 
 // newTableTopics connects at the first use, so other sources pay nothing.
 func (w *Worker) newTableTopics(ctx context.Context, cluster kafka.Cluster, values map[string]string, info plugin.Task) (t *tableTopics, release func()) {
 	var opened atomic.Pointer[kgo.Client]
-	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, claimed: map[string]marks.Origin{}}
+	t = &tableTopics{worker: w, connector: info.Connector, values: values, log: info.Log, claimed: map[string]marktopic.Origin{}}
 	t.client = sync.OnceValues(func() (*kgo.Client, error) {
 		cl, err := cluster.Client(ctx)
 		opened.Store(cl)
@@ -123,7 +124,7 @@ func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless b
 
 // claim returns the facts and the origin of a topic, which it records if it is new or has changed. A missing topic is created if create
 // is set, or if the connector has topic.creation keys.
-func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool) (f topicFacts, origin marks.Origin, err error) {
+func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool) (f topicFacts, origin marktopic.Origin, err error) {
 	old, written, err := t.history(ctx, topic.Name)
 	if err == nil {
 		f, err = t.describe(ctx, topic.Name)
@@ -146,8 +147,8 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 	return f, origin, err
 }
 
-func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, compacted bool) marks.Origin {
-	o := marks.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: t.isFirst(topic, f, written), Compacted: compacted}
+func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, compacted bool) marktopic.Origin {
+	o := marktopic.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: t.isFirst(topic, f, written), Compacted: compacted}
 	if compacted {
 		o.Partitions = len(f.ends)
 	}
@@ -155,11 +156,11 @@ func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, comp
 }
 
 // storeOrigin adds what a table says of its topic to an origin, and writes that unless it is the old one.
-func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, origin marks.Origin) (marks.Origin, error) {
+func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, origin marktopic.Origin) (marktopic.Origin, error) {
 	origin.Shared = origin.Shared || origin.From != topic.From
 	if origin.Resends = topic.Resends && (origin.Resends || !origin.Shared); origin != old { // of a shared topic, it must hold for all tables
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
-			return marks.Origin{Shared: origin.Shared}, t.tolerate(err)
+			return marktopic.Origin{Shared: origin.Shared}, t.tolerate(err)
 		}
 	}
 	return origin, nil
@@ -189,7 +190,7 @@ func (t *tableTopics) isFirst(topic repair.Topic, f *topicFacts, written bool) b
 }
 
 // history returns the origin that was recorded last for a topic's name, and whether a source is known to have written to that name.
-func (t *tableTopics) history(ctx context.Context, topic string) (origin marks.Origin, written bool, _ error) {
+func (t *tableTopics) history(ctx context.Context, topic string) (origin marktopic.Origin, written bool, _ error) {
 	cl, err := t.client()
 	if err != nil {
 		return origin, false, err
@@ -235,7 +236,7 @@ func (t *tableTopics) Inspect(ctx context.Context, topic repair.Topic) (s repair
 		return s, fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
 	}
 	// A sink that has obeyed a mark lacks rows that the topic still has.
-	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marks.Entry) bool { return m.Log == f.log && !m.Open() })
+	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marktopic.Entry) bool { return m.Log == f.log && !m.Open() })
 	if obsolete := t.marks.Obsolete(topic.Name, f.log, f.starts); len(obsolete) > 0 {
 		err = t.tolerate(t.WriteMarks(ctx, obsolete...))
 	}
@@ -277,8 +278,8 @@ func (t *tableTopics) WriteMarks(ctx context.Context, records ...*kgo.Record) er
 		return err
 	}
 	if !t.worker.settings.flag(createInternalTopics) {
-		if found, err := kafka.DescribeTopics(ctx, cl, []string{marks.Topic}); err != nil {
-			return fmt.Errorf("topic %s: %w", marks.Topic, err)
+		if found, err := kafka.DescribeTopics(ctx, cl, []string{marktopic.Topic}); err != nil {
+			return fmt.Errorf("topic %s: %w", marktopic.Topic, err)
 		} else if len(found) == 1 && errors.Is(kerr.ErrorForCode(found[0].ErrorCode), kerr.UnknownTopicOrPartition) {
 			return &plugin.TaskError{
 				Code: "marks_missing", Cause: fmt.Errorf("%w, and %s is false", marks.ErrMissing, createInternalTopics), Repair: plugin.Configure,
