@@ -34,6 +34,8 @@ type Topic struct {
 	From      string // its name before the transforms
 	KeepsRows bool   // see [sourcestate.TableSource]
 	Resends   bool   // likewise
+	// Padded is what a [sourcestate.Padder] says. A repair leaves it nil, since the stream may know of a later migration.
+	Padded []string
 }
 
 // TopicState is a topic at some moment.

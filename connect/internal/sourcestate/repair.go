@@ -19,6 +19,12 @@ type TableSource interface {
 	Resends(topic string) bool
 }
 
+// Padder is a [TableSource] whose database pads some texts with spaces.
+type Padder interface {
+	// Padded names the fields of a topic that have such texts. The worker calls it with Resends.
+	Padded(topic string) []string
+}
+
 // Repairs starts repairs. A task has one at a time, so Begin closes the previous one.
 type Repairs interface {
 	// Begin starts the repair of a table. It does not block.

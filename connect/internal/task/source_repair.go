@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -49,6 +50,7 @@ type tableUse struct {
 // knownUse is what TableTopic was told of a use, and the value of encoded at the start of the last batch that has checked it.
 type knownUse struct {
 	resends   bool
+	padded    []string
 	checkedAt int64
 }
 
@@ -89,13 +91,16 @@ func (s *Source) announce(ctx context.Context, use tableUse) error {
 	if known && before.checkedAt == t.encoded {
 		return nil
 	}
-	resends := t.source.Resends(use.from)
-	if !known || resends != before.resends {
-		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends}
+	resends, padded := t.source.Resends(use.from), []string{}
+	if padder, ok := t.source.(sourcestate.Padder); ok {
+		padded = append(padded, padder.Padded(use.from)...)
+	}
+	if !known || resends != before.resends || !slices.Equal(padded, before.padded) {
+		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends, Padded: padded}
 		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
 			return err
 		}
 	}
-	t.known[use] = knownUse{resends: resends, checkedAt: t.encoded}
+	t.known[use] = knownUse{resends: resends, padded: padded, checkedAt: t.encoded}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -102,7 +103,7 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 	return err
 }
 
-// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends has changed.
+// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends or Padded has changed.
 func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
 	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
 		return nil
@@ -158,7 +159,13 @@ func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, comp
 // storeOrigin adds what a table says of its topic to an origin, and writes that unless it is the old one.
 func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, origin marktopic.Origin) (marktopic.Origin, error) {
 	origin.Shared = origin.Shared || origin.From != topic.From
-	if origin.Resends = topic.Resends && (origin.Resends || !origin.Shared); origin != old { // of a shared topic, it must hold for all tables
+	origin.Resends = topic.Resends && (origin.Resends || !origin.Shared) // of a shared topic, it must hold for all tables
+	if origin.Shared {
+		origin.Padded = nil
+	} else if topic.Padded != nil {
+		origin.Padded = topic.Padded
+	}
+	if !reflect.DeepEqual(origin, old) {
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
 			return marktopic.Origin{Shared: origin.Shared}, t.tolerate(err)
 		}

@@ -123,6 +123,16 @@ func (s *Shape) Keyed() bool { return len(s.keys) > 0 }
 // Key returns the schema of the records' keys, or nil.
 func (s *Shape) Key() *plugin.Schema { return s.layout.Key }
 
+// Padded names the fields of the type char(n).
+func (s *Shape) Padded() (names []string) {
+	for i, f := range s.layout.Envelope.Fields[0].Schema.Fields { // as field.name.adjustment.mode has named them
+		if t, _ := resolve(s.Table.Columns[s.fields[i].at].Type, -1); t.Name == "bpchar" {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
 // Stale reports whether a row has an enum label that did not exist when the shape was built.
 func (s *Shape) Stale(row []Cell) bool {
 	return slices.ContainsFunc(s.enums, func(f field) bool { return row[f.at].Kind == Text && !slices.Contains(f.labels, row[f.at].Text) })
