@@ -388,6 +388,11 @@ select substring('ab' from '(a?(ab|c?))b?') -- refused
 select substring('ab' from 'a?(?:ab)?(b?)') -- refused
 select substring('ab' from '(?:a?(ab)?)b?') -- refused
 select regexp_replace('x ab', '(x?)(a?(ab)?)b?', '<\2>', 'g') -- refused
+select substring('abxyzx' from '^(?:ab)??(?:abxyz)??x') -- refused
+select substring('abc' from '^((?:a)??(?:ab)??)b??c') -- refused
+select substring('aabb' from 'a{2,2}b*?') -- refused
+select substring('aabb' from 'a{2,2}?b*') -- refused
+select substring('aabb' from 'a{2}b*?'), substring('aabb' from 'a{2,2}b*'), regexp_replace('k=v=w;', '(.*?)=(.+?);', '\2 \1')
 select substring('a' from '(a?(ab)?)b?'), substring('a.é.c' from '^(?:.*\.)?([^.]+\.[^.]+)$'), substring('www.com' from '(?:www\.)?([^/]+)\.com'), substring('foobar' from '(foo|foobar)bar')
 select regexp_replace('http://www.a.b/c', '^https?://(?:www\.)?([^/]+)/.*$', '\1'), substring('1.5 kg' from '(\d+(\.\d+)?)\s*(kg|g)'), substring('(:a' from '\(?:[(?:]?(A|a)'), regexp_replace('AB c', '(ab)?(x(yz)?w)? (c)', '\4\1', 'i')
 select to_char(v, '9,099'), to_char(v, 'FM9.09'), to_char(v, '99.90'), to_char(v, '0G999D9 %'), to_char(v, 'FM$9,990.0 '), to_char(v, 'FM0.999'), to_char(v, '9'), to_char(v, 'FM90.99') from (values (0), (0.004), (-0.04), (0.5), (-9.996), (12), (100), (-123456.7)) x(v)

@@ -51,6 +51,8 @@ func has(tree *syntax.Regexp, test func(*syntax.Regexp) bool) bool {
 	return test(tree)
 }
 
+var bounds = regexp.MustCompile(`\{(\d+),(\d+)\}`)
+
 func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	const maxSize = 2500
 	tree, err := syntax.Parse(expression, syntax.Perl)
@@ -63,13 +65,16 @@ func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	if p.Regexp, err = regexp.Compile(expression); err != nil || !isPostgres {
 		return p, err
 	}
+	// To PostgreSQL, {2,2} is greedy and {2} is not, but they have the same tree.
+	hasPoint := slices.ContainsFunc(bounds.FindAllStringSubmatch(expression, -1), func(m []string) bool { return m[1] == m[2] })
 	repeats := func(isLazy bool) bool {
 		return has(tree, func(t *syntax.Regexp) bool {
-			return syntax.OpStar <= t.Op && t.Op <= syntax.OpRepeat && t.Flags&syntax.NonGreedy != 0 == isLazy && (t.Op != syntax.OpRepeat || t.Min != t.Max)
+			return syntax.OpStar <= t.Op && t.Op <= syntax.OpRepeat && t.Flags&syntax.NonGreedy != 0 == isLazy && (t.Op != syntax.OpRepeat || t.Min != t.Max || hasPoint)
 		})
 	}
 	p.hasAnchor = has(tree, func(t *syntax.Regexp) bool { return syntax.OpBeginLine <= t.Op && t.Op <= syntax.OpNoWordBoundary })
-	if p.isAmbiguous = repeats(true) && (repeats(false) || strings.Contains(expression, "|")); !repeats(true) {
+	// If a lazy pattern repeats only single characters, one match ends each of its parts first, and both take that one.
+	if p.isAmbiguous = repeats(true) && (repeats(false) || strings.Contains(expression, "|") || hasLongChoice(tree)); !repeats(true) {
 		p.Longest()
 		p.divisions = sync.OnceValue(func() *divisions { return divisionsOf(expression) })
 	}
@@ -246,7 +251,8 @@ func (c *Catalog) searchPattern(source, flags, text string) *pattern {
 	}
 	p := c.patternFor(posixWith(flags), source, text)
 	if p != nil && p.isAmbiguous {
-		c.fail("the pattern %.40q is both greedy and not; write a class such as [^,]* for .*?, or use regexp_extract", source)
+		c.fail("the pattern %.40q is both greedy and not, or lazy and has alternatives or a repeated group; "+
+			"write a class such as [^,]* for .*?, or use regexp_extract", source)
 	}
 	return p
 }
