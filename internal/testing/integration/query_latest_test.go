@@ -296,10 +296,8 @@ func TestQueryTakesOrRefusesWhatAFieldCannotHold(t *testing.T) {
 		column("born", "int32", `,"name":"io.debezium.time.Date"`), column("spans", "array", `,"items":{"type":"int64"`+duration+`}`),
 	}}
 	const members = `,"span":1000000,"clock":1,"n":null,"born":0,"spans":[1]`
-	records := pairs(table.event(0, members), table.event(2, members))
 	values := map[string]string{"span": "P1Y2M-3DT4.5S", "clock": "00:00:00.001234", "n": "NaN", "born": "0000-00-00", "spans": "{P1M}"}
-	records[0].Headers = []kgo.RecordHeader{{Key: exact.Row, Value: []byte(exact.Seal(exact.Format(values), records[0].Value))}}
-	q.fill("t", records...)
+	q.fill("t", withExact(pairs(table.event(0, members), table.event(2, members)), values)...)
 	q.expect(
 		"select span, clock from latest.t order by id", "1 year 2 mons -3 days +00:00:04.5 00:00:00.001234; 00:00:01 00:00:00.001",
 		"select n from latest.t", "error: …the column n cannot hold…NaN…",
@@ -391,7 +389,9 @@ func TestQueryReadsBinaryNumbers(t *testing.T) {
 	fill("floats", float32(1.5), float32(0), float32(-20.25))
 	fill("ints", int32(1), int32(-5), int32(1_069_547_520))
 	fill("either", float32(math.Pi), float32(math.E))
+	fill("lone", int32(1_069_547_520), int32(1_069_547_520))
 	q.expect(
+		"select value from lone limit 1", "…3fc00000",
 		"select max(value), max(key) from doubles", "1.5 1.5",
 		"select max(value) from longs", "7",
 		"select max(value) from zeros", "0",
@@ -429,4 +429,113 @@ func TestQueryReadsBinaryKeys(t *testing.T) {
 		)
 		q.avroWriter()
 	}
+}
+
+func TestLatestRowsKnowPaddedText(t *testing.T) {
+	q := newQuerier(t)
+	const declared = `,"parameters":{"__debezium.source.column.type":%q}`
+	const unknown = "error: …may be char(n)…rtrim(x)…"
+	for topic, c := range map[string]struct{ origin, more, second, want string }{
+		"char":     {`,"padded":["c"]`, "", "abcd", "1"},
+		"text":     {`,"padded":[]`, "", "abcd", "0"},
+		"renamed":  {`,"padded":["b"]`, "", "abcd", unknown},
+		"earlier":  {`,"first":true`, "", "abcé", unknown},
+		"foreign":  {"", "", "abcd", unknown},
+		"uneven":   {"", "", "abc", "0"},
+		"bpchar":   {"", fmt.Sprintf(declared, "BPCHAR"), "abcd", "1"},
+		"declared": {"", fmt.Sprintf(declared, "TEXT"), "abcd", "0"},
+	} {
+		table := capturedTable{"t", []string{column("c", "string", c.more)}}
+		q.fill(topic, pairs(table.event(0, `,"c":"ab  "`), table.event(2, `,"c":"`+c.second+`"`))...)
+		if c.origin != "" {
+			q.origin(topic, c.origin)
+		}
+		q.expect("select count(*) from latest."+topic+" where c = 'ab'", c.want)
+	}
+	q.fill("plain", pairs(`a={"c":"ab  "}`)...)
+	q.expect(
+		"select c, length(rtrim(c)), length(concat(c)) from latest.foreign where id = 0", "ab   2 4",
+		"select c::text from latest.foreign", unknown,
+		"select length(c) from latest.foreign", unknown,
+		"select c from latest.foreign group by c", unknown,
+		"select c like 'ab' from latest.foreign", unknown,
+		"select length(c) from latest.plain", "4",
+	)
+}
+
+// withExact gives the first record a header with exact values.
+func withExact(records []*kgo.Record, values map[string]string) []*kgo.Record {
+	records[0].Headers = []kgo.RecordHeader{{Key: exact.Row, Value: []byte(exact.Seal(exact.Format(values), records[0].Value))}}
+	return records
+}
+
+func TestQueryTakesOrRefusesExactValuesInAnyForm(t *testing.T) {
+	q := newQuerier(t)
+	const zoned = `,"name":"io.debezium.time.ZonedTime"`
+	table := capturedTable{"t", []string{
+		column("at", "string", zoned), column("price", "double", ""), column("flag", "boolean", ""), column("doc", "string", ""),
+		column("born", "int32", nullable+`,"name":"io.debezium.time.Date"`), column("seen", "int64", `,"name":"org.apache.kafka.connect.data.Timestamp"`),
+		column("ats", "array", `,"items":{"type":"string"`+zoned+`}`), column("ns", "array", `,"items":{"type":"int32"}`),
+	}}
+	const members = `"at":"08:00:00Z","price":1.2345678901234568E17,"flag":true,"doc":"a","born":null,"seen":1,"ats":["08:00:00Z"],"ns":[7]`
+	values := map[string]string{
+		"at": "10:00:00+02:00", "price": "123456789012345678.01", "flag": "5", "doc": exact.Stored("cp932", "61"), "born": "0000-00-00",
+		"seen": "1970-01-01T00:00:00.001234Z", "ats": "{10:00:00+02}", "ns": "[0:0]={7}",
+	}
+	for topic, write := range map[string]func(int) string{
+		"typed": func(id int) string { return table.event(id, ","+members) },
+		"flat":  func(id int) string { return fmt.Sprintf(`%d={"id":%[1]d,%s}`, id, members) },
+		"event": func(id int) string { return fmt.Sprintf(`%d={"op":"c","after":{"id":%[1]d,%s}}`, id, members) },
+	} {
+		q.fill(topic, withExact(pairs(write(0), write(2)), values)...)
+		q.expect(
+			"select at, price, doc, ns ->> 0 from latest."+topic+" order by id", "10:00:00+02 123456789012345678.01 a 7; 08:00:00+00 123456789012345680 a 7",
+			"select max(at) from latest."+topic, "error: …timetz…",
+			"select flag from latest."+topic, `error: …the column flag cannot hold its value "5"…`,
+			"select born from latest."+topic, "error: …the column born cannot hold…",
+			"select ats from latest."+topic, "error: …the column ats cannot hold…",
+		)
+	}
+	q.expect(
+		"select seen from latest.flat", "error: …the column seen cannot hold…with a schema…",
+		"select value ->> 'seen' from latest.flat", "1; 1",
+	)
+}
+
+func TestQueryAppliesNestedAvroDefaults(t *testing.T) {
+	q := newQuerier(t)
+	write := q.avroWriter()
+	order := func(item string) string {
+		return avroRecord("Order", `{"name":"buyer","type":["null",`+avroRecord("Part", item)+`]},{"name":"items","type":{"type":"array","items":"Part"}},`+
+			`{"name":"byName","type":{"type":"map","values":"Part"}}`)
+	}
+	first := order(`{"name":"qty","type":"int"}`)
+	second := order(`{"name":"amount","type":"int","aliases":["qty"]},{"name":"unit","type":"string","default":"kg"}`)
+	old := func() []*kgo.Record {
+		return write(first, slices.Repeat([]string{`{"buyer":{"Part":{"qty":1}},"items":[{"qty":2}],"byName":{"a":{"qty":3}}}`}, 300)...)
+	}
+	q.fill("t", slices.Concat(old(), write(second, `{"buyer":{"Part":{"amount":5,"unit":"g"}},"items":[],"byName":{}}`), old(),
+		write(first, `{"buyer":null,"items":[],"byName":{}}`))...)
+	for _, table := range []string{"t", "latest.t"} {
+		q.expect(
+			"select count(*), sum((buyer ->> 'amount')::int) from "+table+" where buyer ->> 'unit' = 'kg'", "600 600",
+			"select count(*) from "+table+" where items -> 0 ->> 'unit' = 'kg' and byName -> 'a' ->> 'amount' = '3'", "600",
+			"select count(buyer), count(buyer ->> 'qty') from "+table, "601 600",
+		)
+	}
+}
+
+func TestQueryTellsRecordsThatLookAlike(t *testing.T) {
+	q := newQuerier(t)
+	write := q.avroWriter()
+	const id = `{"name":"id","type":"int"}`
+	records := slices.Concat(write(avroRecord("shop.Order", id), `{"id":1}`), write(avroRecord("shop.Buyer", id), `{"id":1}`),
+		write(avroRecord("shop.Buyer", `{"name":"id","type":"long"}`), `{"id":1}`))
+	for _, r := range records {
+		r.Key = r.Value
+	}
+	q.fill("t", records...)
+	q.expect(`select "@type", offset from latest.t`, "Order 0; Buyer 2")
+	q.origin("t", "") // the name of a captured key changes with that of its table
+	q.expect(`select offset from latest.t`, "2")
 }

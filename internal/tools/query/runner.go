@@ -169,6 +169,9 @@ func isSame(a, b translate.Column) bool {
 }
 
 func (r *runner) change(before *translate.Table, t *table.Table) string {
+	if t.TakeRevision() {
+		return "another schema"
+	}
 	takesAll := before.TakesAll || r.statement.Mentions("natural")
 	for i, column := range columnsOf(t) {
 		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {

@@ -3,6 +3,7 @@ package function
 import (
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/apd/v3"
@@ -44,7 +45,11 @@ func (c *Catalog) format(t value.Type, v value.Value) string {
 
 func (c *Catalog) conversion(from, to value.Type) conversion {
 	switch {
-	case from == value.Text, from == value.Mixed, to == value.Text, from == value.JSONB && to == value.JSON:
+	case from == value.Padded:
+		return nil
+	case from == value.Char && to == value.Text:
+		return func(v value.Value) value.Value { return value.OfText(strings.TrimRight(v.Text, " ")) }
+	case from.IsText(), from == value.Mixed, to == value.Text, from == value.JSONB && to == value.JSON:
 		return func(v value.Value) value.Value { return c.must(to.Parse(c.format(from, v))) }
 	case from.IsNumber() && to.IsNumber():
 		return c.numberConversion(from, to)

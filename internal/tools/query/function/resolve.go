@@ -13,6 +13,9 @@ func (c *Catalog) Find(name string, types []value.Type) (best *Function) {
 	if f := c.generic(name, types); f != nil {
 		return f
 	}
+	if len(types) > 0 && takesPadding(name, types) {
+		return c.withPadding(name, types)
+	}
 	isOperator := len(types) == 2 && !strings.ContainsAny(name, "abcdefghijklmnopqrstuvwxyz")
 	var bestScore []int
 	for _, f := range c.byName[name] {
@@ -21,6 +24,22 @@ func (c *Catalog) Find(name string, types []value.Type) (best *Function) {
 		}
 	}
 	return best
+}
+
+// takesPadding reports whether a function gets its first argument with the spaces at its end, which a cast to text would remove.
+func takesPadding(name string, types []value.Type) bool {
+	return types[0] == value.Char && slices.Contains([]string{"~~", "~~*", "~", "~*", "octet_length"}, name) ||
+		types[0] == value.Padded && len(types) == 1 && (name == "rtrim" || name == "btrim")
+}
+
+func (c *Catalog) withPadding(name string, types []value.Type) *Function {
+	f := c.Find(name, slices.Concat([]value.Type{value.Text}, types[1:]))
+	if f == nil {
+		return nil
+	}
+	padded := *f
+	padded.Params = slices.Concat(types[:1], f.Params[1:])
+	return &padded
 }
 
 // scoreOf returns nil if the parameters do not take the types. A higher score is better.

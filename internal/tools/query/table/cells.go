@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -18,14 +19,15 @@ import (
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/tools/query/cell"
+	"github.com/weirstream/weir/internal/tools/query/value"
 	"github.com/weirstream/weir/schema/data"
 )
 
-func whyNotJSON(value []byte) error {
-	if !utf8.Valid(value) {
+func whyNotJSON(text []byte) error {
+	if !utf8.Valid(text) {
 		return errors.New("others are JSON objects, but this one is not UTF-8")
 	}
-	return fmt.Errorf("others are JSON objects, but this one is not JSON (%w)", json.Unmarshal(value, new(json.RawMessage)))
+	return fmt.Errorf("others are JSON objects, but this one is not JSON (%w)", json.Unmarshal(text, new(json.RawMessage)))
 }
 
 // partCell returns a whole key or value.
@@ -124,29 +126,45 @@ func exactValues(r *kgo.Record) map[string]string {
 	return nil
 }
 
-// refine returns a time, an interval or a number in full, from a value of [exactValues]. Other cells stay as they are. It reports false
-// if the cell only stands in for a value that its column cannot hold, such as a zero date.
-func refine(c cell.Cell, s *data.Schema, value string) (_ cell.Cell, ok bool) {
-	form, _ := exact.CutStored(value)
+// refine returns a time, an interval or a number in full, from a value of [exactValues], and the type that this proves the column to
+// have, if any. It reports false if the cell only stands in for a value that its column cannot hold, such as a zero date, or the months of
+// an interval that is a plain number. The schema may be nil.
+func refine(c cell.Cell, s *data.Schema, text string) (_ cell.Cell, proven value.Type, ok bool) {
+	s = cmp.Or(s, &data.Schema{})
+	form, _ := exact.CutStored(text)
 	switch counts, unit := retype.TimeType(s); {
-	case form != "", isFloat(s):
+	case form != "":
+		return c, proven, true
 	case counts == "duration", counts == "time":
-		return cell.Cell{Kind: cell.Text, Text: []byte(value)}, true
+		return cell.Cell{Kind: cell.Text, Text: []byte(text)}, proven, true
 	case c.Kind == cell.Time:
-		_, err := time.Parse(time.RFC3339Nano, value)
+		_, err := time.Parse(time.RFC3339Nano, text)
 		if !bytes.HasSuffix(c.Text, []byte("Z")) {
-			value = strings.TrimSuffix(value, "Z")
+			text = strings.TrimSuffix(text, "Z")
 		}
-		return cell.Cell{Kind: cell.Time, Text: []byte(value)}, err == nil
-	case s.Kind == data.List:
-		return c, retype.Unit(s.Elem) == 0
+		return cell.Cell{Kind: cell.Time, Text: []byte(text)}, proven, err == nil
+	case c.Kind == cell.JSON && c.Text[0] == '[':
+		return c, proven, hasNoTimes(s, text)
 	case unit == 0 && (c.Kind.IsNumber() || retype.IsDecimal(s)):
-		if strings.Trim(value, "-.0123456789") != "" || !json.Valid([]byte(value)) {
-			return c, false
+		if strings.Trim(text, "-.0123456789") != "" || !json.Valid([]byte(text)) {
+			return c, proven, false
 		}
-		return jsonCell([]byte(value), s), true
+		if isFloat(s) { // the other rows have the shortest digits of a float, which are their own
+			proven = value.Numeric
+		}
+		return jsonCell([]byte(text), s), proven, true
 	}
-	return c, true
+	_, err := value.TimeTZ.Parse(text)
+	return cell.Cell{Kind: cell.Text, Text: []byte(text)}, value.TimeTZ, err == nil
+}
+
+// hasNoTimes takes the literal of an array. Other items are right in their list, which lacks only the bounds and the scales.
+func hasNoTimes(s *data.Schema, literal string) bool {
+	if s.Elem != nil {
+		return retype.Unit(s.Elem) == 0 && s.Elem.Name != zonedTime
+	}
+	_, items, _ := strings.Cut(literal, "{")
+	return !strings.ContainsAny(items, ":P")
 }
 
 // appendHeaders appends an object, in which a name that several headers have has an array.

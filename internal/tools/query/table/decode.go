@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +20,9 @@ import (
 	"github.com/weirstream/weir/schema/data"
 )
 
+// typeField tells records apart that look alike. The branches of a union have it in their readable form.
+const typeField = "@type"
+
 // decoder turns the records of one scan into rows. A row is a number that identifies it, and the cells of the columns in use.
 type decoder struct {
 	table *Table
@@ -26,6 +30,7 @@ type decoder struct {
 	used  []bool // nil for all columns, also new ones
 
 	usesKey, usesFields bool
+	usesType            bool  // the statement asks for the name of the schema
 	positions           []int // the column of each member of the last object; the next one probably has the same
 	object              readable.Object
 	text                []byte // of a cell
@@ -41,7 +46,7 @@ type decoder struct {
 	source    *source           // of a change event, or nil
 	fields    []byte            // the row as a JSON object, or nil
 	exact     map[string]string // see [exactValues]
-	inexact   string            // a field in use whose column cannot hold its exact value
+	inexact   error             // of a field in use whose column cannot hold its exact value
 	replaced  []string          // the fields for which a [rule] has given the cell
 }
 
@@ -49,6 +54,7 @@ func (t *Table) newDecoder(used []bool) *decoder {
 	d := &decoder{table: t, shape: t.shape.clone(), used: used, tracker: newTracker(t.history)}
 	d.usesKey = t.IsLatest || d.uses(Key) || d.uses(WindowStart) || d.uses(WindowEnd)
 	d.usesFields = used == nil || slices.Contains(used[FirstField:], true)
+	d.usesType = t.catalog.Mentions(typeField)
 	return d
 }
 
@@ -100,7 +106,7 @@ func splitRow(row []byte) (id int64, cells []byte) {
 
 func (d *decoder) decode(ctx context.Context, r *kgo.Record) error {
 	d.row = binary.AppendUvarint(d.row[:0], uint64(r.Offset)*uint64(len(d.table.topic.Leaders))+uint64(r.Partition))
-	d.key, d.operation, d.isDeleted, d.source, d.fields, d.exact = readable.Value{}, "", r.Value == nil, nil, nil, nil
+	d.key, d.operation, d.isDeleted, d.source, d.fields, d.exact = readable.Value{}, "", r.Value == nil, nil, nil, exactValues(r)
 	d.at = momentOf(r)
 	d.addInt(Partition, int64(r.Partition))
 	d.addInt(Offset, r.Offset)
@@ -181,7 +187,7 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	if d.table.IsLatest {
 		d.source = d.sourceOf(row.Source)
 	}
-	d.fields, d.exact, d.inexact = row.Text, exactValues(r), ""
+	d.fields, d.inexact = row.Text, nil
 	stale := d.applyRules(&row)
 	switch d.addFields(&row); {
 	case d.table.IsLatest && row.Operation == "update" && row.Text == nil:
@@ -189,8 +195,8 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	case stale != "":
 		return d.fail(r, "value", fmt.Errorf("it is older than a migration of the column %s, and does not tell what that has now; "+
 			"wait until the source has sent the row again, or take a snapshot", stale))
-	case d.inexact != "":
-		return d.fail(r, "value", fmt.Errorf("the column %s cannot hold its value %.40q; leave that column out", d.inexact, d.exact[d.inexact]))
+	case d.inexact != nil:
+		return d.fail(r, "value", d.inexact)
 	}
 	return nil
 }
@@ -220,7 +226,7 @@ func (d *decoder) applyRules(row *readable.Row) (stale string) {
 
 // isPlainObject reports whether d.object has the members of a value, and nothing more is needed.
 func (d *decoder) isPlainObject(part schemajson.Part) bool {
-	return !d.uses(Value) && part.Header == nil && d.table.values == (format{}) &&
+	return !d.uses(Value) && part.Header == nil && d.exact == nil && d.table.values == (format{}) &&
 		d.table.catalog.Reader.Scan(&d.object, part.Data) && d.object.Member("op") == nil
 }
 
@@ -231,6 +237,10 @@ func (d *decoder) addFields(row *readable.Row) {
 			d.addField(position, name, text, row.FieldSchema(position, name))
 		}
 		position++
+	}
+	if d.usesType && row.Schema != nil && row.Schema.Name != "" && !strings.HasSuffix(row.Schema.Name, ".Union") && readable.Member(row.Text, typeField) == nil {
+		name := row.Schema.Name[strings.LastIndexByte(row.Schema.Name, '.')+1:]
+		d.addField(position, []byte(typeField), readable.AppendString(nil, name), nil)
 	}
 	for _, name := range row.Unknown {
 		if column := d.columnOf([]byte(name)); column >= 0 && row.Operation != "delete" && !slices.Contains(d.replaced, name) {
@@ -252,14 +262,24 @@ func (d *decoder) addField(position int, name, text []byte, schema *data.Schema)
 	case !d.observes(column):
 	case d.table.IsLatest && d.table.store == nil && d.operation == "" && readable.IsPlaceholder(text): // of a flattened event
 		d.add(column, cell.Cell{Kind: cell.Unknown}, schema)
-	case schema != nil && d.exact[string(name)] != "":
-		if c, ok := refine(jsonCell(text, schema), schema, d.exact[string(name)]); ok {
-			d.add(column, c, schema)
-		} else if d.add(column, cell.Cell{}, schema); d.uses(column) {
-			d.inexact = string(name)
-		}
+	case d.exact[string(name)] != "":
+		d.addExact(column, jsonCell(text, schema), schema, d.exact[string(name)])
 	default:
 		d.add(column, jsonCell(text, schema), schema)
+	}
+}
+
+func (d *decoder) addExact(column int, sent cell.Cell, schema *data.Schema, text string) {
+	c := &d.shape.columns[column]
+	if refined, proven, ok := refine(sent, schema, text); ok {
+		c.typing.proven = max(c.typing.proven, proven)
+		d.add(column, refined, schema)
+	} else if d.add(column, cell.Cell{}, schema); d.uses(column) {
+		advice := "leave that column out"
+		if schema == nil {
+			advice += ", or capture the table with a schema"
+		}
+		d.inexact = fmt.Errorf("the column %s cannot hold its value %.40q; %s", c.Name, text, advice)
 	}
 }
 

@@ -71,14 +71,16 @@ func originOf(ctx context.Context, reader *readable.Reader, p schemajson.Part) s
 func isZero(b []byte) bool { return len(b) > 0 && slices.Max(b) == 0 }
 
 // formatOfFour returns the format of numbers with four bytes. The bits of an everyday float are an integer of about a billion. Few such
-// integers are a float with six digits or less, so that is the evidence. Without it, either reading might be wrong, and they stay bytes.
+// integers are a float with six digits or less, so several different ones are the evidence. Without it, either reading might be wrong, and
+// they stay bytes.
 func formatOfFour(parts []schemajson.Part) format {
 	const shortDigits = 6
-	others, floats, short := 0, 0, 0
+	others, floats, short, seen := 0, 0, 0, map[string]bool{}
 	for _, p := range parts {
 		switch size := math.Abs(float32Of(p.Data)); {
-		case size == 0:
+		case size == 0, seen[string(p.Data)]:
 		case size > 1e-9 && size < 1e15:
+			seen[string(p.Data)] = true
 			if floats++; len(strconv.FormatFloat(size, 'e', -1, 32)) <= shortDigits+len(".e+00") {
 				short++
 			}
@@ -91,7 +93,7 @@ func formatOfFour(parts []schemajson.Part) format {
 		return format{width: 4}
 	case floats == 0:
 		return format{width: 4, isUndecided: true}
-	case 4*short > floats:
+	case 4*(short-1) > floats:
 		return format{width: 4, isFloat: true}
 	}
 	return format{isBinary: true}

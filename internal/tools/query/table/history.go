@@ -13,8 +13,8 @@ import (
 // A record's schema is that of its time, and later ones say what its row has now: see [rule]. So a table remembers the schemas that its
 // scans have met, and each scan applies those that were known when it began.
 //
-// A scan of all rows that has learned more is repeated by [Table.settle]. For any other, a new schema brings a new column, and the
-// statement runs again if it needs that.
+// A scan of all rows that has learned more is repeated by [Table.settle]. For any other the statement runs again, if it needs a new
+// column, or if [Table.TakeRevision] says so.
 
 // layout is a schema that rows have had.
 type layout struct {
@@ -76,23 +76,43 @@ func (t *Table) settle(used []bool, pass func(*decoder) error) error {
 	if err := pass(d); !t.absorb(d) || err != nil {
 		return err
 	}
-	isSettled := true
-	for l, layouts := range t.history {
-		for i := range layouts {
-			for _, rule := range rulesOf(&layouts[i].row, layouts, l.isCaptured) {
-				if column, found := t.shape.byName[rule.name]; found && d.observes(column) {
-					c := &t.shape.columns[column]
-					*c, isSettled = Column{Name: c.Name}, false
-				}
-			}
-		}
-	}
-	if isSettled {
+	ruled := t.ruledColumns(d)
+	if len(ruled) == 0 {
 		return nil
+	}
+	for _, column := range ruled {
+		t.shape.columns[column] = Column{Name: t.shape.columns[column].Name}
 	}
 	d = t.newDecoder(used)
 	defer t.absorb(d)
 	return pass(d)
+}
+
+// ruledColumns returns the columns that a decoder observes, and for which some layout has a rule.
+func (t *Table) ruledColumns(d *decoder) (columns []int) {
+	for l, layouts := range t.history {
+		for i := range layouts {
+			for _, rule := range rulesOf(&layouts[i].row, layouts, l.isCaptured) {
+				if column, found := t.shape.byName[rule.name]; found && d.observes(column) {
+					columns = append(columns, column)
+				}
+			}
+		}
+	}
+	return columns
+}
+
+// absorbPart is absorb for a scan that is not repeated.
+func (t *Table) absorbPart(d *decoder) {
+	if t.absorb(d) && slices.ContainsFunc(t.ruledColumns(d), d.uses) {
+		t.isRevised = true
+	}
+}
+
+// TakeRevision reports whether a scan since the last call has met a schema that may change the rows that it has returned.
+func (t *Table) TakeRevision() (isRevised bool) {
+	isRevised, t.isRevised = t.isRevised, false
+	return isRevised
 }
 
 // source is the table that change events are from.

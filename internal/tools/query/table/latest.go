@@ -149,13 +149,17 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 	return cmp.Or(err, l.table.checkAccess(d))
 }
 
-// appendIdentity appends what makes two keys the same. That is not their schema, which may have a new id or version.
+// appendIdentity appends what makes two keys the same. Of their schema, which may have a new id or version, that is only the name. Not even
+// that counts for a captured table, which may be renamed, as in a sink.
 func (d *decoder) appendIdentity(dst []byte, r *kgo.Record) []byte {
 	switch {
 	case d.table.store != nil: // each task has a store of its own
 		return append(binary.BigEndian.AppendUint32(dst, uint32(r.Partition)), r.Key...)
 	case d.key.Window == nil && (d.key.Origin == "schema" || d.key.Origin == "envelope"):
-		return append(append(dst, 1), d.key.Text...)
+		if dst = append(dst, 1); d.key.Schema() != nil && !d.table.capture.isCaptured {
+			dst = append(dst, d.key.Schema().Name...)
+		}
+		return append(append(dst, 0), d.key.Text...)
 	}
 	return append(append(dst, 0), r.Key...)
 }

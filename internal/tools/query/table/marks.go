@@ -21,9 +21,10 @@ import (
 // capture is what change capture says of a topic whose latest rows are read.
 type capture struct {
 	marks        marktopic.Reader
-	isDenied     bool // the user may not read them
-	isCaptured   bool // a source of Weir writes the topic
-	isOfOneTable bool // and with the rows of one table
+	isDenied     bool     // the user may not read them
+	isCaptured   bool     // a source of Weir writes the topic
+	isOfOneTable bool     // and with the rows of one table
+	padded       []string // see [marktopic.Origin]
 }
 
 // readMarks reads what is new in the topic of the marks. ACLs from before that topic must not stop a query of other topics.
@@ -37,8 +38,13 @@ func (t *Table) readMarks(ctx context.Context) error {
 		return fmt.Errorf("read the topic %s: %w", marktopic.Topic, err)
 	}
 	origin, found := c.marks.Origin(t.topic.Name)
-	c.isCaptured, c.isOfOneTable = found, found && !origin.Shared
+	c.isCaptured, c.isOfOneTable, c.padded = found, found && !origin.Shared, origin.Padded
 	return nil
+}
+
+// isOfChanges reports whether the rows are those of a table, as far as the records that were read so far tell.
+func (t *Table) isOfChanges() bool {
+	return t.capture.isCaptured || t.shape.columns[Operation].Kinds != 0
 }
 
 // checkAccess takes the decoder of all records. Without the marks, a flattened row does not tell whether Weir has written the topic.

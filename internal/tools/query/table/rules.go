@@ -11,7 +11,10 @@ import (
 	"github.com/weirstream/weir/schema/data"
 )
 
-const null = "null"
+const (
+	null      = "null"
+	zonedTime = "io.debezium.time.ZonedTime"
+)
 
 // rule says what a column has in the rows of one layout, where that may not be their field's value.
 type rule struct {
@@ -19,6 +22,7 @@ type rule struct {
 	schema *data.Schema // of the fill
 	fill   []byte       // JSON for a row that lacks the column, or nil if that is unknown
 	alias  string       // the field that has the value instead
+	inner  []*rule      // those of the records within the rows' own field
 
 	// These are for captured tables.
 	isOwn     bool    // the rows have the field
@@ -38,6 +42,12 @@ const (
 
 // apply returns JSON and its schema if the verdict is that it replaces the field.
 func (r *rule) apply(row *readable.Row, at *moment) ([]byte, *data.Schema, verdict) {
+	if r.inner != nil {
+		if text := readable.Member(row.Text, r.name); text != nil {
+			return r.appendNested(nil, text, r.schema), r.schema, replaced
+		}
+		return nil, nil, kept
+	}
 	hasValue := func(name string) bool { return string(readable.Member(row.Text, name)) != null }
 	switch isCurrent := r.isOwn && (r.lackedAt == nil || at.compare(r.lackedAt) >= 0); {
 	case isCurrent && !r.isRetyped:
@@ -64,6 +74,9 @@ func (r *rule) valueFor(row *readable.Row) ([]byte, *data.Schema, verdict) {
 
 // rulesOf returns the rules for the rows of a layout, from all of its lineage. Those are in the order of their last records.
 func rulesOf(row *readable.Row, layouts []layout, isCaptured bool) (rules []*rule) {
+	if !isCaptured && len(layouts) > 0 {
+		rules = nestedRules(row.Schema, layouts)
+	}
 	done := map[string]bool{}
 	for _, newest := range slices.Backward(layouts) {
 		for _, f := range newest.row.Schema.Fields {
@@ -162,6 +175,8 @@ func familyOf(s *data.Schema) string {
 		return "number"
 	case s.Name == "io.debezium.data.Json":
 		return "json"
+	case s.Name == zonedTime:
+		return "timetz"
 	}
 	return s.Kind.String()
 }

@@ -102,7 +102,7 @@ func (st *stream) close() {
 	st.cancel()
 	for range st.full { // until the goroutine has ended
 	}
-	if st.scanner.table.absorb(st.decoder); st.keeping != nil {
+	if st.scanner.table.absorbPart(st.decoder); st.keeping != nil {
 		st.keeping.Close()
 	}
 }

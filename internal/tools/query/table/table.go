@@ -37,6 +37,7 @@ type Table struct {
 	shape        shape
 	sampled      int // how many columns the sample has
 	history      history
+	isRevised    bool
 	capture      capture
 	spans        []span // by partition
 	badSample    string // the first failure to decode a record of the sample

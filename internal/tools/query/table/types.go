@@ -53,10 +53,15 @@ type typing struct {
 	isMixed     bool
 	instant     value.Type // the widest
 	hasDuration bool       // a text ends like one
+	padding     padding
+	proven      value.Type // by a value of [exactValues], where the field has another
 }
 
 func (t *typing) observe(c cell.Cell) {
 	t.counts[familyOfKind(c.Kind)]++
+	if c.Kind == cell.Text || c.Kind == cell.Time {
+		t.padding.observe(c.Text)
+	}
 	if c.Kind == cell.Text && len(c.Text) > 0 && c.Text[len(c.Text)-1] == 's' {
 		t.hasDuration = true
 	} else if c.Kind == cell.Time && t.instant != value.TimestampTZ {
@@ -76,6 +81,8 @@ func instantType(text []byte) value.Type {
 
 func (t *typing) merge(other typing) {
 	t.instant, t.hasDuration = max(t.instant, other.instant), t.hasDuration || other.hasDuration
+	t.proven = max(t.proven, other.proven)
+	t.padding.merge(other.padding)
 	counts, total := other.counts[numbers:], 0
 	for _, n := range counts {
 		total += n
@@ -91,8 +98,11 @@ func (t *Table) Type(column int) value.Type {
 	if column < FirstField {
 		return t.ownType(column, c)
 	}
+	if typ := t.paddedType(c); typ != value.Unknown {
+		return typ
+	}
 	// A string that looks like a time is text if others do not, or if a table has declared it so.
-	isDeclared := c.Schema != nil && c.Schema.Name == "" && (t.capture.isCaptured || t.shape.columns[Operation].Kinds != 0)
+	isDeclared := c.Schema != nil && c.Schema.Name == "" && t.isOfChanges()
 	switch f := c.typing.family; {
 	case c.SchemaKinds == 1<<data.String && (c.Kinds.Has(cell.Text) || isDeclared):
 		return c.typeIn(texts, format{})
@@ -148,6 +158,8 @@ func (c *Column) typeIn(f family, binary format) value.Type {
 func (c *Column) numberType(binary format) value.Type {
 	const short, floats = 1<<data.Int8 | 1<<data.Int16, 1<<data.Float32 | 1<<data.Float64
 	switch kinds := c.SchemaKinds; {
+	case c.typing.proven == value.Numeric:
+		return value.Numeric
 	case kinds == 1<<data.Float32, binary.isFloat && binary.width == 4:
 		return value.Float4
 	case kinds&floats != 0, binary.isFloat:
@@ -163,8 +175,13 @@ func (c *Column) numberType(binary format) value.Type {
 }
 
 func (c *Column) textType() value.Type {
-	if c.Schema == nil || c.SchemaKinds != 1<<c.Schema.Kind {
+	switch {
+	case c.typing.proven == value.TimeTZ:
+		return value.TimeTZ
+	case c.Schema == nil || c.SchemaKinds != 1<<c.Schema.Kind:
 		return value.Text
+	case c.Schema.Name == zonedTime:
+		return value.TimeTZ
 	}
 	switch counts, unit := retype.TimeType(c.Schema); {
 	case unit == 0 || counts == "timestamp":
@@ -187,7 +204,7 @@ type strictColumn struct {
 func (s *Scanner) Strict() {
 	for i := FirstField; i < len(s.used); i++ {
 		c, typ := s.table.shape.columns[i], s.table.Type(i)
-		if s.used[i] && c.typing.family != noFamily && c.typing.family < documents && typ != value.Mixed && typ != value.Text {
+		if s.used[i] && c.typing.family != noFamily && c.typing.family < documents && typ != value.Mixed && !typ.IsText() {
 			s.strict = append(s.strict, strictColumn{i, c.Name, typ, c.typing.family})
 		}
 	}

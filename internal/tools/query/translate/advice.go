@@ -12,14 +12,11 @@ import (
 // adviceFor returns what to write where some types do not go together, after a semicolon.
 func adviceFor(types ...value.Type) string {
 	has := func(t value.Type) bool { return slices.Contains(types, t) }
+	if advice := adviceForOne(has); advice != "" {
+		return advice
+	}
 	hasNumber, hasInstant := slices.ContainsFunc(types, value.Type.IsNumber), slices.ContainsFunc(types, value.Type.IsInstant)
 	switch {
-	case has(value.Mixed):
-		return "; the column has values of several types, so cast it, as in x::text, or leave out the rarer ones with --on-error"
-	case has(value.JSON):
-		return "; cast it to jsonb"
-	case has(value.JSONB):
-		return "; ->> gives a field as text, which you can cast, as in (x ->> 'n')::numeric"
 	case hasNumber && hasInstant:
 		return "; to_time(x) is the time in a number of milliseconds, and interval '1 hour' a duration"
 	case hasNumber && has(value.Text):
@@ -32,6 +29,23 @@ func adviceFor(types ...value.Type) string {
 		return "; x::timestamptz or strptime(x, FORMAT) is the time in a text"
 	}
 	return "; add a cast"
+}
+
+// adviceForOne is for the types that need a cast beside any other. It returns "" if there is none.
+func adviceForOne(has func(value.Type) bool) string {
+	switch {
+	case has(value.Mixed):
+		return "; the column has values of several types, so cast it, as in x::text, or leave out the rarer ones with --on-error"
+	case has(value.Padded):
+		return "; the column may be char(n), and its topic does not say, so write rtrim(x) for it without the spaces at its end, or concat(x) with them"
+	case has(value.Char), has(value.TimeTZ):
+		return "; x::text is its text"
+	case has(value.JSON):
+		return "; cast it to jsonb"
+	case has(value.JSONB):
+		return "; ->> gives a field as text, which you can cast, as in (x ->> 'n')::numeric"
+	}
+	return ""
 }
 
 func typesOf(all []expr) []value.Type { return mapped(all, func(e expr) value.Type { return e.typ }) }
@@ -59,7 +73,7 @@ func (t *translator) refuseCall(name string, arguments []expr) {
 	}
 	signatures := mapped(t.catalog.Named(name), func(f *function.Function) string { return "(" + list(f.Params, value.Type.String) + ")" })
 	advice := ""
-	if slices.Contains(types, value.Mixed) || len(signatures) == 0 {
+	if slices.Contains(types, value.Mixed) || slices.Contains(types, value.Padded) || len(signatures) == 0 {
 		advice = adviceFor(types...)
 	} else {
 		advice = "; cast its arguments to " + strings.Join(signatures[:min(len(signatures), 4)], " or ")

@@ -59,7 +59,10 @@ func (t *translator) compute(s *scope, n *ast.Node) expr {
 		return t.groupingOf(s, x)
 	case *ast.CollateClause:
 		t.refuseIf(lastWord(x.GetCollname()) != "C", `a collation other than "C"`, "write lower(x), or cast a text to timestamptz")
-		e := t.expect(t.expr(s, x.GetArg()), value.Text, "COLLATE")
+		e := t.expr(s, x.GetArg())
+		if e.typ != value.Char {
+			e = t.expect(e, value.Text, "COLLATE")
+		}
 		e.isCollated = true
 		return e
 	case *ast.ParamRef:

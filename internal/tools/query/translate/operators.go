@@ -93,7 +93,7 @@ func (t *translator) operator(name string, operands ...expr) expr {
 // operandsFor makes the conversions that only some operators have: || takes anything beside a text, and -> the JSON in a text.
 func (t *translator) operandsFor(name string, operands []expr) []expr {
 	types := typesOf(operands)
-	isWord := slices.Contains(types, value.Text) || slices.Contains(types, value.Unknown) && !slices.ContainsFunc(types, func(typ value.Type) bool {
+	isWord := slices.ContainsFunc(types, value.Type.IsText) || slices.Contains(types, value.Unknown) && !slices.ContainsFunc(types, func(typ value.Type) bool {
 		return typ == value.JSONB || typ == value.Bytes
 	})
 	switch {
@@ -129,6 +129,9 @@ func (t *translator) between(name string, e expr, ends []expr) expr {
 // quantified tests whether an operator holds for any item of a list, or for all.
 func (t *translator) quantified(s *scope, x *ast.A_Expr, isAny bool, items []*ast.Node) expr {
 	operator, fields := lastWord(x.GetName()), t.fields(s, x.GetLexpr())
+	if fields[0].typ == value.Char && x.GetKind() != ast.A_Expr_Kind_AEXPR_IN && isComparison(operator) { // an array of literals has texts
+		fields[0] = t.cast(fields[0], value.Text)
+	}
 	if in := membership(operator, isAny); in != "" && len(fields) == 1 {
 		all := append(fields, t.exprs(s, items)...)
 		if len(items) > 1 && x.GetKind() == ast.A_Expr_Kind_AEXPR_IN { // an array has a type of its own

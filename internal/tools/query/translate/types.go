@@ -133,6 +133,9 @@ func (t *translator) commonType(what string, all []expr) (common value.Type) {
 // unify converts expressions to their common type.
 func (t *translator) unify(what string, all ...expr) []expr {
 	common := t.commonType(what, all)
+	if common == value.Text && slices.Contains(typesOf(all), value.Char) { // PostgreSQL decides by their order, and by whether a text is a varchar
+		t.refuse("%s cannot have both %s and %s%s", what, value.Char, common, adviceFor(value.Char))
+	}
 	return mapped(all, func(e expr) expr { return t.cast(e, common) })
 }
 

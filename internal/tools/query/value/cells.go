@@ -17,7 +17,7 @@ func (t Type) FromCell(c cell.Cell) (Value, error) {
 		return Value{}, nil
 	case t == Bytes:
 		return OfBytes(string(c.Text)), nil
-	case t == Text:
+	case t.IsText():
 		return OfText(c.String()), nil
 	case t == JSONB || t == Mixed:
 		if c.Kind == cell.JSON || c.Kind == cell.Bool || c.Kind.IsNumber() && c.Text[len(c.Text)-1] <= '9' {

@@ -1,6 +1,7 @@
 package value
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -12,13 +13,14 @@ import (
 )
 
 var (
-	errSyntax = errors.New("invalid syntax")
-	uuidText  = regexp.MustCompile(`^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$`)
+	errSyntax  = errors.New("invalid syntax")
+	uuidText   = regexp.MustCompile(`^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$`)
+	zonedClock = regexp.MustCompile(`^(\d\d:\d\d:\d\d)(?:(\.\d{0,5}[1-9])0*|\.0+)?(?:Z|([+-]\d\d(?::\d\d){0,2}?)(?::00)*)$`)
 )
 
 // Parse reads a value as PostgreSQL does. It refuses the rarer spellings.
 func (t Type) Parse(text string) (Value, error) {
-	if t == Text || t == Unknown {
+	if t.IsText() || t == Unknown {
 		return OfText(text), nil
 	}
 	v, err := t.parse(text, strings.Trim(text, " \t\n\r\v\f"))
@@ -58,6 +60,8 @@ func (t Type) parse(text, trimmed string) (Value, error) {
 		return parseInstant(t, trimmed)
 	case Time:
 		return parseClock(trimmed)
+	case TimeTZ:
+		return parseZonedClock(trimmed)
 	case Interval:
 		span, err := parseSpan(strings.ToLower(trimmed))
 		return OfSpan(span), err
@@ -83,6 +87,15 @@ func (t Type) Bits() int {
 	default:
 		return 64
 	}
+}
+
+// parseZonedClock drops the zeros that PostgreSQL does not show.
+func parseZonedClock(text string) (Value, error) {
+	parts := zonedClock.FindStringSubmatch(text)
+	if parts == nil {
+		return Value{}, errSyntax
+	}
+	return OfText(parts[1] + parts[2] + cmp.Or(parts[3], "+00")), nil
 }
 
 func parseBool(word string) (Value, error) {

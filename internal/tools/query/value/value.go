@@ -10,6 +10,7 @@
 //	time                     microseconds since midnight
 //	interval                 a text with its three fields
 //	text, uuid, json, jsonb  a text
+//	char(n), timetz          a text as PostgreSQL shows it
 package value
 
 import (
@@ -41,14 +42,17 @@ const (
 	Bytes
 	JSON
 	JSONB
-	Mixed // of a column whose values have several types; they are held as JSON, and can only be shown or cast
+	TimeTZ // it can only be shown, or cast to text
+	Char   // char(n), whose spaces at the end count only where it is shown or matched
+	Padded // of a column that is either char(n) or text; only what is the same for both is allowed
+	Mixed  // of a column whose values have several types; they are held as JSON, and can only be shown or cast
 )
 
 // String returns PostgreSQL's name.
 func (t Type) String() string {
 	return [...]string{
 		"unknown", "boolean", "smallint", "integer", "bigint", "numeric", "real", "double precision", "date", "timestamp", "timestamptz", "time",
-		"interval", "text", "uuid", "bytea", "json", "jsonb", "mixed",
+		"interval", "text", "uuid", "bytea", "json", "jsonb", "timetz", "character", "padded text", "mixed",
 	}[t]
 }
 
@@ -64,19 +68,22 @@ func (t Type) IsNumber() bool { return Int2 <= t && t <= Float8 }
 // IsInstant reports whether the type is a date or a timestamp.
 func (t Type) IsInstant() bool { return Date <= t && t <= TimestampTZ }
 
+// IsText reports whether the type holds any text.
+func (t Type) IsText() bool { return t == Text || t == Char || t == Padded }
+
 // IsOrdered reports whether values of the type can be compared.
-func (t Type) IsOrdered() bool { return t != JSON && t != Mixed }
+func (t Type) IsOrdered() bool { return t != JSON && t != TimeTZ && t != Padded && t != Mixed }
 
 // Widens reports whether values of the type convert implicitly to another.
 func (t Type) Widens(to Type) bool {
 	return t == to || t == Unknown || t < to && (t.IsNumber() && to.IsNumber() || t.IsInstant() && to.IsInstant()) ||
-		t == UUID && to == Text || t == JSON && to == JSONB || t == Time && to == Interval
+		(t == UUID || t == Char) && to == Text || t == JSON && to == JSONB || t == Time && to == Interval
 }
 
 // Collation returns the name of the collation that orders the type's forms, or "" if they are not texts.
 func (t Type) Collation() string {
 	switch t {
-	case Numeric:
+	case Numeric, Char:
 		return "rtrim"
 	case Interval, JSONB:
 		return t.String()
@@ -152,7 +159,7 @@ func (v Value) Clone() Value {
 // Compare orders two values of a type that are not null, as SQLite does under the type's collation.
 func (t Type) Compare(a, b Value) int {
 	switch t {
-	case Numeric:
+	case Numeric, Char:
 		return strings.Compare(strings.TrimRight(a.Text, " "), strings.TrimRight(b.Text, " "))
 	case Interval:
 		return a.AsSpan().Compare(b.AsSpan())
