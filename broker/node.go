@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -75,14 +76,15 @@ func New(c Config) (*Node, error) {
 		return nil, err
 	}
 	properties := map[string]string{"weir.admin.listener": c.DefaultAdmin}
-	if c.Dir != "" {
-		properties["log.dirs"] = c.Dir
+	dir := ""
+	if _, overridden := c.Properties["log.dirs"]; c.Dir != "" && !overridden { // it is one path, but the config is a list
+		dir, properties["log.dirs"] = c.Dir, strings.ReplaceAll(c.Dir, ",", "%2C")
 	}
 	if c.Listen != "" {
 		properties["listeners"] = "PLAINTEXT://" + c.Listen
 	}
 	maps.Copy(properties, c.Properties)
-	s, err := parseSettings(brokerKeys, properties)
+	s, err := parseSettings(brokerKeys, properties, dir)
 	if err != nil {
 		return nil, err
 	}

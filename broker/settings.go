@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -102,8 +103,8 @@ type transactionSettings struct {
 }
 
 // parseSettings validates values against the broker configs and converts them to settings. Its errors are shown to
-// users: each names the config and says what to do.
-func parseSettings(keys *config.Set, values map[string]string) (settings, error) {
+// users: each names the config and says what to do. dir takes the place of log.dirs, unless it is "".
+func parseSettings(keys *config.Set, values map[string]string, dir string) (settings, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		errs = append(errs, keys.Check(name, values[name]))
@@ -115,7 +116,7 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 		clusterID: r.text("cluster.id"),
 		rack:      r.text("broker.rack"),
 		selector:  r.text("replica.selector.class"),
-		dir:       r.firstOf("log.dirs", "log.dir"),
+		dir:       cmp.Or(dir, r.firstOf("log.dirs", "log.dir")),
 		admin:     r.text("weir.admin.listener"),
 
 		maxRequestBytes: int32(r.int("socket.request.max.bytes")),
@@ -178,7 +179,7 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 	}
 	var roleErr error
 	s.role, roleErr = readRole(r)
-	errs = append(errs, roleErr, s.readListeners(r), s.readSeeds(r), s.checkDir(), s.checkSeedsOfRole(), s.checkVoters(), s.checkPolicies(r), s.readRemote(r))
+	errs = append(errs, roleErr, s.readListeners(r), s.readSeeds(r), s.checkDir(r), s.checkSeedsOfRole(), s.checkVoters(), s.checkPolicies(r), s.readRemote(r))
 	return s, errors.Join(append(errs, s.checkSASL())...)
 }
 
@@ -193,11 +194,11 @@ func cleanerOptions(r *configReader) commitlog.CleanerOptions {
 	}
 }
 
-func (s *settings) checkDir() error {
+func (s *settings) checkDir(r *configReader) error {
 	switch {
 	case s.dir == "":
 		return &config.ValueError{Key: "log.dirs", Reason: "specify the data directory"}
-	case strings.Contains(s.dir, ","):
+	case strings.Contains(r.firstOf("log.dirs", "log.dir"), ","):
 		return &config.ValueError{Key: "log.dirs", Value: s.dir, Reason: "only one directory per node is supported"}
 	}
 	return nil

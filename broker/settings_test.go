@@ -16,7 +16,7 @@ func parse(t *testing.T, properties map[string]string) (settings, error) {
 	if _, ok := properties["log.dirs"]; !ok {
 		properties["log.dirs"] = "data"
 	}
-	return parseSettings(keys, properties)
+	return parseSettings(keys, properties, "")
 }
 
 func TestKafkaServerPropertiesAreParsed(t *testing.T) {
@@ -152,5 +152,16 @@ func TestEveryTopicKeysSynonymIsABrokerKey(t *testing.T) {
 func TestMillisDoNotOverflow(t *testing.T) {
 	if got := millis(1 << 62); got != 1<<63-1 {
 		t.Errorf("millis of a huge number: %d", got)
+	}
+}
+
+func TestDirIsOnePathAlsoWithCommas(t *testing.T) {
+	const dir = "a,b,,a"
+	n, err := New(Config{Dir: dir})
+	if err != nil || n.settings.dir != dir {
+		t.Fatalf("got %v and %v", n, err)
+	}
+	if n, err = New(Config{Dir: dir, Properties: map[string]string{"log.dirs": "c"}}); err != nil || n.settings.dir != "c" {
+		t.Errorf("with log.dirs: got %v and %v", n, err)
 	}
 }

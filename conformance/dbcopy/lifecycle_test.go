@@ -259,3 +259,13 @@ func testOnAWorker(t *testing.T, cluster *rig.Cluster) {
 		t.Error(text)
 	}
 }
+
+func TestDirectoryMayHaveAComma(t *testing.T) {
+	t.Parallel()
+	source, _, c := pair(t, postgres, nil)
+	source.run(plainOrders, "INSERT INTO orders VALUES (1)")
+	c.Dir += ", too"
+	c.Flags = []string{"--data", c.Dir}
+	c.Run().Stop()
+	says(t, c.Do("finish"), 0, "1 row")
+}
