@@ -1,8 +1,11 @@
 package dbcopy
 
 import (
+	"cmp"
+	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 )
 
@@ -118,4 +121,119 @@ func TestPostgresUserMappings(t *testing.T) {
 	s.finish()
 	s.same(mappings)
 	hasParts(t, newPGSchemas(t, source.asUser(reader), target).cutOver(), "user mapping far.public: the source's user may not read its options")
+}
+
+// roles creates roles in some servers, and returns what replaces @ in a statement by the suffix of their names.
+func roles(source database, others ...database) func(string) string {
+	named := func(text string) string { return strings.ReplaceAll(text, "@", "_"+source.name()) }
+	for _, d := range append(others, source) {
+		d.run(named("CREATE ROLE migrator@; CREATE ROLE app@; CREATE ROLE staff@"))
+	}
+	return named
+}
+
+func TestPostgresNextMigrationGetsTheDefaultPrivileges(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres)
+	named := roles(source, target)
+	source.run(named(`CREATE ROLE absent@; CREATE SCHEMA s AUTHORIZATION migrator@; GRANT CREATE ON SCHEMA public TO migrator@;
+		ALTER DEFAULT PRIVILEGES FOR ROLE absent@ GRANT DELETE ON TABLES TO app@; SET ROLE migrator@;
+		ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app@, absent@; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
+		ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT INSERT ON TABLES TO app@ WITH GRANT OPTION;
+		ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT USAGE ON SEQUENCES TO PUBLIC; RESET ROLE`))
+	s := newPGSchemas(t, source, target)
+	s.cutOver()
+	s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+	target.has("SELECT count(*) FROM pg_default_acl", "0")
+	s.finish()
+	for _, d := range []database{source, target} {
+		d.run(named("CREATE TABLE others (); SET ROLE migrator@; CREATE TABLE t (); CREATE TABLE s.t (id serial); CREATE FUNCTION f() RETURNS int RETURN 1; RESET ROLE"))
+	}
+	s.same(named(`SELECT concat(has_table_privilege('app@', t, p)) FROM unnest('{t,s.t,others}'::text[]) t,
+		unnest('{SELECT,INSERT,INSERT WITH GRANT OPTION,DELETE}'::text[]) p`),
+		named("SELECT concat(has_function_privilege('app@', 'f()', 'EXECUTE'), has_sequence_privilege('app@', 's.t_id_seq', 'USAGE'))"))
+}
+
+func TestPostgresDefaultPrivilegesInAHostedTarget(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres).ownedByUser()
+	named := roles(source, target)
+	source.run(named("CREATE TABLE t (); ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app@; ALTER DEFAULT PRIVILEGES FOR ROLE migrator@ GRANT INSERT ON TABLES TO app@"))
+	s := newPGSchemas(t, source, target)
+	statement := named(`ALTER DEFAULT PRIVILEGES FOR ROLE "migrator@" GRANT INSERT ON TABLES TO "app@"`)
+	hasParts(t, s.cutOver(), named("default privileges migrator@: "), statement)
+	target.run(statement)
+	s.finish()
+	target.run("SET ROLE owner_of_"+target.name(), "CREATE TABLE next ()") // it has the tables of postgres
+	target.has(named("SELECT concat(has_table_privilege('app@', 'next', 'SELECT'), has_table_privilege('app@', 'next', 'INSERT'))"), "tf")
+}
+
+func TestPostgresMissingMembershipsAreListed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ source, target, want string }{
+		"grant":    {source: "GRANT SELECT ON t TO staff@", want: `GRANT "staff@" TO "app@"`},
+		"column":   {source: "GRANT SELECT (id) ON t TO staff@", want: `GRANT "staff@" TO "app@"`},
+		"owner":    {source: "ALTER TABLE t OWNER TO staff@", want: `GRANT "staff@" TO "app@"`},
+		"default":  {source: "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO staff@", want: `GRANT "staff@" TO "app@"`},
+		"policy":   {source: "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t TO staff@ USING (true)", want: `GRANT "staff@" TO "app@"`},
+		"set role": {source: "ALTER ROLE migrator@ NOINHERIT; GRANT app@ TO migrator@; GRANT SELECT ON t TO app@", want: `GRANT "app@" TO "migrator@"`},
+		"no group": {source: "GRANT SELECT ON t TO staff@", target: "DROP ROLE staff@", want: `CREATE ROLE "staff@"; GRANT "staff@" TO "app@"`},
+		"nested":   {source: "GRANT migrator@ TO staff@; GRANT SELECT ON t TO migrator@", target: "GRANT staff@ TO app@", want: `GRANT "migrator@" TO "staff@"`},
+		"no heir":  {source: "GRANT SELECT ON t TO staff@", target: "ALTER ROLE app@ NOINHERIT; GRANT staff@ TO app@", want: "INHERIT"},
+
+		"no rights":  {source: "SELECT 1"},
+		"no member":  {source: "GRANT SELECT ON t TO staff@", target: "DROP ROLE app@"},
+		"own rights": {source: "GRANT SELECT ON t TO staff@, app@"},
+		"superuser":  {source: "ALTER TABLE t OWNER TO staff@", target: "ALTER ROLE app@ SUPERUSER"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := create(t, postgres), create(t, otherPostgres)
+			named := roles(source, target)
+			source.run("CREATE TABLE t (id int PRIMARY KEY)", named("GRANT staff@ TO app@"), named(c.source))
+			target.run(named(cmp.Or(c.target, "SELECT 1")))
+			s := newPGSchemas(t, source, target)
+			if c.want != "" {
+				obstacles := s.cutOver()
+				_, statement, _ := strings.Cut(obstacles, "Run there: ")
+				if !strings.HasPrefix(obstacles, "membership ") || !strings.Contains(statement, named(c.want)) || strings.Count(obstacles, "\n") != 1 {
+					t.Fatalf("got %q, want %s", obstacles, c.want)
+				}
+				s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+				target.run(statement)
+			}
+			if s.finish(); c.want != "" {
+				s.same(named("SELECT concat(has_column_privilege('app@', 't', 'id', 'SELECT'))"))
+			}
+		})
+	}
+}
+
+// The source has a server of its own, since pg_read_all_data has rights in all its databases.
+func TestPostgresAdminOfAHostedServerNeedsNoMembership(t *testing.T) {
+	t.Parallel()
+	server := rig.PostgreSQL()
+	t.Cleanup(func() { _ = server.Stop() })
+	source, target := create(t, server), create(t, otherPostgres).ownedByUser()
+	admin, group := "owner_of_"+target.name(), "cloud_"+source.name()
+	source.run("CREATE ROLE "+group+" IN ROLE pg_read_all_data, pg_monitor", "CREATE ROLE "+admin+" IN ROLE "+group, "ALTER SCHEMA public OWNER TO "+group,
+		"CREATE TABLE t (id int PRIMARY KEY)", "GRANT ALL ON t TO "+group, "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO "+group)
+	newPGSchemas(t, source, target).finish()
+	target.has("SELECT tableowner FROM pg_tables WHERE tablename = 't'", admin)
+	named := roles(source, target)
+	source.run(named("GRANT pg_read_all_data TO app@"))
+	hasParts(t, newPGSchemas(t, source, target).cutOver(), named(`GRANT "pg_read_all_data" TO "app@"`))
+}
+
+func TestPostgresPublicLosesWhatTheSourceHasRevoked(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres)
+	named := roles(source, target)
+	source.run("CREATE FUNCTION closed() RETURNS int RETURN 1", "CREATE FUNCTION open() RETURNS int RETURN 1", "CREATE TYPE mood AS ENUM ()",
+		"REVOKE ALL ON FUNCTION closed FROM PUBLIC", "REVOKE ALL ON TYPE mood FROM PUBLIC", "REVOKE ALL ON SCHEMA public FROM PUBLIC",
+		named("ALTER DATABASE "+source.name()+" OWNER TO migrator@"))
+	s := newPGSchemas(t, source, target)
+	s.finish()
+	s.same(named(`SELECT concat(has_function_privilege(r, 'closed()', 'EXECUTE'), has_function_privilege(r, 'open()', 'EXECUTE'),
+		has_type_privilege(r, 'mood', 'USAGE'), has_schema_privilege(r, 'public', 'USAGE')) FROM unnest('{app@,migrator@}'::name[]) r`))
 }

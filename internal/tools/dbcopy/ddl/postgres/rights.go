@@ -24,15 +24,17 @@ var rightsQuery string
 
 // rights are the roles of a server, and who owns and may use the objects of one database.
 type rights struct {
-	User    string
-	Roles   map[string]*role
-	Objects []*owned
+	User     string
+	Roles    map[string]*role
+	Objects  []*owned
+	Defaults []*owned // see [handover.giveDefaults]
 }
 
 type role struct {
 	Super, Bypasses bool
 	Givable         bool     // the copy's user can make it an owner, and still acts as the owner then
 	Groups          []string // whose privileges it inherits
+	Becomes         []string // by SET ROLE
 }
 
 type owned struct {
@@ -42,9 +44,11 @@ type owned struct {
 	Lends           bool   // it runs with its owner's rights
 	Secured, Forced bool   // by row security
 	Grants          []grant
+	Policies        []string // the roles that they name
 
-	object *object // in the source's catalog
-	twin   *owned  // in the target
+	object     *object // in the source's catalog
+	twin       *owned  // in the target
+	twinColumn *owned  // likewise, for a column
 }
 
 type grant struct {
@@ -113,14 +117,14 @@ func (x *comparison) ownersAndPrivileges(ctx context.Context) ([]ddl.Difference,
 		if o.Column == "" {
 			h.give(o, twins[[2]string{o.Schema, ""}])
 			h.grant(o, o.twin)
-		} else if column := twins[[2]string{o.What, o.Column}]; column != nil {
-			h.grant(o, column)
 		} else {
-			h.grant(o, &owned{})
+			o.twinColumn = cmp.Or(twins[[2]string{o.What, o.Column}], &owned{})
+			h.grant(o, o.twinColumn)
 		}
 	}
 	x.targetRights = theirs
-	return append(h.difference(x.from.Database), h.otherRows()...), nil
+	unchangeable := h.giveDefaults(twins)
+	return slices.Concat(h.difference(x.from.Database), unchangeable, h.missingMemberships(), h.otherRows()), nil
 }
 
 // supplyOwner creates a missing role, without a login, rather than let its routine or its view on a secured table run as a superuser.
@@ -163,10 +167,14 @@ func (h *handover) give(o, schema *owned) {
 }
 
 // withHeirs returns a role and the owners that have its privileges only in the source. Memberships belong to the server, so those get the
-// privileges directly.
+// privileges directly. So does the owner of the source's database.
 func (h *handover) withHeirs(name string) []string {
 	roles := []string{name}
-	for _, owner := range h.owners {
+	heirs := h.owners
+	if name == databaseOwner {
+		heirs = slices.DeleteFunc(slices.Collect(maps.Keys(h.ours.Roles)), func(r string) bool { return h.ours.Roles[r].Super })
+	}
+	for _, owner := range heirs {
 		if name != "" && h.ours.acts(owner, name) && h.theirs.Roles[owner] != nil && !h.theirs.acts(owner, name) {
 			roles = append(roles, owner)
 		}
@@ -174,11 +182,17 @@ func (h *handover) withHeirs(name string) []string {
 	return roles
 }
 
-// grant adds the privileges that the target lacks.
+// grant gives an object its privileges, if the copy's user may.
 func (h *handover) grant(o, theirs *owned) {
-	if !h.theirs.acts(h.theirs.User, o.twin.Owner) {
-		return
+	if h.theirs.acts(h.theirs.User, o.twin.Owner) {
+		statements, undo := h.align("", o, theirs)
+		h.statements, h.revocations = append(h.statements, statements...), append(h.revocations, undo...)
 	}
+}
+
+// align returns the statements that add the privileges that the target lacks, and that remove those which PostgreSQL gives to everybody
+// unasked, if the source has done so. Any other privilege of the target is the user's.
+func (h *handover) align(prefix string, o, theirs *owned) (statements, undo []string) {
 	const withMaintain = 17
 	lacking := map[grant][]string{}
 	for _, g := range o.Grants {
@@ -195,9 +209,24 @@ func (h *handover) grant(o, theirs *owned) {
 	}
 	for g, privileges := range lacking {
 		what, whom := strings.Join(privileges, ", ")+" ON "+o.What, grantee(g.Role)
-		h.statements = append(h.statements, "GRANT "+what+" TO "+whom+map[bool]string{true: " WITH GRANT OPTION"}[g.Passes])
-		h.revocations = append(h.revocations, "REVOKE "+what+" FROM "+whom)
+		statements = append(statements, prefix+"GRANT "+what+" TO "+whom+map[bool]string{true: " WITH GRANT OPTION"}[g.Passes])
+		undo = append(undo, prefix+"REVOKE "+what+" FROM "+whom)
 	}
+	theirs.Grants = slices.DeleteFunc(theirs.Grants, func(g grant) bool {
+		isRevoked := g.Role == "" && o.startsOpen() && !slices.Contains(o.Grants, g)
+		if what := g.Privilege + " ON " + o.What; isRevoked {
+			statements, undo = append(statements, prefix+"REVOKE "+what+" FROM PUBLIC"), append(undo, prefix+"GRANT "+what+" TO PUBLIC")
+		}
+		return isRevoked
+	})
+	return statements, undo
+}
+
+// startsOpen reports whether PUBLIC has privileges on such an object without a GRANT.
+func (o *owned) startsOpen() bool {
+	kind, name, _ := strings.Cut(o.What, " ")
+	return kind == "ROUTINE" || kind == "TYPE" || kind == "SCHEMA" && strings.Trim(name, `"`) == "public" ||
+		o.Schema == "" && (kind == "FUNCTIONS" || kind == "TYPES")
 }
 
 func grantee(role string) string {

@@ -17,15 +17,24 @@ owned AS MATERIALIZED (
 	UNION ALL SELECT 4, '1247/' || t.oid, 'TYPE ' || t.oid::regtype, '', what, typowner, coalesce(typacl, acldefault('T', typowner)), false, false, false
 	FROM pg_type t JOIN spaces n ON n.oid = typnamespace WHERE typisdefined AND (1247, t.oid) NOT IN (SELECT * FROM members)
 	UNION ALL SELECT 5, '1259/' || r.oid || '/' || attnum, what, quote_ident(attname), schema, relowner, attacl, false, false, false
-	FROM pg_attribute JOIN rels r ON r.oid = attrelid WHERE attacl IS NOT NULL AND attnum > 0 AND NOT attisdropped)
+	FROM pg_attribute JOIN rels r ON r.oid = attrelid WHERE attacl IS NOT NULL AND attnum > 0 AND NOT attisdropped),
+groups AS (SELECT oid, rolname FROM pg_roles WHERE oid IN (SELECT roleid FROM pg_auth_members) OR rolname = 'pg_database_owner'),
+version AS (SELECT CASE WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END AS may_set),
+policies AS (SELECT '1259/' || polrelid AS address, array_agg(DISTINCT rolname) AS roles FROM pg_policy JOIN pg_roles r ON r.oid = ANY (polroles) GROUP BY 1),
+defaults AS (
+	SELECT defaclrole AS owner, coalesce(n.what, '') AS schema, defaclacl AS acl, CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES'
+		WHEN 'f' THEN 'FUNCTIONS' WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' WHEN 'L' THEN 'LARGE OBJECTS' END AS what
+	FROM pg_default_acl LEFT JOIN spaces n ON n.oid = defaclnamespace WHERE defaclnamespace = 0 OR n.oid IS NOT NULL)
 SELECT json_build_object('user', current_user,
 	'roles', (SELECT json_object_agg(rolname, json_build_object('super', rolsuper, 'bypasses', rolsuper OR rolbypassrls,
-		'givable', pg_has_role(r.oid, 'USAGE')
-			AND pg_has_role(r.oid, CASE WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END),
-		'groups', CASE WHEN NOT rolsuper THEN ARRAY(SELECT g.rolname FROM pg_roles g
-			WHERE (g.oid IN (SELECT roleid FROM pg_auth_members) OR g.rolname = 'pg_database_owner') AND pg_has_role(r.oid, g.oid, 'USAGE')) END))
-		FROM pg_roles r),
-	'objects', (SELECT json_agg(json_build_object('address', address, 'what', what, 'column', o.column, 'schema', schema, 'owner', pg_get_userbyid(owner),
-		'lends', lends, 'secured', secured, 'forced', forced, 'grants', (
+		'givable', pg_has_role(r.oid, 'USAGE') AND pg_has_role(r.oid, may_set),
+		'groups', CASE WHEN NOT rolsuper THEN ARRAY(SELECT g.rolname FROM groups g WHERE pg_has_role(r.oid, g.oid, 'USAGE')) END,
+		'becomes', CASE WHEN NOT rolsuper THEN ARRAY(SELECT g.rolname FROM groups g WHERE pg_has_role(r.oid, g.oid, may_set)) END))
+		FROM pg_roles r, version),
+	'defaults', (SELECT json_agg(json_build_object('what', what, 'schema', schema, 'owner', pg_get_userbyid(owner), 'grants', (
 			SELECT json_agg(json_build_object('role', CASE grantee WHEN 0 THEN '' ELSE pg_get_userbyid(grantee) END, 'privilege', privilege_type,
-				'passes', is_grantable)) FROM aclexplode(nullif(acl, '{}')))) ORDER BY rank, what) FROM owned o))
+				'passes', is_grantable)) FROM aclexplode(nullif(acl, '{}')) WHERE grantee <> owner)) ORDER BY owner, schema, what) FROM defaults),
+	'objects', (SELECT json_agg(json_build_object('address', address, 'what', what, 'column', o.column, 'schema', schema, 'owner', pg_get_userbyid(owner),
+		'lends', lends, 'secured', secured, 'forced', forced, 'policies', CASE WHEN secured THEN p.roles END, 'grants', (
+			SELECT json_agg(json_build_object('role', CASE grantee WHEN 0 THEN '' ELSE pg_get_userbyid(grantee) END, 'privilege', privilege_type,
+				'passes', is_grantable)) FROM aclexplode(nullif(acl, '{}')))) ORDER BY rank, what) FROM owned o LEFT JOIN policies p USING (address)))
