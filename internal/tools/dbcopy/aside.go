@@ -113,7 +113,7 @@ func (c *Copy) unfollow(ctx context.Context, d plan.Databases, records ...copyst
 	var published []*sqldb.Table
 	wanted := stored
 	for _, a := range records {
-		if err := c.recordAside(ctx, a); err != nil {
+		if err := errors.Join(c.keepGap(ctx, a.Table), c.recordAside(ctx, a)); err != nil {
 			return err
 		}
 		wanted = wanted.Without(c.Name, a.Table)
@@ -124,6 +124,14 @@ func (c *Copy) unfollow(ctx context.Context, d plan.Databases, records ...copyst
 	return c.whileStopped(ctx, c.Name.Source(), func() error { // a running task would publish them again
 		return errors.Join(c.unpublish(ctx, published), c.configure(ctx, stored, wanted))
 	})
+}
+
+// keepGap moves a table's gap to the ledger, since the source connector forgets it with the table.
+func (c *Copy) keepGap(ctx context.Context, table string) error {
+	if c.tracker == nil || !c.tracker.hasGap(table) {
+		return nil
+	}
+	return c.ledger().NoteLostChanges(ctx)
 }
 
 // admit checks and creates the copies of new tables that are not to be followed. It returns a problem for each that the target refuses.
@@ -240,7 +248,7 @@ func (c *Copy) checkEmptiable(ctx context.Context, table sqldb.Name) error {
 	return err
 }
 
-// lossByEmptying says which values the copy of a table has that were never the source's, or returns "".
+// lossByEmptying says which values the copy of a table has that the source may not, or returns "".
 func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Table) (string, error) {
 	to := d.Target.Find(d.TargetName(t))
 	if to == nil {
@@ -250,6 +258,15 @@ func (c *Copy) lossByEmptying(ctx context.Context, d plan.Databases, t *sqldb.Ta
 		ours := t.Column(column)
 		return ours != nil && !c.Selection.Excludes(t, ours.Name)
 	})
+}
+
+// empty deletes the rows of a table's copy, or says what would be lost.
+func (c *Copy) empty(ctx context.Context, d plan.Databases, t *sqldb.Table) (loss string, err error) {
+	existing := d.Target.Find(d.TargetName(t))
+	if loss, err = c.lossByEmptying(ctx, d, t); loss != "" || err != nil || existing == nil {
+		return loss, err
+	}
+	return "", c.Target.Delete(ctx, existing, "1 = 1")
 }
 
 // unfollowedTables returns the selected tables that the source connector does not capture, once each has a copy whose rows may be replaced.

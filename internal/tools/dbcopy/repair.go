@@ -75,8 +75,11 @@ func (c *Copy) Repair(ctx context.Context, limits Limits, confirm func(*verify.R
 
 // plan returns the next fixes, and the report that they are based on, if any.
 func (r *repair) plan(ctx context.Context, t *tracker) (shown *verify.Report, fixes []Fix, err error) {
-	if fixes, err = r.planSchema(ctx); len(fixes) > 0 || err != nil {
-		return nil, fixes, err
+	if fixes, err = r.planAside(ctx); err != nil {
+		return nil, nil, err
+	}
+	if more, err := r.planSchema(ctx); len(fixes)+len(more) > 0 || err != nil {
+		return nil, append(fixes, more...), err
 	}
 	if fixes, err = r.planRetries(ctx); len(fixes) > 0 || err != nil {
 		return nil, fixes, err
@@ -86,6 +89,28 @@ func (r *repair) plan(ctx context.Context, t *tracker) (shown *verify.Report, fi
 	}
 	fixes, err = r.planRows(ctx, t)
 	return r.report, fixes, err
+}
+
+// planAside plans to empty the tables that are set aside, if they were kept because the source has lost changes. Their rows may be in the
+// way of its key. One with values of the user's keeps its rows.
+func (r *repair) planAside(ctx context.Context) (fixes []Fix, _ error) {
+	if lost, err := r.ledger().HasLostChanges(ctx); !lost {
+		return nil, err
+	}
+	records, err := r.readAside(ctx)
+	if len(records) == 0 && err == nil { // they have left the copy
+		return nil, r.ledger().ForgetLostChanges(ctx)
+	}
+	for _, table := range slices.Sorted(maps.Keys(records)) {
+		fixes = append(fixes, Fix{table, "delete all rows of the copy, also those that the source has lost", func(ctx context.Context) error {
+			d, err := r.databases(ctx)
+			if err = errors.Join(err, r.ledger().ForgetLostChanges(ctx)); err == nil && d.Source.Find(d.NameOf(table)) != nil {
+				_, err = r.empty(ctx, d, d.Source.Find(d.NameOf(table)))
+			}
+			return err
+		}})
+	}
+	return fixes, err
 }
 
 // planSchema plans the differences that the copy has held back, because the source may have been restored.

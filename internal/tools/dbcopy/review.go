@@ -192,15 +192,10 @@ func (c *Copy) updatedRecord(ctx context.Context, d plan.Databases, t *sqldb.Tab
 
 // release makes a table that was set aside a new table with an empty copy, which then joins like any other.
 func (c *Copy) release(ctx context.Context, d plan.Databases, t *sqldb.Table) error {
-	if loss, err := c.lossByEmptying(ctx, d, t); err != nil {
+	if loss, err := c.empty(ctx, d, t); err != nil {
 		return err
 	} else if loss != "" {
 		return c.recordAside(ctx, copystate.Aside{Table: t.Name.String(), Bytes: c.sizeOf(ctx, t.Name), Reason: loss})
-	}
-	if existing := d.Target.Find(d.TargetName(t)); existing != nil {
-		if err := c.Target.Delete(ctx, existing, "1 = 1"); err != nil {
-			return err
-		}
 	}
 	if err := c.reset(ctx, t.Name); err != nil {
 		return err

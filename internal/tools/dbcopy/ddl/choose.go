@@ -32,6 +32,7 @@ type Choice struct {
 
 // Choose decides what to do about differences.
 func Choose(differences []Difference, facts Facts, goal Goal) (c Choice) {
+	goal.MayDrop = goal.MayDrop && !facts.HasSeen(lostChanges())
 	absent := map[sqldb.Name]bool{} // one obstacle explains all that belongs to such a table
 	for _, d := range differences {
 		d.Obstacle = cmp.Or(d.Obstacle, facts.protects(d))

@@ -33,12 +33,13 @@ type Fact struct {
 
 // The kinds of the entries that are not objects of the source.
 const (
-	cutoverKind   = "cutover"    // a cutover has begun
-	provenKind    = "proven"     // it has passed all checks; the name is the copy's selection
-	suspendedKind = "suspended"  // has the statements that restore an object
-	ownKind       = "own column" // it is known to be the user's
-	ownTableKind  = "own table"  // the target had it before the source did, and it has not joined the copy
-	ownRowsKind   = "own rows"   // the table's copy had rows when it joined, and has not been found empty since
+	cutoverKind   = "cutover"      // a cutover has begun
+	provenKind    = "proven"       // it has passed all checks; the name is the copy's selection
+	suspendedKind = "suspended"    // has the statements that restore an object
+	ownKind       = "own column"   // it is known to be the user's
+	ownTableKind  = "own table"    // the target had it before the source did, and it has not joined the copy
+	ownRowsKind   = "own rows"     // the table's copy had rows when it joined, and has not been found empty since
+	lostKind      = "lost changes" // see [Ledger.NoteLostChanges]
 )
 
 // OwnColumn returns the entry for a column of the target that is known to be the user's.

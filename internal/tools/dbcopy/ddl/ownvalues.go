@@ -24,8 +24,8 @@ func (f Facts) protects(d Difference) string {
 	return ""
 }
 
-// LossByEmptying says which values of its own the copy of a table has, or returns "". The caller may then empty it.
-func (l Ledger) LossByEmptying(ctx context.Context, table sqldb.Name, to *sqldb.Table, isCopied func(column string) bool) (string, error) {
+// ownValues says which values of its own the copy of a table has, or returns "".
+func (l Ledger) ownValues(ctx context.Context, table sqldb.Name, to *sqldb.Table, isCopied func(column string) bool) (string, error) {
 	entry := OwnRows(table)
 	facts, err := l.read(ctx, "id = "+id(entry))
 	if err != nil {

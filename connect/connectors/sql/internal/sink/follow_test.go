@@ -225,6 +225,8 @@ func TestMigrationDiscardsOnlyWhatWillComeAgain(t *testing.T) {
 		"found rows, new key":       {ddl: filled, line: "c id=3 *v=c", want: before + "; 7 theirs", resends: true, stops: true},
 		"found rows, dropped":       {ddl: filled, line: "u *id=1", want: "db_t(id,v): 1 -; 2 a; 7 theirs", resends: true},
 		"found rows, said to be it": {ddl: filled, setting: "stale.rows=delete", line: "u *id=1", want: "db_t(id,v): 1 -; 2 -; 7 -"},
+		"dropped, not narrowed":     {ddl: own, setting: "narrow.columns=false", line: "u *id=1", want: "db_t(id,v): 1 -; 2 -", resends: true},
+		"lost, not narrowed":        {ddl: own, setting: "narrow.columns=false", line: "u *id=1", want: before},
 		"a former topic":            {ddl: own, setting: "topics=db.t", line: "u *id=1", want: "db_t(id,v): 1 -; 2 a", resends: true},
 	} {
 		e, records := newEventSink(t, c.ddl), script("r *id=1 v=a", "r *id=2 v=a", c.line)

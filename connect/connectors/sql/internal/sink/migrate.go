@@ -193,6 +193,9 @@ func (m *migration) drop(ctx context.Context, c *database.Column, clears bool) e
 	if !clears || m.follower.keepsDropped {
 		return nil
 	}
+	if holds, err := m.follower.binder.tracker.holdsDropped(ctx, m.row.topic); holds || err != nil {
+		return err
+	}
 	return m.update(ctx, c, "NULL", "IS NOT NULL")
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -27,6 +28,7 @@ type seenFields struct {
 
 	// The fields of the last row, which the next one usually has too, and the names that it lacked.
 	last, lacked []string
+	held         bool // see [tracker.holdsDropped]
 }
 
 // lackedBy adds the fields of a row, and returns the other ones that are still written. The result is valid until the next call.
@@ -53,6 +55,7 @@ type tracker struct {
 	*setup
 	namer     *namer
 	historian *historian
+	resends   sinkstate.Resends // zero outside of a worker
 
 	seen map[tableTopic]*seenFields
 }
@@ -72,13 +75,33 @@ func (tr *tracker) findLacked(ctx context.Context, t database.Table, from *plugi
 		}
 		tr.seen[key], seen.written = seen, len(seen.names)
 	}
-	lacked := seen.lackedBy(r.names, func(name string) bool { return tr.fields.Passes(from.Topic, name) })
-	if tr.missingFields != sinkkeys.KeepMissing {
-		r.lacked = lacked
-		r.clears = whole || isInferred(row.Schema) ||
-			(hasID(row) || hasID(from.Key)) && !slices.Contains(tr.namer.choices.keepMissing, r.topic)
+	r.clears = whole || isInferred(row.Schema) || (hasID(row) || hasID(from.Key)) && !slices.Contains(tr.namer.choices.keepMissing, r.topic)
+	return tr.setLacked(ctx, seen, from.Topic, r)
+}
+
+// setLacked asks about the source only when the fields have changed.
+func (tr *tracker) setLacked(ctx context.Context, seen *seenFields, topic string, r *record) (err error) {
+	changed := !slices.Equal(seen.last, r.names)
+	lacked := seen.lackedBy(r.names, func(name string) bool { return tr.fields.Passes(topic, name) })
+	if changed && r.captured && len(lacked) > 0 {
+		if seen.held, err = tr.holdsDropped(ctx, r.topic); err != nil {
+			seen.last = nil
+		}
 	}
-	return nil
+	if !seen.held && tr.missingFields != sinkkeys.KeepMissing {
+		r.lacked = lacked
+	}
+	return err
+}
+
+// holdsDropped reports whether the values of a dropped column may exist only in the copy, and are to stay. A source that has been restored
+// looks as if it had dropped its newer columns, but does not promise to send its rows again.
+func (tr *tracker) holdsDropped(ctx context.Context, topic string) (bool, error) {
+	if tr.narrows || tr.resends.Promised == nil {
+		return false, nil
+	}
+	promised, err := tr.resends.Promised(ctx, topic)
+	return !promised, err
 }
 
 // hasFixedFields reports whether a schema describes all records of its source, so that a missing field was dropped there. An inferred

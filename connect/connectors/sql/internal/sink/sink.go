@@ -115,7 +115,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 
 // UseResends implements [sinkstate.ResendUser].
 func (s *sink) UseResends(resends sinkstate.Resends) {
-	s.follower.resends = resends
+	s.follower.resends, s.tracker.resends = resends, resends
 }
 
 // Write implements plugin.Sink.
