@@ -48,3 +48,25 @@ func TestOnlyARepairDeletesAfterARestore(t *testing.T) {
 		}
 	}
 }
+
+func TestNewKeyInTheBacklogNeedsNoRepair(t *testing.T) {
+	t.Parallel()
+	eachPair(t, func(t *testing.T, from, to *rig.Server) {
+		source, target, c := pair(t, from, to)
+		source.run("CREATE TABLE orders (id int, n int NOT NULL, CONSTRAINT old PRIMARY KEY (id))")
+		run := c.Run()
+		says(t, c.Do("verify"), 0)
+		source.run("INSERT INTO orders VALUES (1, 5), (2, 5)")
+		target.await("SELECT count(*) FROM orders", "2")
+		run.Stop()
+		source.run("INSERT INTO orders VALUES (3, 6)",
+			"ALTER TABLE orders "+source.either("DROP CONSTRAINT old, ADD k serial PRIMARY KEY", "DROP PRIMARY KEY, ADD k int AUTO_INCREMENT PRIMARY KEY"),
+			"INSERT INTO orders (id, n) VALUES (1, 7)", "DELETE FROM orders WHERE id = 2")
+		run = c.Run()
+		says(t, c.Do("verify"), 0, "3 rows")
+		says(t, c.Do("finish"), 0, "3 rows")
+		if run.Printed("--repair") > 0 {
+			t.Error("a repair was advised")
+		}
+	})
+}

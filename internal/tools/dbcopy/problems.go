@@ -28,6 +28,14 @@ func (t *tracker) hasGap(table string) bool {
 	return slices.ContainsFunc(t.source.Conditions, func(x condition.Condition) bool { return isGap(x) && x.Table == table })
 }
 
+// passesByItself reports whether a connector's condition is about rows that are on their way, or about a table that is not followed.
+func (t *tracker) passesByItself(s *connectorStatus, x condition.Condition) bool {
+	if x.Code == "column_not_filled" { // the sink clears it at the first row that the source sends after a migration
+		return t.inSnapshot() || t.lagRecords() > 0
+	}
+	return s == &t.source && isGap(x) && (t.isSending(x.Table) || !slices.Contains(t.tables, x.Table))
+}
+
 // isWarning reports whether a condition is about a risk for one table, of which nothing is known to differ.
 func isWarning(x condition.Condition) bool {
 	return x.Severity == condition.Advice && !x.Lasting && x.Table != "" && !mayDiffer(x)
@@ -56,7 +64,7 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 		}
 		for _, x := range s.Conditions {
 			switch {
-			case isWarning(x), s == &t.source && isGap(x) && (t.isSending(x.Table) || !slices.Contains(t.tables, x.Table)):
+			case isWarning(x), t.passesByItself(s, x):
 			case x.Code == "key_collation" && c.keepsCollations: // the source cannot have such keys either
 			case mayDiffer(x):
 				problems = append(problems, copystate.Problem{Text: x.Text, Table: x.Table, Advice: repairAdvice, NeedsRepair: true})

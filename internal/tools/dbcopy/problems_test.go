@@ -58,3 +58,21 @@ func TestTrackerWaitsForTheSourcesOwnRepairs(t *testing.T) {
 		t.Error("the tracker waits for a repair that has failed")
 	}
 }
+
+func TestRowsThatAreOnTheirWayNeedNoRepair(t *testing.T) {
+	t.Parallel()
+	awaits := connectorStatus{Conditions: []condition.Condition{{Code: "column_not_filled", Table: "t", Severity: condition.Advice, Repair: condition.Resend, Lasting: true}}}
+	for name, x := range map[string]struct {
+		tracker  tracker
+		problems int
+	}{
+		"unread":    {tracker{offset: &sourceOffset{Gaps: []struct{ Table string }{{"s.t"}}}}, 0},
+		"unwritten": {tracker{offset: &sourceOffset{}, ends: offsets{"topic": 1}}, 0},
+		"missing":   {tracker{offset: &sourceOffset{}}, 1},
+	} {
+		x.tracker.sink = awaits
+		if got := new(Copy).problems(&x.tracker); len(got) != x.problems {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
