@@ -1,7 +1,10 @@
 package dbcopy
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 
 	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
@@ -55,12 +58,54 @@ func TestPostgresTargetTakesOver(t *testing.T) {
 // The copy's own tables are found by the search path, which both a schema named after the user and a setting of the database change.
 func TestPostgresSchemaChangesTheSearchPath(t *testing.T) {
 	t.Parallel()
+	for name, setting := range map[string]string{
+		"longer": `DATABASE %s SET search_path = app, "$user", public`, "without public": "DATABASE %s SET search_path = app",
+		"of the user": "ROLE postgres IN DATABASE %s SET search_path = app",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target, c := pair(t, postgres, postgres)
+			source.run("CREATE SCHEMA postgres", "CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY)", "INSERT INTO app.t DEFAULT VALUES",
+				"ALTER "+fmt.Sprintf(setting, source.name()))
+			c.Run()
+			source.run("INSERT INTO app.t DEFAULT VALUES")
+			target.await("SELECT count(*) FROM app.t", "2")
+			says(t, c.Do("finish"), 0, "can take over")
+			copycmd.CheckSchemasEqual(t, source.URL, target.URL)
+			const path = "SELECT current_setting('search_path') FROM t"
+			if got, want := target.freshValue("postgres", path), source.freshValue("postgres", path); got != want {
+				t.Errorf("the search path is %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestPostgresLedgerIsFoundAfterTheSearchPathHasChanged(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, postgres)
+	source.run("CREATE SCHEMA app", "ALTER DATABASE "+source.name()+" SET search_path = app")
+	if obstacles := newPGSchemas(t, source, target).cutOver(); obstacles != "" {
+		t.Fatal(obstacles)
+	}
+	later := newPGSchemas(t, source, target)
+	later.must((&ddl.Resolver{Ledger: later.ledger()}).TakeBack(t.Context(), later.facts(), later.comparer))
+	if got := target.freshValue("postgres", "SHOW search_path"); got != `"$user", public` {
+		t.Errorf("the search path was taken back to %s", got)
+	}
+}
+
+// Roles that are restored before a copy bring their search paths along.
+func TestPostgresTargetLacksTheSchemaOfItsSearchPath(t *testing.T) {
+	t.Parallel()
 	source, target, c := pair(t, postgres, postgres)
-	source.run("CREATE SCHEMA postgres", "CREATE SCHEMA app", "CREATE TABLE app.t (id serial PRIMARY KEY)", "INSERT INTO app.t DEFAULT VALUES",
-		"ALTER DATABASE "+source.name()+` SET search_path = app, "$user", public`)
+	source.run(`CREATE SCHEMA "App"`, `CREATE TABLE "App".t (id int PRIMARY KEY)`, `INSERT INTO "App".t VALUES (1)`)
+	for _, d := range []database{source, target} {
+		d.run("ALTER ROLE postgres IN DATABASE " + d.name() + ` SET search_path = "$user", "App"`)
+	}
+	const remedy = `CREATE SCHEMA IF NOT EXISTS "App"; GRANT USAGE, CREATE ON SCHEMA "App" TO "postgres"`
+	says(t, c.Do("run"), 1, remedy)
+	target.run(remedy)
 	c.Run()
-	source.run("INSERT INTO app.t DEFAULT VALUES")
-	target.await("SELECT count(*) FROM app.t", "2")
 	says(t, c.Do("finish"), 0, "can take over")
 	copycmd.CheckSchemasEqual(t, source.URL, target.URL)
 }

@@ -281,13 +281,10 @@ func TestPostgresContentsComeInTheCutover(t *testing.T) {
 		"SELECT setconfig::text FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase WHERE datname = current_database()")
 }
 
-func TestPostgresSettingsThatCannotBeCopied(t *testing.T) {
+func TestPostgresOrderOfTextCannotBeCopied(t *testing.T) {
 	t.Parallel()
 	source, target := create(t, postgres), create(t, postgres)
 	source.run("CREATE DATABASE " + source.name() + "_icu TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'de-DE'")
-	source.run("CREATE SCHEMA app", "ALTER DATABASE "+source.name()+" SET search_path = app")
-	s := newPGSchemas(t, source, target)
-	hasParts(t, s.cutOver(), "database setting search_path: it would hide the copy's own tables in the schema public")
 	source.Database = &copycmd.Database{URL: source.URL + "_icu"}
 	hasParts(t, newPGSchemas(t, source, target).cutOver(), "database collation de-DE: the target sorts text by C.UTF-8")
 }

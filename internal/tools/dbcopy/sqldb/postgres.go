@@ -18,7 +18,14 @@ import (
 const postgresSettings = `SET client_encoding = UTF8; SET datestyle = 'ISO, YMD'; SET intervalstyle = iso_8601; SET timezone = UTC;
 	SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; SET row_security = off; SET jit = off; SET standard_conforming_strings = on;
 	SET statement_timeout = 0; SET lock_timeout = '60s'; SET default_transaction_read_only = off;
-	SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('server_version_num')::int >= 170000`
+	SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('server_version_num')::int >= 170000;
+	` + keepOwnTables
+
+// keepOwnTables adds the schemas of Weir's tables to a session's search path. A cutover gives the target the source's path, which may
+// lack them, and must still find its ledger. It changes no path of a URL, which may separate two copies.
+const keepOwnTables = `SELECT set_config(name, setting || ', ' || string_agg(DISTINCT relnamespace::regnamespace::text, ', '), false) FROM pg_settings, pg_class c
+	WHERE name = 'search_path' AND source <> 'client' AND pg_get_userbyid(relowner) = current_user AND NOT pg_table_is_visible(c.oid)
+	AND relname IN ('` + LedgerTable + `', '` + OffsetsTable + `', '` + PositionsTable + `', '` + LoadsTable + `') GROUP BY name, setting`
 
 type postgresSession struct {
 	config *pgconn.Config
@@ -101,7 +108,8 @@ const postgresTriggers = `SELECT DISTINCT coalesce(pg_partition_root(tgrelid)::o
 
 func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 	about, err := db.Rows(ctx, "SELECT current_schema(), concat_ws(' ', pg_postmaster_start_time(), inet_server_port(), current_database()), "+
-		"EXISTS (SELECT FROM pg_largeobject_metadata), has_schema_privilege(current_schema(), 'CREATE')")
+		"EXISTS (SELECT FROM pg_largeobject_metadata), has_schema_privilege(current_schema(), 'CREATE'), "+
+		`(SELECT trim(p) FROM unnest(string_to_array(current_setting('search_path'), ',')) p WHERE trim(p) NOT IN ('"$user"', '""') LIMIT 1)`)
 	if err != nil {
 		return err
 	}
@@ -111,8 +119,11 @@ func readPostgres(ctx context.Context, db *DB, c *Catalog) error {
 	if c.MoneyScale = number(scale); err != nil {
 		return err
 	}
-	if about[0][3] != "t" {
-		c.MissingGrants = []string{"GRANT USAGE, CREATE ON SCHEMA " + PostgreSQL.Quote(cmp.Or(c.Namespace, "public")) + " TO " + PostgreSQL.Quote(db.User)}
+	const grant = "GRANT USAGE, CREATE ON SCHEMA %[1]s TO %[2]s"
+	if c.Namespace == "" { // no schema of the search path exists, or the user may use none
+		c.MissingGrants = []string{fmt.Sprintf("CREATE SCHEMA IF NOT EXISTS %[1]s; "+grant, cmp.Or(about[0][4], "public"), PostgreSQL.Quote(db.User))}
+	} else if about[0][3] != "t" {
+		c.MissingGrants = []string{fmt.Sprintf(grant, PostgreSQL.Quote(c.Namespace), PostgreSQL.Quote(db.User))}
 	}
 	rows, err := db.Rows(ctx, postgresTables)
 	if err != nil {

@@ -40,19 +40,25 @@ func offsetsStatement(db *dbtable.Conn) string {
 )` + end
 }
 
-// Create creates the offsets table if it does not exist, and checks that it can be used.
-func Create(ctx context.Context, db *dbtable.Conn) error {
+// Exists reports whether the database has the offsets table, and checks that it can be used.
+func Exists(ctx context.Context, db *dbtable.Conn) (bool, error) {
 	t, privileges := database.Table{Name: offsetsTable}, offsetsPrivileges
 	if db.Kind.IsMySQL() { // MySQL can grant privileges on tables that do not exist yet
 		privileges += ", CREATE"
 	}
 	if err := db.CheckPrivileges(ctx, privileges, t); err != nil {
-		return err
+		return false, err
 	}
 	columns, err := db.Columns(ctx, db, t)
-	if err == nil && len(columns) > 0 {
-		return nil
+	return len(columns) > 0, err
+}
+
+// Create creates the offsets table unless it [Exists].
+func Create(ctx context.Context, db *dbtable.Conn) error {
+	if exists, err := Exists(ctx, db); exists || err != nil {
+		return err
 	}
+	t := database.Table{Name: offsetsTable}
 	if err := db.Create(ctx, offsetsStatement(db)); err != nil {
 		if columns, _ := db.Columns(ctx, db, t); len(columns) > 0 { // in PostgreSQL, IF NOT EXISTS fails if another sink creates it meanwhile
 			return nil

@@ -72,13 +72,15 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 		return err
 	}
 	defer func() { _ = db.Close() }()
-	if err := offsets.Create(ctx, db); err != nil {
-		return err
-	}
 	if next == nil {
 		if err := deletePositions(ctx, db, name); err != nil {
 			return err
 		}
+		if exists, err := offsets.Exists(ctx, db); !exists || err != nil { // a cleanup leaves no new table
+			return err
+		}
+	} else if err := offsets.Create(ctx, db); err != nil {
+		return err
 	}
 	return offsets.Set(ctx, db, name, next)
 }

@@ -15,7 +15,6 @@ type comparison struct {
 	from, to   *sqldb.DB
 	want, have *catalog // of the source, and of the target
 	quotesAll  bool
-	ownSchemas [][]string // the rows of ownSchemasQuery
 
 	plans    map[*object]*plan // for the objects of the source that differ
 	outgrown map[*object]bool  // the tables of both catalogs that ALTER TABLE cannot make equal

@@ -101,9 +101,6 @@ func (x *comparison) read(ctx context.Context) error {
 	const versionQuery = "SELECT current_setting('server_version_num')::int / 10000"
 	ours, sourceErr := x.from.Value(ctx, versionQuery)
 	theirs, targetErr := x.to.Value(ctx, versionQuery)
-	if targetErr == nil {
-		x.ownSchemas, targetErr = x.to.Rows(ctx, ownSchemasQuery)
-	}
 	if err := errors.Join(sourceErr, targetErr); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ const settingsQuery = `WITH known AS MATERIALIZED (
 const layersQuery = `WITH db AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
 names AS (SELECT unnest(string_to_array(%s, ' ')) AS name),
 holders AS MATERIALIZED (SELECT DISTINCT refobjid AS id FROM pg_shdepend, db WHERE refclassid = 1260 AND (dbid = db.oid OR classid = 1262 AND objid = db.oid))
-SELECT json_build_object('user', session_user, 'roles', ARRAY(SELECT rolname FROM pg_roles), 'layers', json_agg(l ORDER BY rank),
+SELECT json_build_object('roles', ARRAY(SELECT rolname FROM pg_roles), 'layers', json_agg(l ORDER BY rank),
 	'users', ARRAY(SELECT rolname FROM pg_roles r, db WHERE r.oid = datdba OR rolname = session_user
 		OR EXISTS (SELECT FROM holders WHERE id = r.oid OR NOT rolsuper AND pg_has_role(r.oid, id, 'MEMBER')))) FROM (
 	SELECT 0 AS rank, '' AS role, name, reset_val AS value, false AS local FROM pg_settings JOIN names USING (name)
@@ -52,7 +52,6 @@ type layer struct {
 }
 
 type sessionSettings struct {
-	User   string
 	Roles  []string
 	Users  []string // the roles that have to do with this database
 	Layers []layer
@@ -116,12 +115,9 @@ func (x *comparison) settingDifference(ctx context.Context, key settingKey, valu
 		d.Kind, d.Name, alter = "role setting", key.Role+"."+key.Name, "ALTER ROLE "+quote(key.Role)+" IN DATABASE "+quote(x.to.Database)
 	}
 	isSecret, statement := strings.Contains(key.Name, "."), assignment(alter, key.Name, value)
-	_, hasOwnPath := theirs.values[settingKey{theirs.User, "search_path"}]
 	switch {
 	case key.Role != "" && !slices.Contains(theirs.Roles, key.Role):
 		d.Obstacle = lacksRole(key.Role)
-	case key.Name == "search_path" && (key.Role == theirs.User || key.Role == "" && !hasOwnPath):
-		d.Obstacle = x.hidesOwnTables(alter, value)
 	case key.Name == "lc_monetary":
 		d.Obstacle = x.rescalesMoney(ctx, value)
 	}
@@ -180,20 +176,4 @@ func (x *comparison) rescalesMoney(ctx context.Context, locale string) string {
 		return ""
 	}
 	return "amounts have another number of decimals in " + locale + ", so it would change the copied ones; set it in the target, and start another copy"
-}
-
-// ownSchemasQuery lists the schemas in which the copy's sessions find its tables, unless its URL sets their search path.
-const ownSchemasQuery = `SELECT quote_ident(coalesce(nspname, current_schema())) FROM pg_settings
-	LEFT JOIN (pg_class c JOIN pg_namespace n ON n.oid = relnamespace) ON relname LIKE 'weir\_%' AND relkind = 'r' AND pg_table_is_visible(c.oid)
-	WHERE name = 'search_path' AND source NOT IN ('client', 'session')`
-
-// hidesOwnTables returns the obstacle to a search path on which the cutover would lose its ledger, or "".
-func (x *comparison) hidesOwnTables(alter, path string) string {
-	schemas := strings.Split(meaningOf("search_path", strings.ReplaceAll(path, `"$user"`, x.to.User)), ",")
-	for _, row := range x.ownSchemas {
-		if !slices.Contains(schemas, row[0]) {
-			return fmt.Sprintf("it would hide the copy's own tables in the schema %s; run this in the target after the cutover: %s SET search_path = %s", row[0], alter, path)
-		}
-	}
-	return ""
 }
