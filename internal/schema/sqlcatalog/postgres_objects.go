@@ -44,7 +44,9 @@ const (
 		UNION ALL SELECT polrelid, 'policy', polname FROM pg_policy
 		UNION ALL SELECT inhparent, 'child table', relname FROM pg_inherits JOIN pg_class ON oid = inhrelid WHERE NOT relispartition
 		UNION ALL SELECT conrelid, 'partition constraint', conname FROM pg_constraint JOIN pg_class p ON p.oid = conrelid
-			WHERE relispartition AND conislocal AND conparentid = 0 AND contype IN ('c', 'f', 'u', 'p', 'x')
+			WHERE relispartition AND conislocal AND conparentid = 0 AND contype IN ('c', 'f', 'x')
+		UNION ALL SELECT indrelid, 'partition constraint', x.relname FROM pg_index JOIN pg_class p ON p.oid = indrelid JOIN pg_class x ON x.oid = indexrelid
+			WHERE p.relispartition AND NOT x.relispartition AND indisunique AND indisvalid
 		) o(owner, kind, name) ON c.oid = coalesce(pg_partition_root(owner), owner) ORDER BY kind, name`
 
 	postgresSequences = `SELECT n.nspname, s.relname, seqstart, seqmin, seqmax, seqincrement, seqcycle, tn.nspname, t.relname
