@@ -80,7 +80,10 @@ var features = []feature{
 	},
 	{
 		name: "table", portable: true,
-		add:    both("CREATE TABLE notes (id $counter PRIMARY KEY, body varchar(20) NOT NULL DEFAULT 'empty')"),
+		add: text{
+			"CREATE TABLE notes (id $counter PRIMARY KEY, body varchar(20) NOT NULL DEFAULT 'empty')",
+			"CREATE TABLE notes (id $counter PRIMARY KEY, body varchar(20) NOT NULL DEFAULT 'empty', state enum('new', 'read') NOT NULL)",
+		},
 		remove: both("DROP TABLE notes"),
 		uses:   []string{"INSERT INTO notes (id) VALUES ($id)"}, shows: []string{"notes"},
 	},

@@ -214,7 +214,7 @@ func TestTranslatedTablesBehaveAsTheirSource(t *testing.T) {
 
 		r.converge(ddl.Current)
 		r.target.run("INSERT INTO posts (id, author) VALUES (9, 99)", "DELETE FROM posts") // the sink writes the tables in any order
-		r.lacks()
+		r.lacks(otherZone)
 		agree(s, r.target, "INSERT INTO users (email) VALUES ('a'), ('A'), ('b')", "SELECT id FROM users ORDER BY id",
 			"SELECT role FROM users", "SELECT quip FROM users", "SELECT blank FROM users", "SELECT word FROM users", "SELECT bio FROM users", "SELECT mood FROM users",
 			usersWith("credit = -1.5 AND big + 0 = 5 AND ratio = 0.5 AND born = '2000-01-31' AND opens = '09:30:00' AND seen = '2020-01-01 10:00:00' AND score = 7"),
@@ -236,7 +236,7 @@ func TestTranslatedTablesBehaveAsTheirSource(t *testing.T) {
 		// The cutover can be taken back with the rows, and repeated.
 		r.takeBack()
 		r.target.run("INSERT INTO posts (id, author) VALUES (9, 99)", "DELETE FROM posts WHERE id = 9")
-		r.lacks()
+		r.lacks(otherZone)
 		agree(s, r.target, "INSERT INTO posts (id, author) VALUES (9, 99)", "SELECT id FROM posts ORDER BY id")
 	})
 }
@@ -298,7 +298,7 @@ func TestEquivalentSchemaIsNoDifference(t *testing.T) {
 				fmt.Sprintf("CREATE TABLE POSTS (ID int PRIMARY KEY, AUTHOR %s, CONSTRAINT fk%d FOREIGN KEY (AUTHOR) REFERENCES USERS (ID) ON DELETE CASCADE)", big, i),
 				fmt.Sprintf("CREATE INDEX by%d ON POSTS (AUTHOR%s)", i, []string{"", ", ID"}[i]), "CREATE VIEW EMAILS AS SELECT EMAIL FROM USERS")
 		}
-		if r.lacks(); len(r.resolved) > 0 {
+		if r.lacks(otherZone); len(r.resolved) > 0 {
 			t.Errorf("the target was changed: %q", r.resolved)
 		}
 		r.source.run("ALTER TABLE POSTS DROP "+r.source.either("CONSTRAINT", "FOREIGN KEY")+" fk0", "ALTER TABLE USERS DROP CONSTRAINT one0")
@@ -308,7 +308,7 @@ func TestEquivalentSchemaIsNoDifference(t *testing.T) {
 			}
 			return
 		}
-		r.lacks()
+		r.lacks(otherZone)
 		agree(r.source, r.target, "INSERT INTO POSTS VALUES (1, 77)", "INSERT INTO USERS (EMAIL) VALUES ('a'), ('a')")
 	})
 }
@@ -328,11 +328,12 @@ func TestWhatPostgresHasAlone(t *testing.T) {
 				"CREATE MATERIALIZED VIEW frozen AS SELECT 1", "CREATE VIEW inner_view AS SELECT * FROM skipped", "CREATE VIEW outer_view AS SELECT * FROM inner_view",
 				"CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'", "CREATE FUNCTION noop() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
 				"CREATE TRIGGER touch BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION noop()", "CREATE POLICY mine ON t USING (true)",
-				"CREATE TABLE files (id int PRIMARY KEY, content oid)", "SELECT lo_create(0)")
+				"CREATE TABLE files (id int PRIMARY KEY, content oid)", "SELECT lo_create(0)", "CREATE TABLE days (id int PRIMARY KEY, n int) PARTITION BY RANGE (id)",
+				"CREATE TABLE early PARTITION OF days (UNIQUE (n)) DEFAULT", "CREATE UNIQUE INDEX inherited ON days (id, n)", "CREATE UNIQUE INDEX local ON early (n)")
 			r.selection = sqldb.Selection{ExcludeTables: []string{"skipped"}, ExcludeColumns: []string{"t.secret"}}
 			want := []string{
 				"check t.t_name_check", "generated column t.twice", "deferrable key t.t_place_key", "child table u.child", "index t.docs", "materialized view frozen",
-				"function one", "trigger t.touch", "policy t.mine", "large objects db",
+				"function one", "trigger t.touch", "policy t.mine", "large objects db", "partition constraint days.early_n_key", "partition constraint days.local",
 			}
 			hasSequences := to != nil && !rig.IsMySQL()
 			if !hasSequences {
@@ -372,7 +373,7 @@ func TestWhatMySQLHasAlone(t *testing.T) {
 				CONSTRAINT loose FOREIGN KEY (up) REFERENCES t (id) ON DELETE CASCADE)`,
 				"CREATE VIEW emails AS SELECT email FROM t", "CREATE PROCEDURE tidy() DELETE FROM t", "CREATE TRIGGER stamp BEFORE INSERT ON t FOR EACH ROW SET @a = 1",
 				"CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO CALL tidy()")
-			want := []string{"default t.posted", "generated column t.twice", "invisible column t.hidden", "index t.words", "view emails"}
+			want := []string{"default t.posted", "generated column t.twice", "invisible column t.hidden", "index t.words", "view emails", otherZone}
 			others := []string{"procedure tidy", "trigger t.stamp", "event nightly"}
 
 			// MariaDB hides the triggers and the actions of foreign keys from a user who can only read.

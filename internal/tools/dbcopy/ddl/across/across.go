@@ -91,6 +91,9 @@ func (cm *Comparer) Compare(ctx context.Context) (*ddl.Comparison, error) {
 	c.compareSequences()
 	c.compareOthers()
 	c.dropSurplusTables(tables)
+	if err := c.compareZones(ctx, tables); err != nil {
+		return nil, err
+	}
 	return &ddl.Comparison{Objects: c.objects, Differences: slices.Concat(c.first, middle, c.last)}, nil
 }
 

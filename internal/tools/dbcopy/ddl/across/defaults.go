@@ -1,6 +1,7 @@
 package across
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 // compareDefault compares any default but a counter. An expression that is not recognized in the target is the user's translation.
 func (c *comparison) compareDefault(t *table, col *column, ours value) {
 	o, theirs := t.object("default", col.Name), col.def.value
-	ours = fitClock(col, ours)
+	ours = fitClock(col, c.withHiddenDefault(col, ours))
 	sql, isTranslated := c.defaultFor(col, ours)
 	// The target's default is known to be wrong if it is the sink's, or if the source has had one that the copy has translated.
 	isStale := theirs.kind == literal && col.late || theirs.kind != none && theirs.kind != expression && c.facts.HasSeen(o)
@@ -24,7 +25,8 @@ func (c *comparison) compareDefault(t *table, col *column, ours value) {
 		if theirs.kind != none {
 			has = "has " + col.def.fallback
 		}
-		t.lack(o, fmt.Sprintf("%s cannot be translated, and the target's column %s; give it a default that does the same", defaultSQL(c.Source, col.Column), has))
+		t.lack(o, fmt.Sprintf("%s cannot be translated, and the target's column %s; give it a default that does the same",
+			cmp.Or(defaultSQL(c.Source, col.Column), ours.text), has))
 	case !isTranslated:
 	case c.isSameDefault(col, ours, theirs):
 		c.note(o)
@@ -32,6 +34,14 @@ func (c *comparison) compareDefault(t *table, col *column, ours value) {
 		c.note(o)
 		c.setDefault(t, col, sql, ours)
 	}
+}
+
+// withHiddenDefault adds the default that MySQL does not show: a required enum gets its first value, also in strict mode.
+func (c *comparison) withHiddenDefault(col *column, v value) value {
+	if labels := labelsOf(col.Column); v.kind == none && c.from == sqldb.MySQL && c.to != c.from && col.NotNull && labels != nil {
+		return value{kind: literal, text: labels[0]}
+	}
+	return v
 }
 
 func (c *comparison) isSameDefault(col *column, ours, theirs value) bool {
@@ -94,7 +104,7 @@ func (c *comparison) defaultFor(col *column, v value) (string, bool) {
 
 // nowFor returns the current time for a timestamp. An instant is stored in UTC where the type has no zone, as the sink does.
 func (c *comparison) nowFor(col *column, v value) string {
-	digits, isUTC := min(v.digits, col.Scale), v.isUTC || col.Type == "timestamptz" || c.from == sqldb.MySQL && col.Type == "timestamp"
+	digits, isUTC := min(v.digits, col.Scale), v.isUTC || c.isInstant(col)
 	have := c.shapeOf(col.def.declared)
 	switch {
 	case c.to == sqldb.SQLite && digits > 0:
@@ -102,15 +112,23 @@ func (c *comparison) nowFor(col *column, v value) string {
 	case c.to == sqldb.SQLite:
 		return "CURRENT_TIMESTAMP"
 	case c.to == sqldb.PostgreSQL && isUTC && have.family == "timestamp":
-		return fmt.Sprintf("timezone('utc', CURRENT_TIMESTAMP(%d))", digits)
+		return "timezone('utc', " + c.postgresNow(digits) + ")"
 	case c.to == sqldb.PostgreSQL:
-		return fmt.Sprintf("CURRENT_TIMESTAMP(%d)", digits)
+		return c.postgresNow(digits)
 	case isUTC && !strings.HasPrefix(strings.ToLower(col.def.declared), "timestamp"):
 		return fmt.Sprintf("(utc_timestamp(%d))", digits)
 	case digits == have.scale && have.family == "timestamp":
 		return fmt.Sprintf("CURRENT_TIMESTAMP(%d)", digits)
 	}
 	return fmt.Sprintf("(now(%d))", digits)
+}
+
+// postgresNow cuts the time if the source does. PostgreSQL rounds it, so a new row would often lie in the future.
+func (c *comparison) postgresNow(digits int) string {
+	if c.from == sqldb.MySQL && digits <= 3 {
+		return "date_trunc('" + map[bool]string{false: "milliseconds", true: "second"}[digits == 0] + "', CURRENT_TIMESTAMP)"
+	}
+	return fmt.Sprintf("CURRENT_TIMESTAMP(%d)", digits)
 }
 
 // uuidFor returns a random UUID. MySQL's own function is not used for PostgreSQL's, because its values can be guessed.

@@ -49,6 +49,7 @@ var (
 	bareLiteral     = regexp.MustCompile(`^\(*(?i:(-?\d+(?:\.\d+)?(?:e[-+]?\d+)?|true|false)|b'([01]+)'|x'([0-9a-f]*)'|0x([0-9a-f]+)|(null)|(array\[\]))` + afterLiteral)
 	clockCall       = regexp.MustCompile(`^(\w+)(?:\((\d?)\))?$`)
 	utcCall         = regexp.MustCompile(`^(?:timezone\('utc'::text,(.*)\)|(.*)attimezone'utc'::text)$`)
+	cutCall         = regexp.MustCompile(`^date_trunc\('(second|milliseconds)'::text,(?:current_timestamp|now\(\))\)$`)
 	numberText      = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][-+]?\d+)?$`)
 )
 
@@ -143,6 +144,9 @@ func readCall(sql string) value {
 		text, v.isUTC = found[1]+found[2], true
 	} else if uncast, ok := strings.CutSuffix(text, "::text"); ok && strings.Contains(text, "uuid") {
 		text = withoutParentheses(uncast)
+	}
+	if found := cutCall.FindStringSubmatch(text); found != nil {
+		return value{kind: now, digits: map[string]int{"milliseconds": 3}[found[1]], isUTC: v.isUTC}
 	}
 	found := clockCall.FindStringSubmatch(strings.TrimPrefix(strings.TrimPrefix(text, "public."), "extensions."))
 	if found == nil {
