@@ -30,12 +30,12 @@ func TestARowFitsIntoMySQL(t *testing.T) {
 		table.Columns = append(table.Columns, &sqldb.Column{Name: fmt.Sprint("c", i), Type: "varchar", Length: length})
 	}
 	types, warnings := fmt.Sprint(toMySQL(table).ColumnTypes(table)), toMySQL(table).typeWarnings(table)
-	for text, want := range map[string]int{"VARCHAR(350) COLLATE": 1, "VARCHAR(20) COLLATE": 1, "VARCHAR(60)": 17, "VARCHAR(5000)": 2, "LONGTEXT": 61} {
+	for text, want := range map[string]int{"VARCHAR(680) COLLATE": 1, "VARCHAR(20) COLLATE": 1, "VARCHAR(60)": 17, "VARCHAR(5000)": 2, "LONGTEXT": 61} {
 		if got := strings.Count(types, text); got != want {
 			t.Errorf("%d columns are %s, want %d", got, text, want)
 		}
 	}
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "wide.c0: a key of more than 350") {
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "wide.c0: a key of more than 680") {
 		t.Error(warnings)
 	}
 }

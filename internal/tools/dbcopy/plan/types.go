@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/weirstream/weir/internal/schema/sqltypes"
@@ -215,14 +216,14 @@ func limitOf(t sqltypes.Type, to sqldb.Kind, declared string) string {
 }
 
 const (
-	longText = "LONGTEXT"
-	longBlob = "LONGBLOB"
+	longText     = "LONGTEXT"
+	longBlob     = "LONGBLOB"
+	bytesPerChar = 4
 )
 
 // fitMySQL gives text and bytes of a limited length a type with that limit, for as long as a row has room for them. MySQL counts their
 // longest values against the size of a row, and InnoDB the short ones against half a page. A column of a unique index must have such a type.
 func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []ColumnType) {
-	const bytesPerChar = 4
 	rowBytes, pageBytes, rooms := 60_000-40*len(columns), 7500-40*len(columns), keyRooms(t, columns, types)
 	for i, c := range columns {
 		length, size := 0, 0
@@ -247,27 +248,52 @@ func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []Col
 
 // keyRooms returns how many characters each long column of a unique index may have, so that all its indexes fit. It is 0 for the others.
 func keyRooms(t *sqldb.Table, columns []*sqldb.Column, types []ColumnType) []int {
-	const maxKeyChars = 700
+	const (
+		maxRoom     = 700
+		maxKeyBytes = 3072
+	)
 	rooms := make([]int, len(columns))
 	for n, key := range append([][]string{t.Key()}, t.Uniques...) {
-		var long []int
-		total := 0
+		if slices.Contains(key, "") { // such an index is not translated
+			continue
+		}
+		widths, free := map[int]int{}, maxKeyBytes // the bytes of one character of each long column
 		for i, c := range columns {
-			if declared := types[i].Declared; slices.Contains(key, c.Name) && (declared == longText || declared == longBlob || declared == "JSON" && n == 0) {
-				long, total = append(long, i), total+cmp.Or(c.Length, maxKeyChars+1)
+			switch declared := types[i].Declared; {
+			case !slices.Contains(key, c.Name):
+			case declared == longBlob:
+				widths[i] = 1
+			case declared == longText, declared == "JSON" && n == 0:
+				widths[i] = bytesPerChar
+			default:
+				free -= maxKeyPartBytes(declared)
 			}
 		}
-		for _, i := range long {
-			room := maxKeyChars / len(long)
-			if total <= maxKeyChars {
-				room = columns[i].Length
+		// The long columns share one limit, the highest that fits. Some bytes stay free, so that a number can join the key later.
+		length := func(i, limit int) int { return min(cmp.Or(columns[i].Length, limit), limit) }
+		limit := sort.Search(maxRoom, func(limit int) bool {
+			size := 0
+			for i, width := range widths {
+				size += width * length(i, limit+1)
 			}
-			if !slices.Contains(key, "") { // such an index is not translated
-				rooms[i] = min(cmp.Or(rooms[i], room), room)
-			}
+			return size > min(free, bytesPerChar*maxRoom)
+		})
+		for i := range widths {
+			rooms[i] = min(cmp.Or(rooms[i], maxRoom), length(i, limit))
 		}
 	}
 	return rooms
+}
+
+// maxKeyPartBytes returns how much of an index a type of a fixed size may take. The longest text among them is a UUID.
+func maxKeyPartBytes(declared string) int {
+	switch {
+	case strings.Contains(declared, "CHAR("):
+		return bytesPerChar * 36
+	case strings.HasPrefix(declared, "DECIMAL"):
+		return 30
+	}
+	return 8
 }
 
 func (d Databases) mysqlKeyType(long ColumnType, length, room int) (t ColumnType) {
