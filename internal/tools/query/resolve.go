@@ -103,6 +103,8 @@ func (r *runner) columnHint(mistake *translate.Error) string {
 	for _, t := range r.opened {
 		if why := t.WhyNoFields(); why != "" {
 			return why + "."
+		} else if t.Definition() != nil && slices.Contains(slices.Concat(t.Names()[:table.FirstField]...), mistake.Missing) {
+			return fmt.Sprintf("* has only the columns of a captured table, so a subquery of %s must select *, %s.", t, mistake.Missing)
 		}
 	}
 	return "DESCRIBE lists the columns of a table."

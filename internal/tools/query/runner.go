@@ -86,7 +86,7 @@ func (r *runner) prepare(ctx context.Context) (a *attempt, err error) {
 	a.Plan, err = r.statement.Translate(func(name []string) (*translate.Table, error) {
 		t, err := r.open(ctx, name)
 		if err == nil && described[t] == nil {
-			described[t] = &translate.Table{Columns: columnsOf(t)}
+			described[t] = tableOf(t)
 			a.sources[described[t]] = t
 		}
 		return described[t], err
@@ -94,13 +94,17 @@ func (r *runner) prepare(ctx context.Context) (a *attempt, err error) {
 	return a, err
 }
 
-func columnsOf(t *table.Table) (columns []translate.Column) {
+func tableOf(t *table.Table) *translate.Table {
+	described := &translate.Table{}
+	if d := t.Definition(); d != nil {
+		described.Own, described.Key = d.Columns, d.Key
+	}
 	for i, names := range t.Names() {
-		columns = append(columns, translate.Column{
+		described.Columns = append(described.Columns, translate.Column{
 			Names: names, Type: t.Type(i), IsRecord: i <= table.Timestamp, IsOnRequest: i < table.FirstField && !t.IsOfUse(i),
 		})
 	}
-	return columns
+	return described
 }
 
 func (r *runner) fixEnds(ctx context.Context) error {
@@ -172,14 +176,17 @@ func (r *runner) change(before *translate.Table, t *table.Table) string {
 	if t.TakeRevision() {
 		return "another schema"
 	}
-	takesAll := before.TakesAll || r.statement.Mentions("natural")
-	for i, column := range columnsOf(t) {
+	takesAll, now := before.TakesAll || r.statement.Mentions("natural"), tableOf(t)
+	for i, column := range now.Columns {
 		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {
 		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !isSame(column, before.Columns[i]):
 			return "the column " + name
 		case !isNew && before.Used[i] && column.Type != before.Columns[i].Type:
 			return "another type in " + name
 		}
+	}
+	if takesAll && !slices.Equal(before.Own, now.Own) {
+		return "other columns"
 	}
 	return ""
 }

@@ -123,6 +123,22 @@ func (c *Catalog) Single(t value.Type) *Function {
 	return f
 }
 
+// Shared returns the aggregate for a column of a table whose key is in GROUP BY. That key is only what its records say, so this checks it.
+func (c *Catalog) Shared(t value.Type, column string) *Function {
+	f := c.aggregate("shared "+column, t, func() (func(row), func(int64) value.Value) {
+		var first *value.Value
+		return func(v row) {
+			if first == nil {
+				first = new(v[0].Clone())
+			} else if *first != v[0] {
+				c.fail("the column %s has several values for one key of its table; write it in GROUP BY, or in an aggregate such as min(%[1]s)", column)
+			}
+		}, func(int64) value.Value { return *first }
+	}, t)
+	f.TakesNulls = true
+	return f
+}
+
 // reduce returns the fold that combines values of a codec, and then makes a result of the total.
 func reduce[T any](in codec[T], combine func(total, next T) T, result func(total T, count int64) value.Value) fold {
 	return func() (func(row), func(int64) value.Value) {

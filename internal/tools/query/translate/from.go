@@ -93,14 +93,7 @@ func (t *translator) table(outer *scope, name *ast.RangeVar) relation {
 	t.Scans++
 	// SQLite builds no index on a virtual table, and would scan it for each row of a join. It does index the rows of a subquery.
 	alias := t.newAlias()
-	r := relation{alias: alias, sql: fmt.Sprintf("(SELECT * FROM %s) AS %s", TableName(slices.Index(t.Tables, table)), alias)}
-	for i, c := range table.Columns {
-		for _, name := range c.Names {
-			e := expr{sql: alias + "." + ColumnName(i), typ: c.Type, isStored: true}
-			r.columns = append(r.columns, column{expr: e, name: name, heading: name, isRecord: c.IsRecord, source: table, index: i})
-		}
-	}
-	return r
+	return relation{alias: alias, columns: table.columnsAs(alias), sql: fmt.Sprintf("(SELECT * FROM %s) AS %s", TableName(slices.Index(t.Tables, table)), alias)}
 }
 
 func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation {
@@ -122,7 +115,7 @@ func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation 
 		r.columns = append(r.columns, column{expr: t.make(value.Int8, "%s.%s", alias, ColumnName(len(f.Columns))), name: "ordinality", heading: "ordinality"})
 	}
 	if r = t.renamed(r, tableName{name: name}, item.GetAlias()); len(r.columns) == 1 && r.columns[0].name != name { // the table's name is that of its value too
-		r.columns = append(r.columns, column{expr: r.columns[0].expr, name: name, heading: name, isHidden: true, isTable: true})
+		r.columns = append(r.columns, column{expr: r.columns[0].expr, name: name, heading: name, isHidden: true, isExtra: true})
 	}
 	return r
 }
@@ -161,7 +154,7 @@ func (t *translator) using(j *ast.JoinExpr, left []column, right *relation) (mer
 		}
 	}
 	for _, name := range names {
-		a, b := t.find(left, tableName{}, name), t.find(right.columns, tableName{}, name)
+		a, b := t.findAny(left, name), t.findAny(right.columns, name)
 		if a == nil || b == nil {
 			panic(bailout{&Error{Text: "no such column on both sides of the join: " + name, Offset: -1, Missing: name}})
 		}

@@ -52,6 +52,11 @@ func (g *grouping) keyFor(e expr) (expr, bool) {
 	return e, i >= 0
 }
 
+// hasAll reports whether there is one set, with all columns of a table's key.
+func (g *grouping) hasAll(key []expr) bool {
+	return len(key) > 0 && len(g.sets) == 1 && !slices.ContainsFunc(key, func(e expr) bool { return g.indexOf(e.sql) < 0 })
+}
+
 func (g *grouping) add(aggregate expr) expr {
 	i := slices.IndexFunc(g.aggregates, func(other expr) bool { return other.sql == aggregate.sql })
 	if i < 0 {

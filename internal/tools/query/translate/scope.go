@@ -15,11 +15,34 @@ type column struct {
 	isHidden      bool // * leaves it out
 	needsTable    bool // USING has merged it, so its name alone means the merged one
 	isRecord      bool
-	isTable       bool // its name is that of a function's table, which counts only where no column has it
+	isExtra       bool // its name counts only where no other column has it: that of a function's table, or see [Table.Own]
 	isUnfinished  bool // it is of a recursive query that is reading itself
 
 	source *Table // if it is one of that
 	index  int
+	key    []expr // see [Table.Key]
+}
+
+// columnsAs returns the columns of an item of FROM.
+func (table *Table) columnsAs(alias string) (columns []column) {
+	stored := func(i int) expr {
+		return expr{sql: alias + "." + ColumnName(i), typ: table.Columns[i].Type, isStored: true}
+	}
+	order, key := slices.Clone(table.Own), mapped(table.Key, stored)
+	for i := range table.Columns {
+		if !slices.Contains(table.Own, i) {
+			order = append(order, i)
+		}
+	}
+	for position, i := range order {
+		isExtra := table.Own != nil && position >= len(table.Own)
+		for _, name := range table.Columns[i].Names {
+			columns = append(columns, column{
+				expr: stored(i), name: name, heading: name, isHidden: isExtra, isExtra: isExtra, isRecord: table.Columns[i].IsRecord, source: table, index: i, key: key,
+			})
+		}
+	}
+	return columns
 }
 
 func (c column) isRecursive() bool { return c.isUnfinished }
@@ -55,12 +78,24 @@ func sameName(parsed, name string) bool {
 	return strings.EqualFold(parsed, name) || len(name) > maxNameBytes && strings.EqualFold(parsed, strings.ToValidUTF8(name[:maxNameBytes], ""))
 }
 
-// find returns the column that a name stands for, or nil. Of several, that with the same case wins.
+// find returns the column that a name stands for, or nil. It passes over the extras.
 func (t *translator) find(columns []column, table tableName, name string) *column {
+	return t.findAmong(columns, false, table, name)
+}
+
+func (t *translator) findAny(columns []column, name string) *column {
+	if c := t.find(columns, tableName{}, name); c != nil {
+		return c
+	}
+	return t.findAmong(columns, true, tableName{}, name)
+}
+
+// findAmong looks at the extras, or at the other columns. Of several, that with the same case wins.
+func (t *translator) findAmong(columns []column, extras bool, table tableName, name string) *column {
 	var found []*column
 	t.spend(len(columns))
 	for i := range columns {
-		if c := &columns[i]; sameName(name, c.name) && !c.isTable && (table.name == "" && !c.needsTable || table.name != "" && table.means(c.table)) {
+		if c := &columns[i]; sameName(name, c.name) && c.isExtra == extras && (table.name == "" && !c.needsTable || table.name != "" && table.means(c.table)) {
 			found = append(found, c)
 		}
 	}
@@ -83,20 +118,21 @@ func splitName(ref *ast.ColumnRef) (table tableName, name string) {
 }
 
 // resolve returns the innermost column with a name, and its scope.
-func (t *translator) resolve(inner *scope, table tableName, name string) (*column, *scope) {
+func (t *translator) resolve(inner *scope, table tableName, name string) (extra *column, owner *scope) {
 	for s := inner; s != nil; s = s.parent {
-		if c := t.find(s.columns, table, name); c != nil {
+		if c := t.find(s.columns, table, name); c != nil && extra != nil && extra.source != nil {
+			t.refuse("%s may be the record's, or a column of the outer query; write its table before it", name)
+		} else if c != nil {
 			return c, s
-		} else if table.name != "" && slices.ContainsFunc(s.columns, func(c column) bool { return table.means(c.table) }) {
+		}
+		if extra == nil {
+			extra, owner = t.findAmong(s.columns, true, table, name), s
+		}
+		if table.name != "" && slices.ContainsFunc(s.columns, func(c column) bool { return table.means(c.table) }) {
 			break
 		}
 	}
-	for s := inner; s != nil && table.name == ""; s = s.parent {
-		if i := slices.IndexFunc(s.columns, func(c column) bool { return c.isTable && sameName(name, c.name) }); i >= 0 {
-			return &s.columns[i], s
-		}
-	}
-	return nil, nil
+	return extra, owner
 }
 
 func (t *translator) columnRef(s *scope, table tableName, name string) expr {
@@ -150,6 +186,10 @@ func (t *translator) use(owner *scope, c *column) expr {
 	if g := owner.grouped(); g != nil {
 		if key, isKey := g.keyFor(e); isKey {
 			return key
+		} else if g.hasAll(c.key) {
+			shared := t.apply(t.catalog.Shared(e.typ, c.name), e)
+			shared.isStored = true
+			return g.add(shared)
 		}
 		g.loose = append(g.loose, t.errorAt(t.at, "the column %s must be in GROUP BY, or in an aggregate such as min(%[1]s)", c.name))
 	}

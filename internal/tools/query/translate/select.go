@@ -104,7 +104,7 @@ func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
 	t.spend(len(s.columns))
 	for i := range s.columns {
 		c := &s.columns[i]
-		if table.name == "" && c.isHidden || table.name != "" && !table.means(c.table) || c.isHidden && !c.needsTable || t.leavesOut(c) {
+		if table.name == "" && c.isHidden || table.name != "" && !table.means(c.table) || c.isExtra || t.leavesOut(c) {
 			continue
 		}
 		if all = append(all, target{column: c, name: c.name, heading: c.heading}); c.source != nil {

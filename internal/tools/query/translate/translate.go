@@ -32,6 +32,10 @@ func (e *Error) Error() string { return e.Text }
 // Table is a table that a statement may read. SQLite knows it by [TableName] and [ColumnName].
 type Table struct {
 	Columns []Column
+	// Own has the columns of a captured table, in their order. Any other is then an extra: * lacks it, and its name counts only where
+	// nothing else has that. So a statement for the table's database means the same here.
+	Own []int
+	Key []int // the columns that determine the others, if they are known
 
 	// [Statement.Translate] sets these.
 	Used     []bool // by column

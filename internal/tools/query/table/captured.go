@@ -1,0 +1,69 @@
+package table
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/weirstream/weir/internal/tools/query/cell"
+	"github.com/weirstream/weir/schema/data"
+)
+
+// Definition is what the latest rows of a captured table tell about it. It has the numbers of columns.
+type Definition struct {
+	Columns []int // in the table's order, without those that were dropped
+	Key     []int // nil if it is unknown
+}
+
+// Definition returns nil unless the table has the latest rows of a captured one.
+func (t *Table) Definition() *Definition {
+	current, past := t.history.fields()
+	hasEvents := t.shape.columns[Operation].Kinds&^cell.Set(cell.Null) != 0
+	if !t.IsLatest || t.store != nil || !hasEvents && current == nil || t.IsOfUse(Value) {
+		return nil
+	}
+	for _, c := range t.shape.columns[FirstField:] {
+		if !past[c.Name] { // it is of rows without a schema
+			current = append(current, c.Name)
+		}
+	}
+	d, isListed := &Definition{Key: t.keyColumns()}, make([]bool, len(t.shape.columns))
+	for _, name := range current {
+		if column, found := t.shape.byName[name]; found && !isListed[column] {
+			d.Columns, isListed[column] = append(d.Columns, column), true
+		}
+	}
+	return d
+}
+
+// fields returns those of the captured layouts that no other is known to follow, and those of all.
+func (h history) fields() (current []string, all map[string]bool) {
+	all = map[string]bool{}
+	for _, l := range slices.SortedFunc(maps.Keys(h), func(a, b lineage) int { return cmp.Compare(a.name, b.name) }) {
+		if !l.isCaptured {
+			continue
+		}
+		for _, own := range slices.Backward(h[l]) {
+			isCurrent := !slices.ContainsFunc(h[l], func(other layout) bool { return other.last.compare(&own.last) > 0 })
+			for _, f := range own.row.Schema.Fields {
+				if all[f.Name] = true; isCurrent {
+					current = append(current, f.Name)
+				}
+			}
+		}
+	}
+	return current, all
+}
+
+// keyColumns returns the columns that have the names of the key's fields, or nil if one has none.
+func (t *Table) keyColumns() (columns []int) {
+	schema := cmp.Or(t.shape.columns[Key].Schema, &data.Schema{})
+	for _, f := range schema.Fields {
+		column, found := t.shape.byName[f.Name]
+		if !found {
+			return nil
+		}
+		columns = append(columns, column)
+	}
+	return columns
+}
