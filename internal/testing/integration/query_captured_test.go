@@ -81,3 +81,31 @@ func TestGroupByTheKeyOfACapturedTable(t *testing.T) {
 	q.fill("a", pairs(key+"="+other)...)
 	q.expect("select c from latest.a group by id", "error: the column c has several values for one key of its table…")
 }
+
+func TestAnEnumOfACapturedTableSortsByItsLabels(t *testing.T) {
+	q := newQuerier(t)
+	with := func(labels string) capturedTable {
+		return capturedTable{"t", []string{column("e", "string", nullable+`,"name":"io.debezium.data.Enum","parameters":{"allowed":"`+labels+`"}`)}}
+	}
+	two, three := with("low,high"), with("low,mid,high")
+	q.fill("t", pairs(two.event(0, `,"e":"high"`), two.event(1, `,"e":"low"`), three.event(2, `,"e":"mid"`), three.event(3, `,"e":null`))...)
+	q.fill("commas", pairs(with("x,a,m,a").event(0, `,"e":"a"`))...)
+	const unknown = "error: the order of this enum's labels is unknown here…"
+	q.expect(
+		"select e from latest.t order by e", "low; mid; high; NULL",
+		"select e::text from latest.t order by 1", "high; low; mid; NULL",
+		"with c as (select e, count(*) n from latest.t group by e) select * from c order by e desc", "NULL 1; high 1; mid 1; low 1",
+		"select distinct on (e) id from latest.t order by e", "1; 2; 0; 3",
+		"select rank() over (order by e) from latest.t order by id", "3; 1; 2; 4",
+		"select string_agg(e::text, ' ' order by e), jsonb_agg(distinct e) ->> 0 from latest.t where e <> 'x'", "low mid high low",
+		"select e > 'low', 'mid' >= e, e between 'low' and 'mid', e in ('low', 'x') from latest.t where id = 0", "1 0 0 0",
+		"select a.id from latest.t a where e >= all (select e from latest.t where e is not null)", "0",
+		"select e || '!', upper(e), concat(e, 1), coalesce(e, 'low'), to_jsonb(e)::text from latest.t join latest.t b using (e) where b.id = 0", `high! HIGH high1 high "high"`,
+		"select id from latest.t where e < 'x'", `error: "x" is not among the known labels of its enum…`,
+		"select id from latest.t order by coalesce(e, 'low')", unknown,
+		"select e from latest.commas order by e", unknown,
+		"select max(e) from latest.t", "error: max of an enum is not supported…",
+		"select least(e, 'mid') from latest.t", "error: least of an enum is not supported…",
+		"select mode() within group (order by e) from latest.t", "error: mode of an enum is not supported…",
+	)
+}

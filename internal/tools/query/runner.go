@@ -95,14 +95,15 @@ func (r *runner) prepare(ctx context.Context) (a *attempt, err error) {
 }
 
 func tableOf(t *table.Table) *translate.Table {
-	described := &translate.Table{}
-	if d := t.Definition(); d != nil {
-		described.Own, described.Key = d.Columns, d.Key
-	}
+	d := cmp.Or(t.Definition(), &table.Definition{})
+	described := &translate.Table{Own: d.Columns, Key: d.Key}
 	for i, names := range t.Names() {
 		described.Columns = append(described.Columns, translate.Column{
 			Names: names, Type: t.Type(i), IsRecord: i <= table.Timestamp, IsOnRequest: i < table.FirstField && !t.IsOfUse(i),
 		})
+		if labels, isEnum := d.Enums[i]; isEnum {
+			described.Columns[i].Type, described.Columns[i].Labels = value.Enum, labels
+		}
 	}
 	return described
 }
@@ -181,7 +182,7 @@ func (r *runner) change(before *translate.Table, t *table.Table) string {
 		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {
 		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !isSame(column, before.Columns[i]):
 			return "the column " + name
-		case !isNew && before.Used[i] && column.Type != before.Columns[i].Type:
+		case !isNew && before.Used[i] && (column.Type != before.Columns[i].Type || !slices.Equal(column.Labels, before.Columns[i].Labels)):
 			return "another type in " + name
 		}
 	}

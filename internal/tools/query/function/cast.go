@@ -23,7 +23,7 @@ func KeepsForm(from, to value.Type) bool {
 	case from.IsInstant() && to.IsInstant():
 		return to != value.Date
 	case to == value.Text:
-		return from == value.UUID || from == value.JSON
+		return from == value.UUID || from == value.Enum || from == value.JSON
 	}
 	return from == value.Bool && to.IsInteger() || to == value.JSONB && (from == value.JSON || from == value.Mixed)
 }

@@ -1,6 +1,7 @@
 package function
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -81,6 +82,17 @@ func (c *Catalog) generic(name string, types []value.Type) *Function {
 		return f
 	}
 	return c.genericJSON(name, types)
+}
+
+// Rank returns the function that gives the place of an enum's value among its labels.
+func (c *Catalog) Rank(labels []string) *Function {
+	return c.scalar(fmt.Sprintf("rank %q", labels), value.Int4, func(arguments []value.Value) value.Value {
+		i := slices.Index(labels, arguments[0].Text)
+		if i < 0 {
+			c.fail("%.40q is not among the known labels of its enum, so its order is unknown; write CASE with the order, or x::text", arguments[0].Text)
+		}
+		return value.OfInt(int64(i))
+	}, value.Enum)
 }
 
 // Extreme returns greatest or least for some values of a type.

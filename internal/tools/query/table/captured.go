@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/schema/data"
@@ -13,6 +14,8 @@ import (
 type Definition struct {
 	Columns []int // in the table's order, without those that were dropped
 	Key     []int // nil if it is unknown
+	// Enums has the labels of each in their order, or nil if that is unknown.
+	Enums map[int][]string
 }
 
 // Definition returns nil unless the table has the latest rows of a captured one.
@@ -24,20 +27,23 @@ func (t *Table) Definition() *Definition {
 	}
 	for _, c := range t.shape.columns[FirstField:] {
 		if !past[c.Name] { // it is of rows without a schema
-			current = append(current, c.Name)
+			current = append(current, data.Field{Name: c.Name})
 		}
 	}
-	d, isListed := &Definition{Key: t.keyColumns()}, make([]bool, len(t.shape.columns))
-	for _, name := range current {
-		if column, found := t.shape.byName[name]; found && !isListed[column] {
+	d, isListed := &Definition{Key: t.keyColumns(), Enums: map[int][]string{}}, make([]bool, len(t.shape.columns))
+	for _, f := range current {
+		if column, found := t.shape.byName[f.Name]; found && !isListed[column] {
 			d.Columns, isListed[column] = append(d.Columns, column), true
+			if f.Schema != nil && f.Schema.Name == "io.debezium.data.Enum" {
+				d.Enums[column] = labelsOf(f.Schema)
+			}
 		}
 	}
 	return d
 }
 
 // fields returns those of the captured layouts that no other is known to follow, and those of all.
-func (h history) fields() (current []string, all map[string]bool) {
+func (h history) fields() (current []data.Field, all map[string]bool) {
 	all = map[string]bool{}
 	for _, l := range slices.SortedFunc(maps.Keys(h), func(a, b lineage) int { return cmp.Compare(a.name, b.name) }) {
 		if !l.isCaptured {
@@ -47,12 +53,21 @@ func (h history) fields() (current []string, all map[string]bool) {
 			isCurrent := !slices.ContainsFunc(h[l], func(other layout) bool { return other.last.compare(&own.last) > 0 })
 			for _, f := range own.row.Schema.Fields {
 				if all[f.Name] = true; isCurrent {
-					current = append(current, f.Name)
+					current = append(current, f)
 				}
 			}
 		}
 	}
 	return current, all
+}
+
+// labelsOf returns nil if a part is there twice, since a label may have a comma. Any other such label is merely not found.
+func labelsOf(enum *data.Schema) []string {
+	labels := strings.Split(enum.Params["allowed"], ",")
+	if len(slices.Compact(slices.Sorted(slices.Values(labels)))) < len(labels) {
+		return nil
+	}
+	return labels
 }
 
 // keyColumns returns the columns that have the names of the key's fields, or nil if one has none.

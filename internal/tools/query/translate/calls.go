@@ -122,7 +122,7 @@ func (t *translator) aggregate(s *scope, name string, c *ast.FuncCall, isMoving 
 	if c.GetAggDistinct() {
 		t.refuseIf(slices.ContainsFunc(order, func(key sortKey) bool { return key.sql != written }), "DISTINCT with ORDER BY another expression", "write a subquery")
 		if inside = "DISTINCT " + ordered(t.sortable(arguments[0])); len(order) == 0 && strings.HasSuffix(name, "_agg") {
-			order = []sortKey{{expr: arguments[0]}} // PostgreSQL sorts to find the distinct values
+			order = []sortKey{{expr: arguments[0], rank: t.rankOf(arguments[0])}} // PostgreSQL sorts to find the distinct values
 		}
 	}
 	e := t.make(typ, "%s(%s%s)", callee, inside, orderBy(order))
@@ -146,6 +146,7 @@ func (t *translator) nativeAggregate(name string, arguments []expr, isStar bool)
 		arguments[0] = t.expect(arguments[0], value.Bool, name)
 	}
 	arguments[0] = t.sortable(arguments[0])
+	t.refuseEnum(name, arguments[0])
 	return native, arguments[0].typ
 }
 
@@ -155,6 +156,7 @@ func (t *translator) orderedSet(name string, arguments []expr, order []sortKey) 
 		sign = -1
 	}
 	t.refuseIf(order[0].constant != nil, "a constant in WITHIN GROUP", "")
+	t.refuseEnum(name, order[0].expr)
 	f := t.catalog.OrderedSet(name, order[0].typ, sign)
 	arguments = append([]expr{order[0].expr}, arguments...)
 	t.refuseIf(f == nil || len(order) != 1 || len(f.Params) != len(arguments), "this form of WITHIN GROUP",

@@ -102,6 +102,7 @@ func (t *translator) logic(s *scope, n *ast.Node) expr {
 	case *ast.MinMaxExpr:
 		name := strings.ToLower(strings.TrimPrefix(x.GetOp().String(), "IS_"))
 		all := t.unify(name, t.exprs(s, x.GetArgs())...)
+		t.refuseEnum(name, all[0])
 		return t.apply(t.catalog.Extreme(name, t.sortable(all[0]).typ, len(all)), all...)
 	}
 	t.refuse("this kind of expression is not supported")

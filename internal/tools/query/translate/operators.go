@@ -68,6 +68,12 @@ func (t *translator) pair(left, right []expr) (_, _ []expr) {
 
 func (t *translator) compare(operator string, left, right []expr) expr {
 	left, right = t.pair(left, right)
+	for i := range left {
+		if operator != "<>" && strings.ContainsAny(operator, "<>") {
+			rank := t.rankOf(left[i], right[i])
+			left[i], right[i] = ranked(rank, left[i]), ranked(rank, right[i])
+		}
+	}
 	return t.make(value.Bool, "((%s) %s (%s))", list(left, ordered), operator, list(right, ordered))
 }
 
@@ -116,6 +122,8 @@ func (t *translator) nullIf(a, b expr) expr {
 
 func (t *translator) between(name string, e expr, ends []expr) expr {
 	all := t.comparableWith(e, ends)
+	rank := t.rankOf(all...)
+	all = mapped(all, func(e expr) expr { return ranked(rank, e) })
 	test := "(%[1]s BETWEEN %[2]s AND %[3]s)"
 	if strings.HasSuffix(name, "SYMMETRIC") {
 		test = "(" + test + " OR (%[1]s BETWEEN %[3]s AND %[2]s))"

@@ -14,6 +14,7 @@ type sortKey struct {
 	expr
 	isDescending bool
 	nullsFirst   bool
+	rank         string // see [translator.rankOf]
 }
 
 func (t *translator) sortKeys(items []*ast.Node, translate func(*ast.Node) expr) []sortKey {
@@ -23,6 +24,7 @@ func (t *translator) sortKeys(items []*ast.Node, translate func(*ast.Node) expr)
 		t.refuseIf(by.GetSortbyDir() == ast.SortByDir_SORTBY_USING, "ORDER BY … USING", "write ASC or DESC")
 		key := sortKey{expr: t.sortable(translate(by.GetNode())), isDescending: by.GetSortbyDir() == ast.SortByDir_SORTBY_DESC}
 		t.spend(len(key.sql))
+		key.rank = t.rankOf(key.expr)
 		key.nullsFirst = by.GetSortbyNulls() == ast.SortByNulls_SORTBY_NULLS_FIRST || key.isDescending && by.GetSortbyNulls() != ast.SortByNulls_SORTBY_NULLS_LAST
 		return key
 	})
@@ -33,7 +35,7 @@ func orderBy(keys []sortKey) string {
 		return ""
 	}
 	return " ORDER BY " + list(keys, func(key sortKey) string {
-		return ordered(key.expr) + map[bool]string{true: " DESC"}[key.isDescending] + map[bool]string{true: " NULLS FIRST", false: " NULLS LAST"}[key.nullsFirst]
+		return ordered(ranked(key.rank, key.expr)) + map[bool]string{true: " DESC"}[key.isDescending] + map[bool]string{true: " NULLS FIRST", false: " NULLS LAST"}[key.nullsFirst]
 	})
 }
 

@@ -26,7 +26,7 @@ type column struct {
 // columnsAs returns the columns of an item of FROM.
 func (table *Table) columnsAs(alias string) (columns []column) {
 	stored := func(i int) expr {
-		return expr{sql: alias + "." + ColumnName(i), typ: table.Columns[i].Type, isStored: true}
+		return expr{sql: alias + "." + ColumnName(i), typ: table.Columns[i].Type, labels: table.Columns[i].Labels, isStored: true}
 	}
 	order, key := slices.Clone(table.Own), mapped(table.Key, stored)
 	for i := range table.Columns {
@@ -188,7 +188,7 @@ func (t *translator) use(owner *scope, c *column) expr {
 			return key
 		} else if g.hasAll(c.key) {
 			shared := t.apply(t.catalog.Shared(e.typ, c.name), e)
-			shared.isStored = true
+			shared.labels, shared.isStored = e.labels, true
 			return g.add(shared)
 		}
 		g.loose = append(g.loose, t.errorAt(t.at, "the column %s must be in GROUP BY, or in an aggregate such as min(%[1]s)", c.name))

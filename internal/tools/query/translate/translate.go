@@ -46,8 +46,9 @@ type Table struct {
 type Column struct {
 	Names       []string // none if it is not offered
 	Type        value.Type
-	IsRecord    bool // it says where a record is, and not what it has
-	IsOnRequest bool // the result of * lacks it
+	Labels      []string // of an enum, in their order; nil if that is unknown
+	IsRecord    bool     // it says where a record is, and not what it has
+	IsOnRequest bool     // the result of * lacks it
 }
 
 // Plan is a translated statement. In its text, constant i is the parameter ?i+1.

@@ -18,6 +18,7 @@ type expr struct {
 	sql        string
 	typ        value.Type
 	constant   *value.Value
+	labels     []string // see [Column.Labels]
 	isStored   bool
 	isCollated bool // it has COLLATE "C"
 	at         int32

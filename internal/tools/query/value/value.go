@@ -39,6 +39,7 @@ const (
 	Interval
 	Text
 	UUID
+	Enum // its form is its label, which equals as in PostgreSQL, but does not sort so
 	Bytes
 	JSON
 	JSONB
@@ -52,7 +53,7 @@ const (
 func (t Type) String() string {
 	return [...]string{
 		"unknown", "boolean", "smallint", "integer", "bigint", "numeric", "real", "double precision", "date", "timestamp", "timestamptz", "time",
-		"interval", "text", "uuid", "bytea", "json", "jsonb", "timetz", "character", "padded text", "mixed",
+		"interval", "text", "uuid", "enum", "bytea", "json", "jsonb", "timetz", "character", "padded text", "mixed",
 	}[t]
 }
 
@@ -69,7 +70,7 @@ func (t Type) IsNumber() bool { return Int2 <= t && t <= Float8 }
 func (t Type) IsInstant() bool { return Date <= t && t <= TimestampTZ }
 
 // IsText reports whether the type holds any text.
-func (t Type) IsText() bool { return t == Text || t == Char || t == Padded }
+func (t Type) IsText() bool { return t == Text || t == Enum || t == Char || t == Padded }
 
 // IsOrdered reports whether values of the type can be compared.
 func (t Type) IsOrdered() bool { return t != JSON && t != TimeTZ && t != Padded && t != Mixed }
@@ -77,7 +78,7 @@ func (t Type) IsOrdered() bool { return t != JSON && t != TimeTZ && t != Padded 
 // Widens reports whether values of the type convert implicitly to another.
 func (t Type) Widens(to Type) bool {
 	return t == to || t == Unknown || t < to && (t.IsNumber() && to.IsNumber() || t.IsInstant() && to.IsInstant()) ||
-		(t == UUID || t == Char) && to == Text || t == JSON && to == JSONB || t == Time && to == Interval
+		(t == UUID || t == Enum || t == Char) && to == Text || t == JSON && to == JSONB || t == Time && to == Interval
 }
 
 // Collation returns the name of the collation that orders the type's forms, or "" if they are not texts.
@@ -87,7 +88,7 @@ func (t Type) Collation() string {
 		return "rtrim"
 	case Interval, JSONB:
 		return t.String()
-	case Text, UUID, Float4, Float8:
+	case Text, UUID, Enum, Float4, Float8:
 		return "binary"
 	default:
 		return ""
