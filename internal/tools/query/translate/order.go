@@ -35,7 +35,8 @@ func orderBy(keys []sortKey) string {
 		return ""
 	}
 	return " ORDER BY " + list(keys, func(key sortKey) string {
-		return ordered(ranked(key.rank, key.expr)) + map[bool]string{true: " DESC"}[key.isDescending] + map[bool]string{true: " NULLS FIRST", false: " NULLS LAST"}[key.nullsFirst]
+		return ordered(ranked(key.rank, key.expr)) + map[bool]string{true: " DESC"}[key.isDescending] +
+			map[bool]string{true: " NULLS FIRST", false: " NULLS LAST"}[key.nullsFirst]
 	})
 }
 

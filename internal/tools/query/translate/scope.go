@@ -38,7 +38,8 @@ func (table *Table) columnsAs(alias string) (columns []column) {
 		isExtra := table.Own != nil && position >= len(table.Own)
 		for _, name := range table.Columns[i].Names {
 			columns = append(columns, column{
-				expr: stored(i), name: name, heading: name, isHidden: isExtra, isExtra: isExtra, isRecord: table.Columns[i].IsRecord, source: table, index: i, key: key,
+				expr: stored(i), name: name, heading: name, isHidden: isExtra, isExtra: isExtra,
+				isRecord: table.Columns[i].IsRecord, source: table, index: i, key: key,
 			})
 		}
 	}
