@@ -242,6 +242,7 @@ func TestQueryReadsOnlyWhatItNeeds(t *testing.T) {
 		"a join b using (n)":                                                          "100 of 200",
 		"a join b using (n) where b.timestamp >= interval '0' + timestamptz " + since: "10 of 110",
 		"a x join a y on x.n = y.n + 1":                                               "99 of 100",
+		"a x left join a y using (n) where x.n + y.n = 2 * y.n":                       "100 of 100",
 		"a where exists (select 1 from b where b.n > a.n)":                            "99 of 200",
 		"latest.a x join latest.a y using (key) where x.offset > 9":                   "80 of 100",
 	} {
@@ -408,4 +409,17 @@ func TestQueryOfTimesAndLongNumbers(t *testing.T) {
 	)
 	q.Limits.Memory = 16 << 20
 	q.expect("select median(n) from generate_series(1, 1000000) n", "error: the query needs more than its 16 MiB of memory")
+}
+
+func TestSelfJoinOfManyBlocksReadsItsTopicOnce(t *testing.T) {
+	q := newQuerier(t)
+	var texts []string
+	for i := range 3000 {
+		texts = append(texts, fmt.Sprintf(`={"n":%d,"s":"%0200[1]d"}`, i))
+	}
+	q.fill("a", pairs(texts...)...)
+	q.expect("select count(*), sum(x.s::int), sum(y.s::int) from a x left join a y on x.n = y.n + 1", "3000 4498500 4495501")
+	if got := q.Progress.Records.Load(); got != 3000 {
+		t.Errorf("it read %d records", got)
+	}
 }

@@ -3,9 +3,7 @@ package table
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 
 	"github.com/weirstream/weir/internal/tools/query/cell"
 	"github.com/weirstream/weir/internal/tools/query/scratch"
@@ -35,7 +33,7 @@ type Scanner struct {
 	keeps      bool
 	kept       *scratch.Spool
 	keptBounds Bounds
-	paused     *stream // it keeps its rows, and was left before its end, as by EXISTS
+	keeper     *stream // it keeps its rows, and has not reached its end
 
 	strict []strictColumn
 
@@ -50,8 +48,8 @@ func (t *Table) NewScanner(used []bool, isShared bool) *Scanner {
 
 // Close frees the scanner, whose scans must be closed.
 func (s *Scanner) Close() {
-	if s.paused != nil {
-		s.paused.close()
+	if s.keeper != nil {
+		s.keeper.close()
 	}
 	if s.kept != nil {
 		s.kept.Close()
@@ -75,7 +73,7 @@ type Rows struct {
 // Scan returns the rows within bounds, and perhaps more.
 func (s *Scanner) Scan(ctx context.Context, b Bounds) *Rows {
 	rows := &Rows{scanner: s, close: func() {}}
-	switch err := s.finishPaused(b); {
+	switch err := s.finishKeeper(b); {
 	case err != nil:
 		rows.next = func() ([]byte, error) { return nil, err }
 	case s.kept != nil && (s.keptBounds == b || s.keptBounds == Everything()):
@@ -92,18 +90,16 @@ func (s *Scanner) Scan(ctx context.Context, b Bounds) *Rows {
 	return rows
 }
 
-// finishPaused reads the rest of a paused stream if a scan has the same bounds, and otherwise ends it.
-func (s *Scanner) finishPaused(b Bounds) (err error) {
-	st := s.paused
-	if s.paused = nil; st == nil {
+// finishKeeper reads the rest of the stream that keeps its rows, if a scan has the same bounds. Otherwise it ends one that was left, as by EXISTS.
+func (s *Scanner) finishKeeper(b Bounds) (err error) {
+	st := s.keeper
+	if st == nil {
 		return nil
+	} else if st.bounds == b {
+		err = st.readAhead()
 	}
-	defer st.close()
-	for st.bounds == b && err == nil {
-		_, err = st.next()
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
+	if st.isLeft {
+		st.close()
 	}
 	return err
 }

@@ -24,14 +24,17 @@ type stream struct {
 
 	block, rest []byte
 	keeping     *scratch.Spool // nil if the rows are not kept
+	rows        int            // how many it has returned
+	isLeft      bool
+	replay      *scratch.Reader // has the remaining rows after readAhead
 }
 
 func (s *Scanner) startStream(ctx context.Context, b Bounds) *stream {
 	const blocks = 4
 	ctx, cancel := context.WithCancel(ctx)
 	st := &stream{scanner: s, bounds: b, decoder: s.table.newDecoder(s.used), cancel: cancel, full: make(chan []byte, blocks), empty: make(chan []byte, blocks+2)}
-	if s.keeps && s.kept == nil {
-		st.keeping = s.table.catalog.Disk.NewSpool()
+	if s.keeps && s.kept == nil && s.keeper == nil {
+		st.keeping, s.keeper = s.table.catalog.Disk.NewSpool(), st
 	}
 	s.keeps = true
 	go func() {
@@ -72,28 +75,47 @@ func (st *stream) produce(ctx context.Context) error {
 }
 
 func (st *stream) next() (row []byte, err error) {
+	if st.replay != nil {
+		return st.replay.Next()
+	}
 	for ; len(st.rest) == 0; st.rest = st.block {
 		var open bool
 		if st.block != nil {
 			st.empty <- st.block[:0]
 		}
 		if st.block, open = <-st.full; !open {
-			if s := st.scanner; errors.Is(st.err, io.EOF) && st.keeping != nil && s.kept == nil {
-				s.kept, s.keptBounds, st.keeping = st.keeping, st.bounds, nil
+			if s := st.scanner; errors.Is(st.err, io.EOF) && st.keeping != nil {
+				s.kept, s.keptBounds, st.keeping, s.keeper = st.keeping, st.bounds, nil, nil
 			}
 			return nil, st.err
 		}
 	}
+	st.rows++
 	if row, st.rest = cell.NextRow(st.rest); st.keeping != nil {
 		err = st.keeping.Add(row)
 	}
 	return row, err
 }
 
+// readAhead keeps all remaining rows. The stream's own scan then goes on with those, as the outer one of a join with the same table.
+func (st *stream) readAhead() (err error) {
+	returned := st.rows
+	st.block = nil // the scan's current row is in it, so it must not be filled again
+	for err == nil {
+		_, err = st.next()
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	st.replay, err = st.scanner.kept.Read(), nil
+	for ; returned > 0 && err == nil && !st.isLeft; returned-- {
+		_, err = st.replay.Next()
+	}
+	return err
+}
+
 func (st *stream) leave() {
-	if st.keeping != nil && st.scanner.paused == nil {
-		st.scanner.paused = st
-	} else {
+	if st.isLeft = true; st.keeping == nil {
 		st.close()
 	}
 }
@@ -104,5 +126,6 @@ func (st *stream) close() {
 	}
 	if st.scanner.table.absorbPart(st.decoder); st.keeping != nil {
 		st.keeping.Close()
+		st.keeping, st.scanner.keeper = nil, nil
 	}
 }
