@@ -272,6 +272,7 @@ func (c *comparison) compareValues(t *table, col *column) {
 		c.compareCounter(t, col)
 	} else {
 		c.compareDefault(t, col, ours)
+		c.avoidRowID(t, col)
 	}
 	if col.NotNull && !col.def.notNull {
 		c.alter(t, col, change{

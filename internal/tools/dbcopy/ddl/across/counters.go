@@ -92,7 +92,7 @@ func (c *comparison) canAutoIncrement(t *table, col *column, s *sequence) bool {
 	case c.to == sqldb.PostgreSQL, s != nil && strings.HasPrefix(s.Increment, "-"), t.autoIncrement() != nil, !col.NotNull:
 		return false
 	case c.to == sqldb.SQLite:
-		return len(t.key) == 1 && t.key[0].Column == col.def.name && strings.EqualFold(col.def.declared, "integer")
+		return t.isRowID(col)
 	}
 	return c.shapeOf(col.def.declared).family == integers
 }

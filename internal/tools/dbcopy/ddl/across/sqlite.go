@@ -51,6 +51,18 @@ func (t *table) addConstraint(o ddl.Object, sql string) {
 	}
 }
 
+// isRowID reports whether SQLite numbers a column in a row that comes without it, whatever its default.
+func (t *table) isRowID(col *column) bool {
+	return len(t.key) == 1 && t.key[0].Column == col.def.name && strings.EqualFold(col.def.declared, "integer")
+}
+
+// avoidRowID makes a key without a counter an INT at the cutover, which holds the same values but is not the rowid.
+func (c *comparison) avoidRowID(t *table, col *column) {
+	if c.to == sqldb.SQLite && c.from != c.to && t.created && t.rebuild.isPossible && t.isRowID(col) {
+		c.alter(t, col, change{object: t.object("type", col.Name), edit: func(d *definition) { d.declared = "INT" }})
+	}
+}
+
 // allRows names no columns, so a statement fails if the sink has added one since the comparison.
 const allRows = "SELECT * FROM weir_rows"
 
