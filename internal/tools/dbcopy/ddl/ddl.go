@@ -73,6 +73,7 @@ type Difference struct {
 	Phase   Phase      `json:"-"`
 	Missing bool       `json:"-"` // the target lacks the object
 	Surplus bool       `json:"-"` // it is resolved only if the source once had the object; otherwise it is the user's
+	Brings  bool       `json:"-"` // the ledger notes that the copy has created the object, as it does for every table
 
 	Statements []string `json:"-"` // resolve it, on one connection
 	// Then resolves the rest of it where statements do not suffice, as for large objects.

@@ -26,7 +26,7 @@ type Facts map[Object]Fact
 
 // Fact is what a ledger knows about one object.
 type Fact struct {
-	Created bool     // only of tables
+	Created bool     // only of tables, and with [Difference.Brings]
 	Step    int      // the place of its Undo among all, from 1; or 0
 	Undo    []string // takes back a step of the cutover, or a suspension
 }
@@ -91,16 +91,25 @@ func (f Facts) steps(suspended bool) (objects []Object) {
 // Read returns all facts.
 func (l Ledger) Read(ctx context.Context) (Facts, error) { return l.read(ctx, "1 = 1") }
 
-// Summary returns only the facts about created tables and the cutover, which are far fewer.
+// Summary returns only the facts about created objects and the cutover, which are far fewer.
 func (l Ledger) Summary(ctx context.Context) (Facts, error) {
 	return l.read(ctx, "(created = 1 OR step > 0 OR kind IN ('"+cutoverKind+"', '"+provenKind+"'))")
 }
 
+// CreatedByCopies returns the facts about the objects that any unfinished copy has created in a target.
+func CreatedByCopies(ctx context.Context, db *sqldb.DB) (Facts, error) {
+	return Ledger{DB: db}.readRows(ctx, " WHERE created = 1")
+}
+
 func (l Ledger) read(ctx context.Context, condition string) (Facts, error) {
+	return l.readRows(ctx, l.where()+" AND "+condition)
+}
+
+func (l Ledger) readRows(ctx context.Context, where string) (Facts, error) {
 	facts := Facts{}
 	exists, err := l.exists(ctx)
 	if exists {
-		query := "SELECT kind, name, created, step, undo_statements FROM " + sqldb.LedgerTable + l.where() + " AND " + condition
+		query := "SELECT kind, name, created, step, undo_statements FROM " + sqldb.LedgerTable + where
 		err = l.DB.Each(ctx, query, func(row [][]byte) (err error) {
 			fact := Fact{Created: string(row[2]) == "1"}
 			if fact.Step, err = strconv.Atoi(string(row[3])); fact.Step > 0 {
@@ -165,9 +174,9 @@ func (l Ledger) Note(ctx context.Context, facts Facts, objects ...Object) error 
 	return err
 }
 
-// SetCreated records whether the copy has created tables that have been noted.
-func (l Ledger) SetCreated(ctx context.Context, created bool, tables ...Object) error {
-	return l.each(ctx, "UPDATE "+sqldb.LedgerTable+" SET created = "+map[bool]string{false: "0", true: "1"}[created], tables...)
+// SetCreated records whether the copy has created objects that have been noted.
+func (l Ledger) SetCreated(ctx context.Context, created bool, objects ...Object) error {
+	return l.each(ctx, "UPDATE "+sqldb.LedgerTable+" SET created = "+map[bool]string{false: "0", true: "1"}[created], objects...)
 }
 
 func (l Ledger) setUndo(ctx context.Context, o Object, step int, undo []string) error {

@@ -46,7 +46,7 @@ func (r *Resolver) Resolve(ctx context.Context, facts Facts, due []Difference) (
 	}
 	s := &session{Resolver: r, facts: Facts{}, step: facts.lastStep()}
 	defer s.close(ctx)
-	if err := s.noteTables(ctx, due); err != nil {
+	if err := s.noteCreated(ctx, due); err != nil {
 		return out, err
 	}
 	skipped := map[sqldb.Name]bool{}
@@ -112,18 +112,18 @@ func (s *session) exec(ctx context.Context, statements []string) error {
 	return err
 }
 
-func (s *session) noteTables(ctx context.Context, due []Difference) error {
-	var tables []Object
+func (s *session) noteCreated(ctx context.Context, due []Difference) error {
+	var created []Object
 	for _, d := range due {
-		if d.CreatesTable() {
-			tables = append(tables, d.Object)
+		if d.CreatesTable() || d.Brings {
+			created = append(created, d.Object)
 		}
 	}
 	l, err := s.ledger(ctx)
 	if err != nil {
 		return err
 	}
-	return l.SetCreated(ctx, true, tables...)
+	return l.SetCreated(ctx, true, created...)
 }
 
 // resolveAll returns the error of each difference.

@@ -37,7 +37,7 @@ func (x *comparison) create(ctx context.Context, o *object) {
 	if occupant := x.have.relations[o.Relation]; occupant != nil && occupant.Kind == ddl.Table { // the sink may still write it
 		p.phase = ddl.Cutover
 	}
-	d.Missing = true
+	d.Missing, d.Brings = true, o.owner == nil && x.grants[o.Object] == "" // one with grants is the same as before
 	x.setStatements(o, &d, statement)
 	x.submit(o, p, d)
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,6 +39,30 @@ func (h *handover) missingMemberships() (differences []ddl.Difference) {
 		}
 	}
 	slices.SortFunc(differences, func(a, b ddl.Difference) int { return cmp.Compare(a.Name, b.Name) })
+	return differences
+}
+
+// missingStarts lists the roles whose sessions become another one only in the source, if that has something in this database. Like a
+// membership, the copy does not set that: its own later sessions would lose their rights.
+func (h *handover) missingStarts(database string) (differences []ddl.Difference) {
+	for _, name := range slices.Sorted(maps.Keys(h.ours.Roles)) {
+		group, theirs := h.ours.Roles[name].Starts, h.theirs.Roles[name]
+		hasRights := func(o *owned) bool {
+			return o.Owner == group || slices.ContainsFunc(slices.Concat(o.Grants, o.impliedGrants()), func(g grant) bool { return g.Role == group })
+		}
+		if theirs == nil || h.theirs.Roles[group] == nil || group == cmp.Or(theirs.Starts, name) ||
+			!slices.ContainsFunc(slices.Concat(h.ours.Objects, h.ours.Defaults), hasRights) {
+			continue
+		}
+		advice, statement := "Run there: ", "ALTER ROLE "+quote(name)+" IN DATABASE "+quote(database)+" SET role = "+quote(group)
+		if name == h.theirs.User {
+			advice = "The copy needs its own rights, so accept this, and run there after finish: "
+		}
+		differences = append(differences, ddl.Difference{
+			Object: ddl.Object{Kind: "role setting", Name: name + ".role"}, Phase: ddl.Cutover,
+			Obstacle: "the sessions of " + name + " act as " + group + ", but only in the source. " + advice + statement,
+		})
+	}
 	return differences
 }
 

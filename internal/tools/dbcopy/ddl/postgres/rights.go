@@ -28,6 +28,7 @@ type rights struct {
 	Roles    map[string]*role
 	Objects  []*owned
 	Defaults []*owned // see [handover.giveDefaults]
+	Database *owned   // with the privileges to create something in it
 }
 
 type role struct {
@@ -35,6 +36,7 @@ type role struct {
 	Givable         bool     // the copy's user can make it an owner, and still acts as the owner then
 	Groups          []string // whose privileges it inherits
 	Becomes         []string // by SET ROLE
+	Starts          string   // the role that its sessions in this database set by themselves
 }
 
 type owned struct {
@@ -47,6 +49,8 @@ type owned struct {
 	Policies        []string // the roles that they name
 
 	object     *object // in the source's catalog
+	isBrought  bool    // the copy has created its twin
+	revoked    []grant // by the statements, and so from its columns too
 	twin       *owned  // in the target
 	twinColumn *owned  // likewise, for a column
 }
@@ -54,7 +58,7 @@ type owned struct {
 type grant struct {
 	Role      string // "" for PUBLIC
 	Privilege string
-	Passes    bool
+	Passes    bool // it stands for the grant option alone, so the privilege is another grant
 }
 
 func (x *comparison) readRights(ctx context.Context, db *sqldb.DB) (*rights, error) {
@@ -68,6 +72,13 @@ func (x *comparison) readRights(ctx context.Context, db *sqldb.DB) (*rights, err
 	}
 	if err = errors.Join(err, db.Exec(ctx, "ROLLBACK")); err != nil {
 		return nil, fmt.Errorf("read the owners and privileges in %s: %w", db.Endpoint, err)
+	}
+	for _, o := range slices.Concat(r.Objects, r.Defaults, []*owned{r.Database}) {
+		for _, g := range o.Grants {
+			if g.Passes {
+				o.Grants = append(o.Grants, grant{Role: g.Role, Privilege: g.Privilege})
+			}
+		}
 	}
 	return r, nil
 }
@@ -86,20 +97,22 @@ func (r *rights) isRestricted(name, owner string, forced bool) bool {
 type handover struct {
 	ours, theirs  *rights
 	owners        []string // of the source's objects
+	sourceVersion int
 	targetVersion int
 	statements    []string
 
 	revocations, returns []string // take them back
 }
 
-// ownersAndPrivileges lists what the target's roles lack, and the objects that will show other rows because they run as another role.
+// ownersAndPrivileges lists how the target's privileges differ, and the objects that will show other rows because they run as another role.
 func (x *comparison) ownersAndPrivileges(ctx context.Context) ([]ddl.Difference, error) {
 	ours, sourceErr := x.readRights(ctx, x.from)
 	theirs, targetErr := x.readRights(ctx, x.to)
-	if err := errors.Join(sourceErr, targetErr); err != nil {
+	facts, ledgerErr := ddl.CreatedByCopies(ctx, x.to)
+	if err := errors.Join(sourceErr, targetErr, ledgerErr); err != nil {
 		return nil, err
 	}
-	h := &handover{ours: ours, theirs: theirs, targetVersion: x.have.Version}
+	h := &handover{ours: ours, theirs: theirs, sourceVersion: x.want.Version, targetVersion: x.have.Version}
 	twins, owners := map[[2]string]*owned{}, map[string]bool{}
 	for _, o := range theirs.Objects {
 		twins[[2]string{o.What, o.Column}] = o
@@ -108,7 +121,9 @@ func (x *comparison) ownersAndPrivileges(ctx context.Context) ([]ddl.Difference,
 		o.object, o.twin = x.want.find(o.Address, false), twins[[2]string{o.What, ""}]
 		return o.object == nil || o.object.leftOut || o.object.twin == nil || o.twin == nil
 	})
+	h.addBareColumns()
 	for _, o := range ours.Objects {
+		o.isBrought = facts[o.object.root().Object].Created
 		h.supplyOwner(o)
 		owners[o.Owner] = true
 	}
@@ -122,9 +137,11 @@ func (x *comparison) ownersAndPrivileges(ctx context.Context) ([]ddl.Difference,
 			h.grant(o, o.twinColumn)
 		}
 	}
+	ours.Database.What, ours.Database.twin = theirs.Database.What, theirs.Database
+	h.grant(ours.Database, theirs.Database)
 	x.targetRights = theirs
 	unchangeable := h.giveDefaults(twins)
-	return slices.Concat(h.difference(x.from.Database), unchangeable, h.missingMemberships(), h.otherRows()), nil
+	return slices.Concat(h.difference(x.from.Database), unchangeable, h.missingMemberships(), h.missingStarts(x.to.Database), h.otherRows()), nil
 }
 
 // supplyOwner creates a missing role, without a login, rather than let its routine or its view on a secured table run as a superuser.
@@ -163,77 +180,11 @@ func (h *handover) give(o, schema *owned) {
 	}
 	h.statements, h.returns = append(h.statements, "ALTER "+o.What+" OWNER TO "+quote(o.Owner)), append(h.returns, "ALTER "+o.What+" OWNER TO "+quote(user))
 	o.twin.Owner = o.Owner
-	o.twin.Grants = slices.DeleteFunc(o.twin.Grants, func(g grant) bool { return g.Role == user })
-}
-
-// withHeirs returns a role and the owners that have its privileges only in the source. Memberships belong to the server, so those get the
-// privileges directly. So does the owner of the source's database.
-func (h *handover) withHeirs(name string) []string {
-	roles := []string{name}
-	heirs := h.owners
-	if name == databaseOwner {
-		heirs = slices.DeleteFunc(slices.Collect(maps.Keys(h.ours.Roles)), func(r string) bool { return h.ours.Roles[r].Super })
-	}
-	for _, owner := range heirs {
-		if name != "" && h.ours.acts(owner, name) && h.theirs.Roles[owner] != nil && !h.theirs.acts(owner, name) {
-			roles = append(roles, owner)
+	for i, g := range o.twin.Grants {
+		if g.Role == user {
+			o.twin.Grants[i].Role = o.Owner
 		}
 	}
-	return roles
-}
-
-// grant gives an object its privileges, if the copy's user may.
-func (h *handover) grant(o, theirs *owned) {
-	if h.theirs.acts(h.theirs.User, o.twin.Owner) {
-		statements, undo := h.align("", o, theirs)
-		h.statements, h.revocations = append(h.statements, statements...), append(h.revocations, undo...)
-	}
-}
-
-// align returns the statements that add the privileges that the target lacks, and that remove those which PostgreSQL gives to everybody
-// unasked, if the source has done so. Any other privilege of the target is the user's.
-func (h *handover) align(prefix string, o, theirs *owned) (statements, undo []string) {
-	const withMaintain = 17
-	lacking := map[grant][]string{}
-	for _, g := range o.Grants {
-		for _, g.Role = range h.withHeirs(g.Role) {
-			isNeeded := g.Role == "" || h.theirs.Roles[g.Role] != nil && !h.theirs.acts(g.Role, o.twin.Owner)
-			if isNeeded && !slices.Contains(theirs.Grants, g) && (g.Privilege != "MAINTAIN" || h.targetVersion >= withMaintain) {
-				key, privilege := grant{Role: g.Role, Passes: g.Passes}, g.Privilege
-				if o.Column != "" {
-					privilege += " (" + o.Column + ")"
-				}
-				theirs.Grants, lacking[key] = append(theirs.Grants, g), append(lacking[key], privilege)
-			}
-		}
-	}
-	for g, privileges := range lacking {
-		what, whom := strings.Join(privileges, ", ")+" ON "+o.What, grantee(g.Role)
-		statements = append(statements, prefix+"GRANT "+what+" TO "+whom+map[bool]string{true: " WITH GRANT OPTION"}[g.Passes])
-		undo = append(undo, prefix+"REVOKE "+what+" FROM "+whom)
-	}
-	theirs.Grants = slices.DeleteFunc(theirs.Grants, func(g grant) bool {
-		isRevoked := g.Role == "" && o.startsOpen() && !slices.Contains(o.Grants, g)
-		if what := g.Privilege + " ON " + o.What; isRevoked {
-			statements, undo = append(statements, prefix+"REVOKE "+what+" FROM PUBLIC"), append(undo, prefix+"GRANT "+what+" TO PUBLIC")
-		}
-		return isRevoked
-	})
-	return statements, undo
-}
-
-// startsOpen reports whether PUBLIC has privileges on such an object without a GRANT.
-func (o *owned) startsOpen() bool {
-	kind, name, _ := strings.Cut(o.What, " ")
-	return kind == "ROUTINE" || kind == "TYPE" || kind == "SCHEMA" && strings.Trim(name, `"`) == "public" ||
-		o.Schema == "" && (kind == "FUNCTIONS" || kind == "TYPES")
-}
-
-func grantee(role string) string {
-	if role == "" {
-		return "PUBLIC"
-	}
-	return quote(role)
 }
 
 // difference returns the statements in transactions that have room for their locks. They are taken back with the cutover, since a sequence

@@ -19,6 +19,7 @@ owned AS MATERIALIZED (
 	UNION ALL SELECT 5, '1259/' || r.oid || '/' || attnum, what, quote_ident(attname), schema, relowner, attacl, false, false, false
 	FROM pg_attribute JOIN rels r ON r.oid = attrelid WHERE attacl IS NOT NULL AND attnum > 0 AND NOT attisdropped),
 groups AS (SELECT oid, rolname FROM pg_roles WHERE oid IN (SELECT roleid FROM pg_auth_members) OR rolname = 'pg_database_owner'),
+db AS (SELECT oid, datname, datdba, datacl FROM pg_database WHERE datname = current_database()),
 version AS (SELECT CASE WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END AS may_set),
 policies AS (SELECT '1259/' || polrelid AS address, array_agg(DISTINCT rolname) AS roles FROM pg_policy JOIN pg_roles r ON r.oid = ANY (polroles) GROUP BY 1),
 defaults AS (
@@ -26,8 +27,13 @@ defaults AS (
 		WHEN 'f' THEN 'FUNCTIONS' WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' WHEN 'L' THEN 'LARGE OBJECTS' END AS what
 	FROM pg_default_acl LEFT JOIN spaces n ON n.oid = defaclnamespace WHERE defaclnamespace = 0 OR n.oid IS NOT NULL)
 SELECT json_build_object('user', current_user,
+	'database', (SELECT json_build_object('what', 'DATABASE ' || quote_ident(datname), 'owner', pg_get_userbyid(datdba), 'grants', (
+			SELECT json_agg(json_build_object('role', CASE grantee WHEN 0 THEN '' ELSE pg_get_userbyid(grantee) END, 'privilege', privilege_type,
+				'passes', is_grantable)) FROM aclexplode(nullif(coalesce(datacl, acldefault('d', datdba)), '{}')) WHERE privilege_type <> 'CONNECT')) FROM db),
 	'roles', (SELECT json_object_agg(rolname, json_build_object('super', rolsuper, 'bypasses', rolsuper OR rolbypassrls,
 		'givable', pg_has_role(r.oid, 'USAGE') AND pg_has_role(r.oid, may_set),
+		'starts', (SELECT option_value FROM db, pg_db_role_setting, pg_options_to_table(setconfig)
+			WHERE setrole = r.oid AND setdatabase IN (0, db.oid) AND option_name = 'role' ORDER BY setdatabase DESC LIMIT 1),
 		'groups', CASE WHEN NOT rolsuper THEN ARRAY(SELECT g.rolname FROM groups g WHERE pg_has_role(r.oid, g.oid, 'USAGE')) END,
 		'becomes', CASE WHEN NOT rolsuper THEN ARRAY(SELECT g.rolname FROM groups g WHERE pg_has_role(r.oid, g.oid, may_set)) END))
 		FROM pg_roles r, version),
