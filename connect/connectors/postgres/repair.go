@@ -27,8 +27,8 @@ func (s *source) Resends(topic string) bool {
 	return !s.layouts.Partial && s.repairer.Resends(s.tableOf[topic], debezium.Captured{Topic: topic, Keyed: s.keyed[topic]})
 }
 
-// Padded implements [sourcestate.Padder].
-func (s *source) Padded(topic string) []string { return s.padded[topic] }
+// TextTypes implements [sourcestate.TextTyper].
+func (s *source) TextTypes(topic string) map[string]string { return s.textTypes[topic] }
 
 // findCaptured describes a table for the repairer.
 func (s *source) findCaptured(table string) (debezium.Captured, bool) {

@@ -62,12 +62,13 @@ type source struct {
 	migrations
 	status    *debezium.Status
 	repairer  *debezium.Repairer
-	retained  int64               // bytes of WAL that the slot retained at the last check
-	bareNames map[string]bool     // unqualified names of all tables captured so far
-	toasted   map[string]bool     // topics that have received the placeholder for an unchanged TOAST value
-	keyed     map[string]bool     // by topic, whether its last records had keys
-	tableOf   map[string]string   // by topic
-	padded    map[string][]string // by topic, the fields of the type char(n)
+	retained  int64             // bytes of WAL that the slot retained at the last check
+	bareNames map[string]bool   // unqualified names of all tables captured so far
+	toasted   map[string]bool   // topics that have received the placeholder for an unchanged TOAST value
+	keyed     map[string]bool   // by topic, whether its last records had keys
+	tableOf   map[string]string // by topic
+
+	textTypes map[string]map[string]string // by topic and field
 
 	at        position // how far the task has read
 	unchecked bool     // the WAL before the position has not been verified by replay yet
@@ -99,7 +100,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: catalog.NewMaker(c.Settings, t, t.Version)}
 	c.OnNotice, s.bareNames, s.toasted, s.keyed = logNotices(t.Log), map[string]bool{}, map[string]bool{}, map[string]bool{}
-	s.tableOf, s.padded = map[string]string{}, map[string][]string{}
+	s.tableOf, s.textTypes = map[string]string{}, map[string]map[string]string{}
 	stall.FindBlockerWith(ctx, s.findBlocker)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err

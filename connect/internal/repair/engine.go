@@ -34,8 +34,8 @@ type Topic struct {
 	From      string // its name before the transforms
 	KeepsRows bool   // see [sourcestate.TableSource]
 	Resends   bool   // likewise
-	// Padded is what a [sourcestate.Padder] says. A repair leaves it nil, since the stream may know of a later migration.
-	Padded []string
+	// TextTypes is what a [sourcestate.TextTyper] says. A repair leaves it nil, since the stream may know of a later migration.
+	TextTypes map[string]string
 }
 
 // TopicState is a topic at some moment.

@@ -19,10 +19,10 @@ type TableSource interface {
 	Resends(topic string) bool
 }
 
-// Padder is a [TableSource] whose database pads some texts with spaces.
-type Padder interface {
-	// Padded names the fields of a topic that have such texts. The worker calls it with Resends.
-	Padded(topic string) []string
+// TextTyper is a [TableSource] that sends values of other types than text as strings.
+type TextTyper interface {
+	// TextTypes returns those types for a topic, by field. The worker calls it with Resends.
+	TextTypes(topic string) map[string]string
 }
 
 // Repairs starts repairs. A task has one at a time, so Begin closes the previous one.

@@ -2,7 +2,7 @@ package task
 
 import (
 	"context"
-	"slices"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -50,7 +50,7 @@ type tableUse struct {
 // knownUse is what TableTopic was told of a use, and the value of encoded at the start of the last batch that has checked it.
 type knownUse struct {
 	resends   bool
-	padded    []string
+	types     map[string]string
 	checkedAt int64
 }
 
@@ -91,16 +91,16 @@ func (s *Source) announce(ctx context.Context, use tableUse) error {
 	if known && before.checkedAt == t.encoded {
 		return nil
 	}
-	resends, padded := t.source.Resends(use.from), []string{}
-	if padder, ok := t.source.(sourcestate.Padder); ok {
-		padded = append(padded, padder.Padded(use.from)...)
+	resends, types := t.source.Resends(use.from), map[string]string{}
+	if typer, ok := t.source.(sourcestate.TextTyper); ok {
+		maps.Copy(types, typer.TextTypes(use.from))
 	}
-	if !known || resends != before.resends || !slices.Equal(padded, before.padded) {
-		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends, Padded: padded}
+	if !known || resends != before.resends || !maps.Equal(types, before.types) {
+		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends, TextTypes: types}
 		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
 			return err
 		}
 	}
-	t.known[use] = knownUse{resends: resends, padded: padded, checkedAt: t.encoded}
+	t.known[use] = knownUse{resends: resends, types: types, checkedAt: t.encoded}
 	return nil
 }

@@ -103,7 +103,7 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 	return err
 }
 
-// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends or Padded has changed.
+// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends or TextTypes has changed.
 func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
 	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
 		return nil
@@ -161,9 +161,9 @@ func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, 
 	origin.Shared = origin.Shared || origin.From != topic.From
 	origin.Resends = topic.Resends && (origin.Resends || !origin.Shared) // of a shared topic, it must hold for all tables
 	if origin.Shared {
-		origin.Padded = nil
-	} else if topic.Padded != nil {
-		origin.Padded = topic.Padded
+		origin.TextTypes = nil
+	} else if topic.TextTypes != nil {
+		origin.TextTypes = topic.TextTypes
 	}
 	if !reflect.DeepEqual(origin, old) {
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {

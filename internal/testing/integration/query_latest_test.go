@@ -436,9 +436,9 @@ func TestLatestRowsKnowPaddedText(t *testing.T) {
 	const declared = `,"parameters":{"__debezium.source.column.type":%q}`
 	const unknown = "error: …may be char(n)…rtrim(x)…"
 	for topic, c := range map[string]struct{ origin, more, second, want string }{
-		"char":     {`,"padded":["c"]`, "", "abcd", "1"},
-		"text":     {`,"padded":[]`, "", "abcd", "0"},
-		"renamed":  {`,"padded":["b"]`, "", "abcd", unknown},
+		"char":     {`,"types":{"c":"bpchar"}`, "", "abcd", "1"},
+		"text":     {`,"types":{}`, "", "abcd", "0"},
+		"renamed":  {`,"types":{"b":"bpchar"}`, "", "abcd", unknown},
 		"earlier":  {`,"first":true`, "", "abcé", unknown},
 		"foreign":  {"", "", "abcd", unknown},
 		"uneven":   {"", "", "abc", "0"},

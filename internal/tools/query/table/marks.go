@@ -21,10 +21,10 @@ import (
 // capture is what change capture says of a topic whose latest rows are read.
 type capture struct {
 	marks        marktopic.Reader
-	isDenied     bool     // the user may not read them
-	isCaptured   bool     // a source of Weir writes the topic
-	isOfOneTable bool     // and with the rows of one table
-	padded       []string // see [marktopic.Origin]
+	isDenied     bool              // the user may not read them
+	isCaptured   bool              // a source of Weir writes the topic
+	isOfOneTable bool              // and with the rows of one table
+	types        map[string]string // see [marktopic.Origin]
 }
 
 // readMarks reads what is new in the topic of the marks. ACLs from before that topic must not stop a query of other topics.
@@ -38,7 +38,7 @@ func (t *Table) readMarks(ctx context.Context) error {
 		return fmt.Errorf("read the topic %s: %w", marktopic.Topic, err)
 	}
 	origin, found := c.marks.Origin(t.topic.Name)
-	c.isCaptured, c.isOfOneTable, c.padded = found, found && !origin.Shared, origin.Padded
+	c.isCaptured, c.isOfOneTable, c.types = found, found && !origin.Shared, origin.TextTypes
 	return nil
 }
 

@@ -2,7 +2,6 @@ package table
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -43,16 +42,22 @@ func (t *Table) paddedType(c *Column) value.Type {
 	if c.Schema != nil {
 		declared = c.Schema.Params["__debezium.source.column.type"]
 	}
-	isMissing := func(name string) bool { // a transform may have renamed it
-		_, found := t.shape.byName[name]
-		return !found
-	}
-	switch listed, p := t.capture.padded, c.typing.padding; {
-	case slices.Contains(listed, c.Name), strings.EqualFold(declared, "bpchar"):
+	switch p := c.typing.padding; {
+	case t.capture.types[c.Name] == "bpchar", strings.EqualFold(declared, "bpchar"):
 		return value.Char
-	case declared != "", listed != nil && !slices.ContainsFunc(listed, isMissing):
+	case declared != "", t.knowsPadded():
 	case t.isOfChanges() && p.endsInSpace && !p.isUneven:
 		return value.Padded
 	}
 	return value.Unknown
+}
+
+// knowsPadded reports whether the origin names each char(n). A transform may have renamed one.
+func (t *Table) knowsPadded() bool {
+	for name, typ := range t.capture.types {
+		if _, found := t.shape.byName[name]; !found && typ == "bpchar" {
+			return false
+		}
+	}
+	return t.capture.types != nil
 }

@@ -66,6 +66,7 @@ type attribute struct {
 	primary, unique      int      // position in the primary key, or in a unique index on NOT NULL columns; 0 for none
 	sent                 bool     // the publication sends it
 	generated            bool     // it is generated, and the publication has no column list that omits it
+	nondeterministic     bool     // of its collation
 	partial              bool     // a column of its table's key is not sent
 	inputs               []string // the columns that it is generated from
 	ancestors            []string // the tables that its table inherits from
@@ -88,12 +89,13 @@ const isSent = `coalesce(` + listed + `, a.attgenerated = '' OR a.attgenerated =
 	AND coalesce(to_jsonb(pub)->>'pubgencols', 's') = 's')`
 
 // publishedColumns is a query for whether table $1 exists, the numbers of its columns that publication $2 sends, whether that has a
-// column list, the tables that the table inherits from, and its [generatedInputs].
+// column list, the tables that the table inherits from, its [generatedInputs], and the columns with a nondeterministic collation.
 const publishedColumns = `WITH RECURSIVE up(oid) AS (
 		SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
 	SELECT count(*) > 0, array_agg(a.attnum) FILTER (WHERE ` + isSent + `), bool_or((` + listed + `) IS NOT NULL) IS TRUE,
 		ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace),
-		(SELECT ` + generatedInputs + ` FROM pg_class c WHERE c.oid = $1)
+		(SELECT ` + generatedInputs + ` FROM pg_class c WHERE c.oid = $1),
+		array_agg(a.attnum) FILTER (WHERE a.attcollation IN (SELECT oid FROM pg_collation WHERE NOT collisdeterministic))
 	FROM pg_attribute a LEFT JOIN pg_publication pub ON pub.pubname = $2
 	LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = a.attrelid WHERE a.attrelid = $1`
 
@@ -140,11 +142,11 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) (all []attribute, err
 	if err != nil {
 		return nil, err
 	}
-	var sent []int
+	var sent, nondeterministic []int
 	var exists, hasList bool
 	var ancestors []string
 	var inputs map[string][]string
-	err = c.DB.QueryRow(ctx, publishedColumns, oid, c.Publication, generatedSince).Scan(&exists, &sent, &hasList, &ancestors, &inputs)
+	err = c.DB.QueryRow(ctx, publishedColumns, oid, c.Publication, generatedSince).Scan(&exists, &sent, &hasList, &ancestors, &inputs, &nondeterministic)
 	if err != nil || !exists {
 		return nil, err
 	}
@@ -154,6 +156,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) (all []attribute, err
 			name: f.Name, number: f.Number, typeOID: f.TypeOID, modifier: f.Modifier, defaultExpr: f.Default, comment: f.Comment,
 			required: f.NeverNull() || f.NotNullDomain == 1, domainRequired: f.NotNullDomain == 1, primary: f.Key, unique: 1 + slices.Index(other, f.Name),
 			sent: slices.Contains(sent, f.Number), generated: f.Generated && !hasList, inputs: inputs[f.Name], ancestors: ancestors,
+			nondeterministic: slices.Contains(nondeterministic, f.Number),
 		})
 	}
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
@@ -203,7 +206,10 @@ func (c *Catalog) addColumn(ctx context.Context, t *change.Table, f *attribute, 
 	if err != nil {
 		return fmt.Errorf("type of %s.%s: %w", t, f.name, err)
 	}
-	column := change.Column{Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required && !unsent, Default: f.defaultExpr, Unsent: unsent}
+	column := change.Column{
+		Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required && !unsent, Default: f.defaultExpr, Unsent: unsent,
+		Nondeterministic: f.nondeterministic,
+	}
 	if c.Flag("include.schema.comments") {
 		column.Comment = f.comment
 	}

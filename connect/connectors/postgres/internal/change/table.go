@@ -123,14 +123,25 @@ func (s *Shape) Keyed() bool { return len(s.keys) > 0 }
 // Key returns the schema of the records' keys, or nil.
 func (s *Shape) Key() *plugin.Schema { return s.layout.Key }
 
-// Padded names the fields of the type char(n).
-func (s *Shape) Padded() (names []string) {
+// TextTypes returns the types of the fields whose strings are not plain text, as the origin of a topic has them.
+func (s *Shape) TextTypes() map[string]string {
+	types := map[string]string{}
 	for i, f := range s.layout.Envelope.Fields[0].Schema.Fields { // as field.name.adjustment.mode has named them
-		if t, _ := resolve(s.Table.Columns[s.fields[i].at].Type, -1); t.Name == "bpchar" {
-			names = append(names, f.Name)
+		c, schema, suffix := &s.Table.Columns[s.fields[i].at], f.Schema, ""
+		t, _ := resolve(c.Type, -1)
+		for t.Element != nil && schema.Elem != nil {
+			t, _ = resolve(t.Element, -1)
+			schema, suffix = schema.Elem, "[]"
+		}
+		switch {
+		case schema.Kind != plugin.String, s.fields[i].edit != nil, len(t.Labels) > 0:
+		case c.Nondeterministic:
+			types[f.Name] = "nondeterministic " + t.Name + suffix
+		case t.Name != "text" && t.Name != "varchar":
+			types[f.Name] = t.Name + suffix
 		}
 	}
-	return names
+	return types
 }
 
 // Stale reports whether a row has an enum label that did not exist when the shape was built.

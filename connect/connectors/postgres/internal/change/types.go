@@ -26,6 +26,8 @@ type Column struct {
 	Default  string
 	Comment  string
 	Unsent   bool // it is generated, and only a query can read it
+
+	Nondeterministic bool // under its collation, different texts may be equal
 }
 
 // The values of include.unknown.datatypes, for columns whose type has no schema.
