@@ -80,6 +80,35 @@ func (l latest) compare(statements ...string) {
 	}
 }
 
+func (l latest) refuses(advice string, statements ...string) {
+	l.t.Helper()
+	for _, statement := range statements {
+		if got := l.ask(statement); !strings.Contains(got, advice) {
+			l.t.Errorf("%s: %s", statement, got)
+		}
+	}
+}
+
+func TestLatestTypesThatAreSentAsText(t *testing.T) {
+	db := open(t)
+	db.run(`CREATE EXTENSION citext; CREATE DOMAIN email AS citext; CREATE TYPE pair AS (x int, y int);
+		CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+		CREATE TABLE a (id int PRIMARY KEY, mail email, nick text COLLATE caseless, ip inet, net cidr, span int4range, p pair, mails citext[], u uuid, n numeric)`,
+		`INSERT INTO a VALUES (1, 'A@b', 'Al', '10.0.0.1', '10.0.0.0/8', '[1,10)', '(1,2)', '{A@b}', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 10),
+		(2, 'a@b', 'al', '::1', NULL, 'empty', NULL, '{}', NULL, 9.5), (3, NULL, NULL, '9.0.0.1/8', NULL, NULL, NULL, NULL, NULL, NULL)`)
+	l, _ := captureLatest(db, "org.apache.kafka.connect.json.JsonConverter", config{"decimal.handling.mode": "string"})
+	l.await("select id from @")
+	l.compare(
+		"select concat_ws('|', id, mail, nick, ip, net, span, p, to_jsonb(mails), u, n) from @ group by id",
+		"select concat_ws('|', lower(mail::text) = 'a@b', mail is null, ip::text, ip || '', net::text, span::text,"+
+			" u = 'A0EEBC999C0B4EF8BB6D6BB9BD380A11', n > 9.75) from @",
+		"select count(mail) from @",
+	)
+	l.refuses("x::text", "select mail = 'a@b' from @", "select mail like 'a%' from @", "select count(distinct nick) from @", "select max(ip) from @",
+		"select id from @ order by span", "select net from @ group by net", "select to_jsonb(p) from @", "select span || 'x' from @")
+	l.refuses("cannot be compared", "select count(distinct mails) from @")
+}
+
 // TestLatestTypes has the types whose fields say too little.
 func TestLatestTypes(t *testing.T) {
 	db := open(t)
@@ -90,11 +119,11 @@ func TestLatestTypes(t *testing.T) {
 	l.await("select id from @")
 	for _, list := range []string{
 		"code, s, note, at, at::text, length(code), length(note), octet_length(code), code || '|', upper(code), code::text, code::varchar(3), to_jsonb(code)",
-		"code = 'ab', code = 'ab     ', code < 'ab ', code = s, code = note, code = 'ab'::text, code in ('ab ', 'x'), code between 'ab ' and 'ab'",
-		"code like 'ab', code like 'ab%', code ilike 'AB__', code ~ 'b$', code ~* 'B $', code not like '% ', code similar to 'ab', 'ab' like code, note = any (array[code])," +
+		"code = 'ab', code = 'ab     ', code < 'ab ', code = s, code::text = note, code = rtrim(note), code = 'ab'::text, code in ('ab ', 'x'), code between 'ab ' and 'ab'",
+		"code like 'ab', code like 'ab%', code ilike 'AB__', code ~ 'b$', code ~* 'B $', code not like '% ', code similar to 'ab', 'ab' like code, code = any (array[s])," +
 			" code = any (array['ab '])",
 		"coalesce(code, 'x '), coalesce(code, s), case when id = 1 then code else s end, code collate \"C\" like 'ab'",
-		"nullif(code, 'ab'), nullif(code, note), greatest(code, s), least(code, s), case code when 'ab ' then 1 end, code is distinct from 'ab', lag(code) over (order by id)",
+		"nullif(code, 'ab'), nullif(code::text, note), greatest(code, s), least(code, s), case code when 'ab ' then 1 end, code is distinct from 'ab', lag(code) over (order by id)",
 		"position(' ' in code), replace(code, ' ', '_'), rpad(code, 5, '.'), md5(code), substring(code from '.$'), rank() over (order by code), code || s, code || id",
 	} {
 		l.compare("select concat_ws('|', id, " + list + ") from @")
@@ -104,11 +133,9 @@ func TestLatestTypes(t *testing.T) {
 		"select concat(x.id, y.id) from @ x join @ y on x.code = y.s", "select id from @ where code in (select s from @)",
 		"select count(*) from (select code from @ union select s from @) u", "select concat(code, count(*)) from @ group by code",
 	)
-	for statement, want := range map[string]string{"select id from @ order by at": "timetz cannot be compared", "select coalesce(code, note) from @": "x::text"} {
-		if got := l.ask(statement); !strings.Contains(got, want) {
-			t.Errorf("%s: %s", statement, got)
-		}
-	}
+	l.refuses("timetz cannot be compared", "select id from @ order by at")
+	l.refuses("x::text", "select coalesce(code, note) from @", "select nullif(code, note) from @")
+	l.refuses("rtrim(x)", "select code = note::varchar from @", "select code = any (array[note]) from @", "select x.id from @ x join @ y on x.code = y.note")
 	db.run("ALTER TABLE a ADD more char(3) DEFAULT 'a', ALTER s TYPE text; INSERT INTO a (id, s) VALUES (6, 'a ')")
 	l.await("select concat(id, more, more = 'a', s, s = 'a') from @")
 }
@@ -140,7 +167,5 @@ func TestLatestAfterMigrations(t *testing.T) {
 	db.run("INSERT INTO a VALUES (3, 6, NULL, NULL, NULL)")
 	l.await("select id from @")
 	l.compare("select concat_ws('|', id, n, price, day, to_jsonb(l)) from @")
-	if got := l.ask("select count(old) from @"); got != "[[<0>]]" {
-		t.Error(got)
-	}
+	l.refuses("no such column", "select count(old) from @")
 }

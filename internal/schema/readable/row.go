@@ -9,8 +9,7 @@ type Row struct {
 	Unknown   []string     // see [Change]
 	Source    []byte       // of a change event: a JSON object that names its table
 	Schema    *data.Schema // of Text, or nil
-
-	wasJSON bool
+	WasJSON   bool         // its schema is one of JSON Schema
 }
 
 // Schema returns the schema that the value came with, or nil.
@@ -24,7 +23,7 @@ func (r *Row) FieldSchema(position int, name []byte) (s *data.Schema) {
 	} else {
 		s = fieldSchema(r.Schema, string(name))
 	}
-	if s != nil && r.wasJSON && s.Name == "" && (s.Kind == data.Float64 || s.Kind == data.String) {
+	if s != nil && r.WasJSON && s.Name == "" && (s.Kind == data.Float64 || s.Kind == data.String) {
 		return nil
 	}
 	return s
@@ -44,7 +43,7 @@ func (v *Value) Row() Row {
 		return Row{Operation: e.operation, Source: e.source, Text: object(document)}
 	}
 	if !ok {
-		return Row{Text: v.Text, Schema: v.schema, wasJSON: v.wasJSON}
+		return Row{Text: v.Text, Schema: v.schema, WasJSON: v.wasJSON}
 	}
 	row, unknown := v.row(&e)
 	return Row{e.operation, row, unknown, e.source, fieldSchema(v.schema, "after"), v.wasJSON}

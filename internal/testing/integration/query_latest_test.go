@@ -88,7 +88,7 @@ func TestLatestRowsFollowMigrations(t *testing.T) {
 		"added":   {[]step{{with(), 0, ""}, {with(), 1, ""}, {with(euro), 2, `,"c":null`}, {with(euro), 3, `,"c":"USD"`}}, "0 EUR; 1 EUR; 2 NULL; 3 USD"},
 		"stated":  {[]step{{with(), 0, ""}, {with(column("c", "int32", `,"default":2,"parameters":{"weir.default":"1"}`)), 1, `,"c":2`}}, "0 1; 1 2"},
 		"altered": {[]step{{with(), 0, ""}, {with(text), 1, `,"c":"a"`}, {with(euro), 2, `,"c":"b"`}}, "0 NULL; 1 a; 2 b"},
-		"dropped": {[]step{{with(euro), 0, `,"c":"a"`}, {with(), 1, ""}}, "0 NULL; 1 NULL"},
+		"dropped": {[]step{{with(euro), 0, `,"c":"a"`}, {with(), 1, ""}}, "error: no such column: c…"},
 		"again":   {[]step{{with(euro), 0, `,"c":"a"`}, {with(), 1, ""}, {with(euro), 2, `,"c":"b"`}}, "0 EUR; 1 EUR; 2 b"},
 		"shards":  {[]step{{with(text), 0, `,"c":"a"`}, {capturedTable{name: "other"}, 1, ""}}, "0 a; 1 NULL"},
 		"computed": {[]step{
@@ -441,7 +441,7 @@ func TestLatestRowsKnowPaddedText(t *testing.T) {
 		"renamed":  {`,"types":{"b":"bpchar"}`, "", "abcd", unknown},
 		"earlier":  {`,"first":true`, "", "abcé", unknown},
 		"foreign":  {"", "", "abcd", unknown},
-		"uneven":   {"", "", "abc", "0"},
+		"resized":  {"", "", "abcdef", unknown},
 		"bpchar":   {"", fmt.Sprintf(declared, "BPCHAR"), "abcd", "1"},
 		"declared": {"", fmt.Sprintf(declared, "TEXT"), "abcd", "0"},
 	} {
@@ -453,7 +453,10 @@ func TestLatestRowsKnowPaddedText(t *testing.T) {
 		q.expect("select count(*) from latest."+topic+" where c = 'ab'", c.want)
 	}
 	q.fill("plain", pairs(`a={"c":"ab  "}`)...)
+	free := capturedTable{"t", []string{column("c", "string", "")}}
+	q.fill("uneven", pairs(free.event(0, `,"c":"a "`), free.event(1, `,"c":"abc"`), free.event(2, `,"c":"a"`), free.event(3, `,"c":""`))...)
 	q.expect(
+		"select id from latest.uneven where c = 'a'", "2",
 		"select c, length(rtrim(c)), length(concat(c)) from latest.foreign where id = 0", "ab   2 4",
 		"select c::text from latest.foreign", unknown,
 		"select length(c) from latest.foreign", unknown,

@@ -31,7 +31,8 @@ func (r *runner) open(ctx context.Context, parts []string) (*table.Table, error)
 func (r *runner) findColumn(ctx context.Context, mistake *translate.Error) (found bool, err error) {
 	name := mistake.Missing
 	lacksIt := func(t *table.Table) bool {
-		return !slices.ContainsFunc(t.Columns(), func(c table.Column) bool { return strings.EqualFold(c.Name, name) })
+		i := slices.IndexFunc(t.Columns(), func(c table.Column) bool { return strings.EqualFold(c.Name, name) })
+		return i < 0 || slices.Contains(t.Dropped(), i) // it may have been added again
 	}
 	for _, t := range r.opened {
 		if _, isDone := r.discovered[t]; isDone || !lacksIt(t) {

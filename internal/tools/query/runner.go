@@ -173,16 +173,23 @@ func isSame(a, b translate.Column) bool {
 	return slices.Equal(a.Names, b.Names) && a.IsOnRequest == b.IsOnRequest
 }
 
+func hasSameType(a, b translate.Column) bool {
+	return a.Type == b.Type && slices.Equal(a.Labels, b.Labels)
+}
+
 func (r *runner) change(before *translate.Table, t *table.Table) string {
 	if t.TakeRevision() {
 		return "another schema"
 	}
-	takesAll, now := before.TakesAll || r.statement.Mentions("natural"), tableOf(t)
+	takesAll, now, dropped := before.TakesAll || r.statement.Mentions("natural"), tableOf(t), t.Dropped()
 	for i, column := range now.Columns {
 		switch isNew, name := i >= len(before.Columns), t.Columns()[i].Name; {
-		case isNew && (takesAll || r.statement.Mentions(name)), !isNew && takesAll && !isSame(column, before.Columns[i]):
+		case isNew && r.statement.Mentions(name), takesAll && (isNew || !isSame(column, before.Columns[i])):
 			return "the column " + name
-		case !isNew && before.Used[i] && (column.Type != before.Columns[i].Type || !slices.Equal(column.Labels, before.Columns[i].Labels)):
+		case isNew, !before.Used[i]:
+		case slices.Contains(dropped, i):
+			return "no column " + name
+		case !hasSameType(column, before.Columns[i]):
 			return "another type in " + name
 		}
 	}
@@ -198,7 +205,7 @@ func (r *runner) columnWarnings(a *attempt) (warnings []string) {
 		t := a.sources[described]
 		for i, c := range t.Columns()[:len(described.Columns)] {
 			switch names := described.Columns[i].Names; {
-			case i >= table.FirstField && r.statement.Mentions(c.Name) && !r.statement.Mentions(names[0]) && strings.HasPrefix(names[0], c.Name):
+			case i >= table.FirstField && names != nil && r.statement.Mentions(c.Name) && !r.statement.Mentions(names[0]) && strings.HasPrefix(names[0], c.Name):
 				warnings = append(warnings, fmt.Sprintf("%s has fields whose names differ only in case; its field %s is the column %s", t, c.Name, names[0]))
 			case slices.Contains([]int{table.WindowStart, table.WindowEnd, table.Operation}, i) && described.Used[i] && !described.TakesAll && c.Kinds == 0 && t.HasRecords():
 				warnings = append(warnings, fmt.Sprintf("no record of %s has %s, so it is null", t, c.Name))

@@ -49,6 +49,8 @@ func (c *Catalog) conversion(from, to value.Type) conversion {
 		return nil
 	case from == value.Char && to == value.Text:
 		return func(v value.Value) value.Value { return value.OfText(strings.TrimRight(v.Text, " ")) }
+	case from == value.Inet && to == value.Text:
+		return withMask
 	case from.IsText(), from == value.Mixed, to == value.Text, from == value.JSONB && to == value.JSON:
 		return func(v value.Value) value.Value { return c.must(to.Parse(c.format(from, v))) }
 	case from.IsNumber() && to.IsNumber():
@@ -59,6 +61,16 @@ func (c *Catalog) conversion(from, to value.Type) conversion {
 		return c.scalarConversion(to)
 	}
 	return c.timeConversion(from, to)
+}
+
+func withMask(address value.Value) value.Value {
+	switch {
+	case strings.Contains(address.Text, "/"):
+		return address.Clone()
+	case strings.Contains(address.Text, ":"):
+		return value.OfText(address.Text + "/128")
+	}
+	return value.OfText(address.Text + "/32")
 }
 
 func (c *Catalog) numberConversion(from, to value.Type) conversion {

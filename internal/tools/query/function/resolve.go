@@ -78,10 +78,22 @@ func (c *Catalog) generic(name string, types []value.Type) *Function {
 			types[i] = value.Text
 		}
 	}
-	if f := c.genericText(name, types); f != nil {
+	if f := c.genericText(name, types); f != nil || slices.Contains(types, value.Opaque) { // its JSON need not be a string
 		return f
 	}
 	return c.genericJSON(name, types)
+}
+
+// Unpadded returns the function that checks a text for a comparison with a char(n). PostgreSQL ignores the spaces at its end if it is a
+// varchar, and not otherwise, and both have one type here.
+func (c *Catalog) Unpadded() *Function {
+	return c.scalar("unpadded", value.Text, func(arguments []value.Value) value.Value {
+		if strings.HasSuffix(arguments[0].Text, " ") {
+			c.fail("%.40q is compared with a char(n); write rtrim(x) for it to ignore the spaces at its end, "+
+				"or x::text for the char(n) to count them", arguments[0].Text)
+		}
+		return arguments[0].Clone()
+	}, value.Text)
 }
 
 // Rank returns the function that gives the place of an enum's value among its labels.

@@ -42,6 +42,20 @@ func (t *Table) Definition() *Definition {
 	return d
 }
 
+// Dropped returns the columns that the captured table no longer has.
+func (t *Table) Dropped() (columns []int) {
+	current, all := t.history.fields()
+	for _, f := range current {
+		delete(all, f.Name)
+	}
+	for name := range all {
+		if column, found := t.shape.byName[name]; found {
+			columns = append(columns, column)
+		}
+	}
+	return columns
+}
+
 // fields returns those of the captured layouts that no other is known to follow, and those of all.
 func (h history) fields() (current []data.Field, all map[string]bool) {
 	all = map[string]bool{}

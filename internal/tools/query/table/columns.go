@@ -111,7 +111,7 @@ func (t *Table) Warnings(takesAll bool) (warnings []string) {
 // AddField adds a column for a field that no record has had.
 func (t *Table) AddField(name string) { t.shape.addField(name) }
 
-// Names returns the names of each column. One that is of no use in this table has none, unless the statement mentions it.
+// Names returns the names of each column. One that is of no use in this table has none, unless the statement mentions it. Nor has a dropped one.
 //
 // A field of the sample takes its name from a column that every table has, which is always there with an underscore before it too. A name
 // must not change its meaning with the records that are read, so a later field does not. Names ignore their case, so of the fields that
@@ -143,6 +143,9 @@ func (t *Table) Names() [][]string {
 	}
 	for i := sampled; i < len(columns); i++ {
 		names[i] = []string{take(columns[i].Name)}
+	}
+	for _, i := range t.Dropped() {
+		names[i] = nil
 	}
 	return names
 }

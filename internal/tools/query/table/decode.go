@@ -238,7 +238,7 @@ func (d *decoder) addFields(row *readable.Row) {
 		}
 		position++
 	}
-	if d.usesType && row.Schema != nil && row.Schema.Name != "" && !strings.HasSuffix(row.Schema.Name, ".Union") && readable.Member(row.Text, typeField) == nil {
+	if d.usesType && row.Schema != nil && row.Schema.Name != "" && row.Schema.Name != avroUnion && readable.Member(row.Text, typeField) == nil {
 		name := row.Schema.Name[strings.LastIndexByte(row.Schema.Name, '.')+1:]
 		d.addField(position, []byte(typeField), readable.AppendString(nil, name), nil)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -150,14 +151,15 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 }
 
 // appendIdentity appends what makes two keys the same. Of their schema, which may have a new id or version, that is only the name. Not even
-// that counts for a captured table, which may be renamed, as in a sink.
+// that counts for a captured table, which may be renamed, as in a sink. Debezium names the schema of its keys TABLE.Key.
 func (d *decoder) appendIdentity(dst []byte, r *kgo.Record) []byte {
 	switch {
 	case d.table.store != nil: // each task has a store of its own
 		return append(binary.BigEndian.AppendUint32(dst, uint32(r.Partition)), r.Key...)
 	case d.key.Window == nil && (d.key.Origin == "schema" || d.key.Origin == "envelope"):
-		if dst = append(dst, 1); d.key.Schema() != nil && !d.table.capture.isCaptured {
-			dst = append(dst, d.key.Schema().Name...)
+		dst = append(dst, 1)
+		if s := d.key.Schema(); s != nil && !d.table.capture.isCaptured && !strings.HasSuffix(s.Name, ".Key") {
+			dst = append(dst, s.Name...)
 		}
 		return append(append(dst, 0), d.key.Text...)
 	}

@@ -22,7 +22,8 @@ type rule struct {
 	schema *data.Schema // of the fill
 	fill   []byte       // JSON for a row that lacks the column, or nil if that is unknown
 	alias  string       // the field that has the value instead
-	inner  []*rule      // those of the records within the rows' own field
+
+	inner map[*data.Schema][]*rule // those of the records within the rows' own field
 
 	// These are for captured tables.
 	isOwn     bool    // the rows have the field
@@ -75,7 +76,7 @@ func (r *rule) valueFor(row *readable.Row) ([]byte, *data.Schema, verdict) {
 // rulesOf returns the rules for the rows of a layout, from all of its lineage. Those are in the order of their last records.
 func rulesOf(row *readable.Row, layouts []layout, isCaptured bool) (rules []*rule) {
 	if !isCaptured && len(layouts) > 0 {
-		rules = nestedRules(row.Schema, layouts)
+		rules = nestedRules(row, layouts)
 	}
 	done := map[string]bool{}
 	for _, newest := range slices.Backward(layouts) {

@@ -98,7 +98,7 @@ func (t *Table) Type(column int) value.Type {
 	if column < FirstField {
 		return t.ownType(column, c)
 	}
-	if typ := t.paddedType(c); typ != value.Unknown {
+	if typ := t.capturedType(c); typ != value.Unknown {
 		return typ
 	}
 	// A string that looks like a time is text if others do not, or if a table has declared it so.

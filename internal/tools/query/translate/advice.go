@@ -38,7 +38,9 @@ func adviceForOne(has func(value.Type) bool) string {
 		return "; the column has values of several types, so cast it, as in x::text, or leave out the rarer ones with --on-error"
 	case has(value.Padded):
 		return "; the column may be char(n), and its topic does not say, so write rtrim(x) for it without the spaces at its end, or concat(x) with them"
-	case has(value.Char), has(value.TimeTZ):
+	case has(value.Opaque):
+		return "; the column's source does not treat it as plain text, so write x::text for its text, or lower(x::text) to ignore case as citext does"
+	case has(value.Char), has(value.TimeTZ), has(value.Inet):
 		return "; x::text is its text"
 	case has(value.JSON):
 		return "; cast it to jsonb"
@@ -73,7 +75,8 @@ func (t *translator) refuseCall(name string, arguments []expr) {
 	}
 	signatures := mapped(t.catalog.Named(name), func(f *function.Function) string { return "(" + list(f.Params, value.Type.String) + ")" })
 	advice := ""
-	if slices.Contains(types, value.Mixed) || slices.Contains(types, value.Padded) || len(signatures) == 0 {
+	needsCast := func(typ value.Type) bool { return typ == value.Mixed || typ == value.Padded || typ.IsOpaque() }
+	if slices.ContainsFunc(types, needsCast) || len(signatures) == 0 {
 		advice = adviceFor(types...)
 	} else {
 		advice = "; cast its arguments to " + strings.Join(signatures[:min(len(signatures), 4)], " or ")

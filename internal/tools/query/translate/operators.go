@@ -103,7 +103,7 @@ func (t *translator) operandsFor(name string, operands []expr) []expr {
 		return typ == value.JSONB || typ == value.Bytes
 	})
 	switch {
-	case name == "||" && isWord:
+	case name == "||" && isWord && !slices.Contains(types, value.Opaque): // that may have an operator of its own
 		return mapped(operands, func(e expr) expr { return t.cast(e, value.Text) })
 	case (name == "->" || name == "->>") && (types[0] == value.Text || types[0] == value.Mixed):
 		operands[0] = t.cast(operands[0], value.JSONB)
@@ -112,6 +112,7 @@ func (t *translator) operandsFor(name string, operands []expr) []expr {
 }
 
 func (t *translator) nullIf(a, b expr) expr {
+	t.refuseIf(a.typ == value.Char && b.typ == value.Text, "NULLIF of a char(n) and a text", "write x::text for the first") // a varchar leaves it padded
 	both := t.comparable(a, b)
 	e := t.make(both[0].typ, "nullif(%s, %s)", ordered(both[0]), ordered(both[1]))
 	if a.typ.IsInteger() && e.typ.IsInteger() || a.typ.IsInstant() || a.typ.IsFloat() { // these have operators for two types
@@ -137,7 +138,8 @@ func (t *translator) between(name string, e expr, ends []expr) expr {
 // quantified tests whether an operator holds for any item of a list, or for all.
 func (t *translator) quantified(s *scope, x *ast.A_Expr, isAny bool, items []*ast.Node) expr {
 	operator, fields := lastWord(x.GetName()), t.fields(s, x.GetLexpr())
-	if fields[0].typ == value.Char && x.GetKind() != ast.A_Expr_Kind_AEXPR_IN && isComparison(operator) { // an array of literals has texts
+	isOfLiterals := !slices.ContainsFunc(items, func(n *ast.Node) bool { return n.GetAConst() == nil })
+	if fields[0].typ == value.Char && x.GetKind() != ast.A_Expr_Kind_AEXPR_IN && isComparison(operator) && isOfLiterals { // such an array has texts
 		fields[0] = t.cast(fields[0], value.Text)
 	}
 	if in := membership(operator, isAny); in != "" && len(fields) == 1 {

@@ -146,7 +146,13 @@ func (t *translator) comparable(all ...expr) []expr {
 	if common == value.Float4 && slices.ContainsFunc(all, func(e expr) bool { return e.typ != common && e.typ != value.Unknown }) {
 		common = value.Float8
 	}
-	return mapped(all, func(e expr) expr { return t.sortable(t.cast(e, common)) })
+	hasChar := slices.Contains(typesOf(all), value.Char)
+	return mapped(all, func(e expr) expr {
+		if hasChar && e.typ == value.Text {
+			e = t.apply(t.catalog.Unpadded(), e)
+		}
+		return t.sortable(t.cast(e, common))
+	})
 }
 
 // comparableWith converts an expression and those that are each compared with it. A literal in quotes gets the type of the first.

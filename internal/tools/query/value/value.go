@@ -44,6 +44,8 @@ const (
 	JSON
 	JSONB
 	TimeTZ // it can only be shown, or cast to text
+	Opaque // of a captured column that is sent as text, but does not compare so; it can only be shown or cast
+	Inet   // likewise; its cast to text adds a mask
 	Char   // char(n), whose spaces at the end count only where it is shown or matched
 	Padded // of a column that is either char(n) or text; only what is the same for both is allowed
 	Mixed  // of a column whose values have several types; they are held as JSON, and can only be shown or cast
@@ -53,7 +55,7 @@ const (
 func (t Type) String() string {
 	return [...]string{
 		"unknown", "boolean", "smallint", "integer", "bigint", "numeric", "real", "double precision", "date", "timestamp", "timestamptz", "time",
-		"interval", "text", "uuid", "enum", "bytea", "json", "jsonb", "timetz", "character", "padded text", "mixed",
+		"interval", "text", "uuid", "enum", "bytea", "json", "jsonb", "timetz", "opaque", "inet", "character", "padded text", "mixed",
 	}[t]
 }
 
@@ -70,10 +72,17 @@ func (t Type) IsNumber() bool { return Int2 <= t && t <= Float8 }
 func (t Type) IsInstant() bool { return Date <= t && t <= TimestampTZ }
 
 // IsText reports whether the type holds any text.
-func (t Type) IsText() bool { return t == Text || t == Enum || t == Char || t == Padded }
+func (t Type) IsText() bool {
+	return t == Text || t == Enum || t == Char || t == Padded || t.IsOpaque()
+}
+
+// IsOpaque reports whether the text of a value is all that is known of the type.
+func (t Type) IsOpaque() bool { return t == Opaque || t == Inet }
 
 // IsOrdered reports whether values of the type can be compared.
-func (t Type) IsOrdered() bool { return t != JSON && t != TimeTZ && t != Padded && t != Mixed }
+func (t Type) IsOrdered() bool {
+	return t != JSON && t != TimeTZ && t != Padded && t != Mixed && !t.IsOpaque()
+}
 
 // Widens reports whether values of the type convert implicitly to another.
 func (t Type) Widens(to Type) bool {
