@@ -93,20 +93,20 @@ func TestLatestTypesThatAreSentAsText(t *testing.T) {
 	db := open(t)
 	db.run(`CREATE EXTENSION citext; CREATE DOMAIN email AS citext; CREATE TYPE pair AS (x int, y int);
 		CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
-		CREATE TABLE a (id int PRIMARY KEY, mail email, nick text COLLATE caseless, ip inet, net cidr, span int4range, p pair, mails citext[], u uuid, n numeric)`,
-		`INSERT INTO a VALUES (1, 'A@b', 'Al', '10.0.0.1', '10.0.0.0/8', '[1,10)', '(1,2)', '{A@b}', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 10),
-		(2, 'a@b', 'al', '::1', NULL, 'empty', NULL, '{}', NULL, 9.5), (3, NULL, NULL, '9.0.0.1/8', NULL, NULL, NULL, NULL, NULL, NULL)`)
+		CREATE TABLE a (id int PRIMARY KEY, mail email, nick text COLLATE caseless, ip inet, net cidr, span int4range, p pair, mails citext[], u uuid, n numeric, ns int[])`,
+		`INSERT INTO a VALUES (1, 'A@b', 'Al', '10.0.0.1', '10.0.0.0/8', '[1,10)', '(1,2)', '{A@b}', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 10, '{1,2}'),
+		(2, 'a@b', 'al', '::1', NULL, 'empty', NULL, '{}', NULL, 9.5, '{}'), (3, NULL, NULL, '9.0.0.1/8', NULL, NULL, NULL, NULL, NULL, NULL, NULL)`)
 	l, _ := captureLatest(db, "org.apache.kafka.connect.json.JsonConverter", config{"decimal.handling.mode": "string"})
 	l.await("select id from @")
 	l.compare(
-		"select concat_ws('|', id, mail, nick, ip, net, span, p, to_jsonb(mails), u, n) from @ group by id",
+		"select concat_ws('|', id, mail, nick, ip, net, span, p, to_jsonb(mails), u, n, jsonb_array_length(to_jsonb(ns))) from @ group by id",
 		"select concat_ws('|', lower(mail::text) = 'a@b', mail is null, ip::text, ip || '', net::text, span::text,"+
 			" u = 'A0EEBC999C0B4EF8BB6D6BB9BD380A11', n > 9.75) from @",
 		"select count(mail) from @",
 	)
 	l.refuses("x::text", "select mail = 'a@b' from @", "select mail like 'a%' from @", "select count(distinct nick) from @", "select max(ip) from @",
 		"select id from @ order by span", "select net from @ group by net", "select to_jsonb(p) from @", "select span || 'x' from @")
-	l.refuses("cannot be compared", "select count(distinct mails) from @")
+	l.refuses("cannot be compared", "select count(distinct mails) from @", "select id from @ where ns = '{}'")
 }
 
 // TestLatestTypes has the types whose fields say too little.

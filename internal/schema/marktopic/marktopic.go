@@ -68,7 +68,7 @@ type Origin struct {
 	// Resends says that the source sends the table's rows again after a migration, so a sink may discard values that it cannot convert.
 	// It follows the source's settings, and changes before the first record to which the change applies.
 	Resends bool `json:"resends,omitempty"`
-	// TextTypes has PostgreSQL's type for each field, before the transforms, whose strings are not plain text, such as bpchar or inet[]. It is
+	// TextTypes has PostgreSQL's type for each field, before the transforms, whose strings are not plain text, such as bpchar, or "array". It is
 	// nil if that is unknown, as in a shared topic. It changes like Resends. It is not in the records, since a parameter would add a
 	// version to their subjects, and the older ones would lack it.
 	TextTypes map[string]string `json:"types,omitzero"`

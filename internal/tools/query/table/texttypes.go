@@ -81,12 +81,12 @@ func (t *Table) capturedType(c *Column) value.Type {
 	if !t.IsLatest {
 		return value.Unknown
 	}
-	name, isArray := strings.CutSuffix(t.sourceType(c), "[]")
+	name := t.sourceType(c)
 	typ, kinds := typeNamed(name), c.Kinds&^cell.Set(cell.Null, cell.Unknown)
 	switch p := c.typing.padding; {
-	case isArray && kinds == cell.Set(cell.JSON) && (typ.IsOpaque() || typ == value.Char):
-		return value.JSON // it has no comparisons
-	case isArray, kinds&^cell.Set(cell.Text, cell.Time) != 0:
+	case kinds == cell.Set(cell.JSON) && typ.IsOpaque(): // as an array or an hstore, which does not compare as its JSON
+		return value.JSON
+	case kinds&^cell.Set(cell.Text, cell.Time) != 0:
 		return value.Unknown
 	case name == "" && t.isOfChanges() && p.endsInSpace && !p.isUneven:
 		return value.Padded

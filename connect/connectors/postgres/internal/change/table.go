@@ -123,22 +123,19 @@ func (s *Shape) Keyed() bool { return len(s.keys) > 0 }
 // Key returns the schema of the records' keys, or nil.
 func (s *Shape) Key() *plugin.Schema { return s.layout.Key }
 
-// TextTypes returns the types of the fields whose strings are not plain text, as the origin of a topic has them.
+// TextTypes returns the types of the fields that are arrays, or whose strings are not plain text, as the origin of a topic has them.
 func (s *Shape) TextTypes() map[string]string {
 	types := map[string]string{}
 	for i, f := range s.layout.Envelope.Fields[0].Schema.Fields { // as field.name.adjustment.mode has named them
-		c, schema, suffix := &s.Table.Columns[s.fields[i].at], f.Schema, ""
-		t, _ := resolve(c.Type, -1)
-		for t.Element != nil && schema.Elem != nil {
-			t, _ = resolve(t.Element, -1)
-			schema, suffix = schema.Elem, "[]"
-		}
-		switch {
-		case schema.Kind != plugin.String, s.fields[i].edit != nil, len(t.Labels) > 0:
+		c := &s.Table.Columns[s.fields[i].at]
+		switch t, _ := resolve(c.Type, -1); {
+		case t.Element != nil && f.Schema.Elem != nil:
+			types[f.Name] = "array"
+		case f.Schema.Kind != plugin.String, s.fields[i].edit != nil, len(t.Labels) > 0:
 		case c.Nondeterministic:
-			types[f.Name] = "nondeterministic " + t.Name + suffix
+			types[f.Name] = "nondeterministic " + t.Name
 		case t.Name != "text" && t.Name != "varchar":
-			types[f.Name] = t.Name + suffix
+			types[f.Name] = t.Name
 		}
 	}
 	return types
