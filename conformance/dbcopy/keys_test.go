@@ -36,7 +36,7 @@ func TestSQLiteInventsNoKey(t *testing.T) {
 	}
 	r.target.run("INSERT INTO fixed DEFAULT VALUES", "INSERT INTO counted DEFAULT VALUES")
 	r.target.has("SELECT k FROM fixed UNION ALL SELECT k FROM counted", "7,1")
-	if _, err := r.target.DB.ExecContext(t.Context(), "INSERT INTO given DEFAULT VALUES"); err == nil {
+	if _, err := r.target.ExecContext(t.Context(), "INSERT INTO given DEFAULT VALUES"); err == nil {
 		t.Error("a row without its key was accepted")
 	}
 }

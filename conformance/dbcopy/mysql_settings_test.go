@@ -6,9 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 func TestMySQLSettingsThatChangeResults(t *testing.T) {

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // lentRights has a routine and a view whose owner sees one of two rows, and may read the table only through a group.
