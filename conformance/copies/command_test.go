@@ -3,6 +3,7 @@ package copies
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -185,13 +186,15 @@ func (u *commandUser) whileWriting(command string, flags ...string) copycmd.Resu
 	}
 }
 
-// finish accepts only the expressions, which another kind of server does not get, and the settings of a MySQL server that was started
-// with others.
+// finish accepts only the expressions, which another kind of server does not get, the settings of a MySQL server that was started
+// with others, and in SQLite a key that ignores case.
 func (u *commandUser) finish() {
 	u.t.Helper()
 	var flags []string
 	if u.target.IsMySQL() && u.server != u.target.Server {
 		flags = []string{"--accept", "setting *"}
+	} else if u.target.Server == nil && !u.isPostgres() {
+		flags = []string{"--accept", "case-insensitive key *"}
 	}
 	for _, t := range u.tables {
 		for _, c := range t.columns {
@@ -206,8 +209,21 @@ func (u *commandUser) finish() {
 		u.t.Fatal(differences)
 	}
 	if !u.otherTarget {
-		copycmd.CheckSchemasEqual(u.t, u.command.Source, u.command.Target)
+		copycmd.CheckSchemasEqual(u.t, u.command.Source, u.command.Target, u.asStored)
 	}
+}
+
+var tableInDump = regexp.MustCompile("(EXISTS|TABLE|REFERENCES) `\\w+`")
+
+// asStored gives the names in a line of a dump the case that the target's server stores.
+func (u *commandUser) asStored(line string) string {
+	if !slices.Contains(u.target.Server.Settings, "--lower-case-table-names=1") {
+		return line
+	}
+	return tableInDump.ReplaceAllStringFunc(line, func(found string) string {
+		keyword, name, _ := strings.Cut(found, " ")
+		return keyword + " " + strings.ToLower(name)
+	})
 }
 
 func (u *commandUser) forTarget(statement string) string {

@@ -37,10 +37,16 @@ func dumpSchema(t *testing.T, address string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }
 
-// CheckSchemasEqual compares the schema dumps of two databases of one kind, apart from owners and grants.
-func CheckSchemasEqual(t *testing.T, source, target string) {
+// CheckSchemasEqual compares the schema dumps of two databases of one kind, apart from owners and grants. Each of edits changes the
+// lines of the source's.
+func CheckSchemasEqual(t *testing.T, source, target string, edits ...func(line string) string) {
 	t.Helper()
 	want, got := dumpSchema(t, source), dumpSchema(t, target)
+	for _, edit := range edits {
+		for i, line := range want {
+			want[i] = edit(line)
+		}
+	}
 	if slices.Equal(want, got) {
 		return
 	}
