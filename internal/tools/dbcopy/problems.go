@@ -64,7 +64,7 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 		}
 		for _, x := range s.Conditions {
 			switch {
-			case isWarning(x), t.passesByItself(s, x):
+			case isWarning(x), t.passesByItself(s, x), x.Code == "rows_promised": // the source has a gap for as long as it owes those
 			case x.Code == "key_collation" && c.keepsCollations: // the source cannot have such keys either
 			case mayDiffer(x):
 				problems = append(problems, copystate.Problem{Text: x.Text, Table: x.Table, Advice: repairAdvice, NeedsRepair: true})

@@ -16,6 +16,7 @@ const (
 	ValuesRounded     = "values_rounded"
 	LongValueMissing  = "long_value_missing"
 	RowsAwaited       = "column_not_filled"
+	RowsPromised      = "rows_promised"
 	KeyCollation      = "key_collation"
 	EncodingUnclear   = "encoding_unclear"
 	RowsUncertain     = "rows_uncertain"
@@ -56,7 +57,7 @@ const (
 func Types() []plugin.ConditionType {
 	repairs := map[string]plugin.Repair{
 		ChangesSkipped: plugin.Resend, LongValueMissing: plugin.Resend, RowsAwaited: plugin.Resend, TruncationInexact: plugin.Resend,
-		RowsUncertain: plugin.Resend, RowsWaiting: plugin.Resend,
+		RowsPromised: plugin.Resend, RowsUncertain: plugin.Resend, RowsWaiting: plugin.Resend,
 		ValuesRounded: plugin.Rebuild, KeyCollation: plugin.Rebuild, IdentityNotUpdated: plugin.Rebuild,
 		RowsNotDeleted: plugin.Configure, EncodingUnclear: plugin.Configure, MissingFieldKept: plugin.Configure,
 		TargetTriggers: plugin.Configure, TableShared: plugin.Configure, RowSecurity: plugin.Grant,
@@ -85,7 +86,9 @@ func rowConditions() []plugin.ConditionType {
 			"Give the column a type that holds the values. "+rebuildAdvice),
 		conditions.DataDiffers(LongValueMissing, "A new row lacks a long value that its record omitted as unchanged.", fullIdentityAdvice),
 		conditions.LastingAdvice(RowsAwaited, "After a migration, the older rows are right only once the source has sent them again.",
-			"Weir's sources do that by themselves. For others, take a snapshot if the rows differ."),
+			"Take a snapshot if the rows differ."),
+		conditions.LastingAdvice(RowsPromised, "After a migration, the source sends the older rows again by itself, if any differ.",
+			"If a setting of the source has caused the change, take a snapshot. Otherwise dismiss this condition."),
 		conditions.LastingAdvice(KeyCollation, "The collation of a key column takes different texts for equal.",
 			"If the source has such keys, give the column a binary collation without padding, and take a snapshot."),
 		conditions.LastingAdvice(EncodingUnclear, "Text without a schema may be an encoded decimal or bytes, which its column does not store as such.",

@@ -53,6 +53,12 @@ func (s Shape) field(name string) (Field, bool) {
 	return Field{}, false
 }
 
+// Lacks reports whether a shape has no field with a name.
+func (s Shape) Lacks(name string) bool {
+	_, found := s.field(name)
+	return !found
+}
+
 // Equal reports whether two shapes are the same.
 func (s Shape) Equal(other Shape) bool {
 	return s.Key.Equal(other.Key) && slices.EqualFunc(s.Fields, other.Fields, func(a, b Field) bool { return a.Name == b.Name && a.Type == b.Type })

@@ -109,7 +109,7 @@ func (rp *Reporter) RenameConditions() {
 // ResolveAwaited is called when a snapshot or a repair of a table has begun.
 func (rp *Reporter) ResolveAwaited(t database.Table) {
 	for _, c := range rp.Conditions.All() {
-		if c.Code == codes.RowsAwaited && c.Table == TableName(t) {
+		if (c.Code == codes.RowsAwaited || c.Code == codes.RowsPromised) && c.Table == TableName(t) {
 			rp.Resolve(c.Code, t, c.Column)
 		}
 	}

@@ -269,6 +269,7 @@ func (s *sink) evolveForDelete(ctx context.Context, name database.Table, from *p
 	defer func() { s.current = deletion }()
 	s.current, e.Op = record{}, changeevent.Write
 	if r, invalid := s.row(from, &e); invalid == nil && len(s.definer.missing(t, r)) > 0 { // the deletion needs only its key
+		r.migrates = s.historian.hasNewField(name, r)
 		_, err = s.definer.ensureTable(ctx, name, r)
 		return err
 	}

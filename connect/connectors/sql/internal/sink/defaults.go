@@ -78,6 +78,19 @@ func (df *definer) awaitRows(ctx context.Context, t database.Table, r *record, c
 	// The statement that changes the column reports what is wrong with the table.
 	found, _ := dbtable.QueryText(ctx, df.db, "SELECT 1 FROM "+database.Quoted(df.db, t)+" LIMIT 1")
 	if !r.read && (found != "" || r.first != nil && r.first.changed) {
-		df.report.Raise(codes.RowsAwaited, t, column, predicate)
+		df.report.Raise(df.awaitedCode(ctx, r), t, column, predicate)
 	}
+}
+
+// awaitedCode returns the code of the condition about the rows that are older than a record.
+//
+// A source that sends them again by itself leaves out those that are equal, and all if the table is gone by then, so the sink may never see
+// that it has finished. Such a source reports it if it fails. A change of its settings looks like a migration here, but no rows follow that.
+func (s *setup) awaitedCode(ctx context.Context, r *record) string {
+	if r.migrates && s.resends.Promised != nil {
+		if promised, err := s.resends.Promised(ctx, r.topic); promised && err == nil {
+			return codes.RowsPromised
+		}
+	}
+	return codes.RowsAwaited
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/history"
-	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -34,7 +33,6 @@ type follower struct {
 	definer   *definer
 	binder    *binder
 	guard     *guard
-	resends   sinkstate.Resends // zero outside of a worker
 }
 
 // follow compares a row with the history of its source table. It reports whether the record is to be skipped.

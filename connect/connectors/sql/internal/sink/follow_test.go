@@ -62,7 +62,7 @@ func TestCopyFollowsItsSource(t *testing.T) {
 		"renamed":               {"", []string{"c *id=3 w=c", "r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b; 3 - c", ""},
 		"renamed, own table":    {created, []string{"r *id=1 w=a", "r *id=2 w=b"}, "db_t(id,v,w): 1 - a; 2 - b", ""},
 		"renamed and back":      {"", []string{"c *id=3 w=c", "r *id=3 v=c"}, "db_t(id,v,w): 1 a -; 2 b -; 3 c -", ""},
-		"renamed, no snapshot":  {"", []string{"c *id=3 w=c"}, "db_t(id,v,w): 1 a -; 2 b -; 3 - c", codes.RowsAwaited},
+		"renamed, no snapshot":  {"", []string{"c *id=3 w=c"}, "db_t(id,v,w): 1 a -; 2 b -; 3 - c", codes.RowsPromised},
 		"retyped twice":         {"", []string{"r *id=1 v=1", "r *id=2 v=2", "r *id=1 v=007", "r *id=2 v=008"}, "db_t(id,v): 1 007; 2 008", ""},
 		"wider key":             {"", []string{"c *id=1 *v=c", "d *id=1", "tombstone *id=1", "d *id=2", "r *id=1 *v=a", "r *id=1 *v=c"}, "db_t(id,v): 1 a; 1 c", ""},
 		"new key in a deletion": {"", []string{"d id=1 *v=a", "u id=3 *v=b"}, "db_t(id,v): 3 b", ""},
@@ -84,6 +84,35 @@ func TestCopyFollowsItsSource(t *testing.T) {
 					t.Errorf("in batches of %d: got %s with the conditions %q, want %s", size, got, e.codes(), c.want)
 				}
 			})
+		}
+	}
+}
+
+func TestOnlyTheRowsOfAMigrationArePromised(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ddl, line      string
+		withoutResends bool
+		want           string
+	}{
+		"retyped":             {line: "u *id=1 v=7", want: codes.RowsPromised},
+		"added":               {line: "u *id=1 v=a w=b", want: codes.RowsPromised},
+		"added in a deletion": {line: "d *id=1 v=a w=b", want: codes.RowsPromised},
+		"rekeyed":             {line: "c *n=3 id=3 v=c", want: codes.RowsPromised + " " + codes.RowsPromised},
+		"another source":      {line: "u *id=1 v=7", withoutResends: true, want: codes.RowsAwaited},
+		"lost by the copy":    {ddl: "ALTER TABLE db_t DROP v", line: "u *id=1 v=a", want: codes.RowsAwaited},
+		"lost, in a deletion": {ddl: "ALTER TABLE db_t DROP v", line: "d *id=1 v=a", want: codes.RowsAwaited},
+	} {
+		e, records := newEventSink(t), script("r *id=1 v=a", "r *id=2 v=b", "u *id=2 v=c", c.line)
+		e.withoutResends = c.withoutResends
+		e.resume(newChangeLog())
+		if e.bisect(records[:3]); c.ddl != "" {
+			if _, err := e.db.ExecContext(t.Context(), c.ddl); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if e.bisect(records[3:]); e.codes() != c.want {
+			t.Errorf("%s: got the conditions %q, want %s", name, e.codes(), c.want)
 		}
 	}
 }

@@ -97,6 +97,16 @@ func (hi *historian) clearsDropped(name database.Table) bool {
 	return hi.deletes && !hi.keepsDropped && (hi.evolve || hi.adopts && h != nil && h.Created)
 }
 
+// hasNewField reports whether a row has a field that the last known definition of its source table lacks.
+func (hi *historian) hasNewField(name database.Table, r *record) bool {
+	if h := hi.histories[name]; h != nil && len(h.Sources) == 1 {
+		for _, source := range h.Sources {
+			return slices.ContainsFunc(r.names, source.Lacks)
+		}
+	}
+	return false
+}
+
 // adopt stores that the sink creates a table.
 func (hi *historian) adopt(ctx context.Context, name database.Table) error {
 	if !hi.adopts {

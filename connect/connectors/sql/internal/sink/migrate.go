@@ -34,7 +34,7 @@ type migration struct {
 
 // migrate applies a migration to a table that mirrors one source table. Others stay as they are, and stop the task if a record does not fit.
 func (fo *follower) migrate(ctx context.Context, b *batch, h *tableHistory, seen *sighting, steps *history.Migration) error {
-	if steps.IsEmpty() {
+	if seen.migrates = true; steps.IsEmpty() {
 		return nil
 	}
 	if shared, err := fo.isShared(ctx, b, h, seen); shared || err != nil {
@@ -219,7 +219,7 @@ func (m *migration) rekey(ctx context.Context) error {
 		return err
 	}
 	if deleted && !r.read {
-		fo.report.Raise(codes.RowsAwaited, m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
+		fo.report.Raise(fo.awaitedCode(ctx, r), m.table.Table, "", "has a new key, and lacks the older rows, which did not have it")
 	}
 	return m.reload(ctx)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/codes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dbtable"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/sinkkeys"
-	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -55,7 +54,6 @@ type tracker struct {
 	*setup
 	namer     *namer
 	historian *historian
-	resends   sinkstate.Resends // zero outside of a worker
 
 	seen map[tableTopic]*seenFields
 }

@@ -33,6 +33,7 @@ type record struct {
 	exact         map[string]string // see [plugin.Record.Exact]
 	hasFormerKey  bool              // it deletes by the key from before a migration
 	outdated      bool              // it is from before a migration, and lacks the fields that this has changed
+	migrates      bool              // it is the first with a new definition of its source table
 	read          bool              // it comes from a snapshot
 	captured      bool              // it comes from change capture
 	partial       bool              // unchanged long values are left out

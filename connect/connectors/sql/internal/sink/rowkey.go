@@ -79,7 +79,7 @@ const keyAdvice = "give the source table a key (in its database, or with message
 
 // isReplaced reports whether a copy can do without a change. An archive cannot.
 func (s *sink) isReplaced(ctx context.Context, from *plugin.Record, e *changeevent.Event) (bool, error) {
-	done := s.follower.resends.Done
+	done := s.resends.Done
 	if done == nil || !s.deletes || !e.IsCaptured() && e.Op != changeevent.Tombstone {
 		return false, nil
 	}

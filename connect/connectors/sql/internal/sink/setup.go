@@ -36,8 +36,9 @@ type setup struct {
 	composer *dbtable.Composer
 	report   *report.Reporter
 	log      *slog.Logger
-	state    sinkstate.Store // nil outside of a worker
-	route    []byte          // buffer for the keys of maps
+	state    sinkstate.Store   // nil outside of a worker
+	resends  sinkstate.Resends // zero outside of a worker
+	route    []byte            // buffer for the keys of maps
 }
 
 func newSetup(t plugin.Task, m mapping, db *dbtable.Conn) *setup {

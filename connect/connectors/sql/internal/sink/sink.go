@@ -114,9 +114,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) error {
 }
 
 // UseResends implements [sinkstate.ResendUser].
-func (s *sink) UseResends(resends sinkstate.Resends) {
-	s.follower.resends, s.tracker.resends = resends, resends
-}
+func (s *sink) UseResends(resends sinkstate.Resends) { s.resends = resends }
 
 // Write implements plugin.Sink.
 func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
