@@ -234,7 +234,7 @@ func TestNewSinkUsesMappingAddedLater(t *testing.T) {
 // createOffsets creates the offsets table as an earlier task has.
 func (e *eventSink) createOffsets() {
 	e.t.Helper()
-	if err := moveOffsets(e.t.Context(), "c", e.config(), nil); err != nil {
+	if err := moveOffsets(e.t.Context(), "c", e.config(), map[plugin.Place]int64{}); err != nil {
 		e.t.Fatal(err)
 	}
 }
