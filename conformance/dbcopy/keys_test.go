@@ -3,6 +3,7 @@ package dbcopy
 import (
 	"testing"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 )
 
@@ -39,4 +40,35 @@ func TestSQLiteInventsNoKey(t *testing.T) {
 	if _, err := r.target.ExecContext(t.Context(), "INSERT INTO given DEFAULT VALUES"); err == nil {
 		t.Error("a row without its key was accepted")
 	}
+}
+
+// The source gets its first key back, so only the sink sees the other one, and it indexes each former key. The user has such an index too.
+func TestIndexesOfFormerKeysGo(t *testing.T) {
+	t.Parallel()
+	eachPair(t, func(t *testing.T, from, to *rig.Server) {
+		source, target, c := pair(t, from, to)
+		source.run("CREATE TABLE orders (tenant int NOT NULL, id int, CONSTRAINT k PRIMARY KEY (id))")
+		run := c.Run()
+		says(t, c.Do("verify"), 0)
+		source.run("INSERT INTO orders VALUES (1, 1)") // shows the first key to the sink
+		says(t, c.Do("verify"), 0)
+		run.Stop()
+		target.run("CREATE INDEX own ON orders (id)")
+		rekey, indexes := "ALTER TABLE orders DROP PRIMARY KEY, ADD PRIMARY KEY ", "SELECT name FROM pragma_index_list('orders') WHERE origin = 'c'"
+		if source.IsPostgres() {
+			rekey = "ALTER TABLE orders DROP CONSTRAINT k, ADD CONSTRAINT k PRIMARY KEY "
+		}
+		switch to {
+		case postgres:
+			indexes = "SELECT indexrelid::regclass::text FROM pg_index WHERE indrelid = 'orders'::regclass AND NOT indisprimary"
+		case mysql:
+			indexes = "SELECT index_name FROM information_schema.statistics WHERE table_schema = database() AND table_name = 'orders' AND non_unique"
+		}
+		source.run(rekey+"(tenant, id)", "INSERT INTO orders VALUES (1, 2)", rekey+"(id)", "INSERT INTO orders VALUES (1, 3)")
+		c.Run()
+		says(t, c.Do("verify"), 0)
+		source.run("ALTER TABLE orders DROP tenant")
+		says(t, c.Do("finish"), 0)
+		target.has(indexes, "own")
+	})
 }

@@ -21,6 +21,10 @@ type TableObjects struct {
 	Definition  string // in SQLite, the statement that creates the table
 }
 
+// FormerKeyPrefix begins the name of an index by which the JDBC sink finds rows by a table's former key. It is neither the source's nor the
+// user's, and the sink has no use for it once it has caught up.
+const FormerKeyPrefix = "weir_former_key_"
+
 // Index describes an index.
 type Index struct {
 	Name            string

@@ -3,6 +3,7 @@ package reshape
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/dberror"
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 )
 
 // Table is a table to change. Each change is one transaction, except in MySQL.
@@ -127,17 +129,10 @@ func (t Table) setKey(ctx context.Context, deletion string, columns []string) er
 	return t.Run(ctx, deletion, change)
 }
 
-// AddIndex creates an index that is not unique.
-func (t Table) AddIndex(ctx context.Context, columns []string) error {
-	list := " (" + database.QuotedList(t.DB, columns) + ")"
-	if t.DB.Kind.IsMySQL() {
-		return t.Run(ctx, t.alter("ADD INDEX"+list))
-	}
-	name := ""
-	if t.DB.Kind == database.SQLite {
-		name = "IF NOT EXISTS " + t.DB.Quote(t.Name.Name+"_"+strings.Join(columns, "_"))
-	}
-	return t.Run(ctx, "CREATE INDEX "+name+" ON "+database.Quoted(t.DB, t.Name)+list)
+// IndexFormerKey creates an index that is not unique. Its name is random, since tables are renamed, and keys come back.
+func (t Table) IndexFormerKey(ctx context.Context, columns []string) error {
+	name := sqlcatalog.FormerKeyPrefix + strings.ToLower(rand.Text())
+	return t.Run(ctx, "CREATE INDEX "+name+" ON "+database.Quoted(t.DB, t.Name)+" ("+database.QuotedList(t.DB, columns)+")")
 }
 
 func (t Table) alter(clause string) string {

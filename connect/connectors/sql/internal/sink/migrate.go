@@ -213,7 +213,7 @@ func (m *migration) rekey(ctx context.Context) error {
 	old, key := m.table.PrimaryKey(), fo.catalog.KeyColumns(m.table, r.key)
 	deleted, err := m.change.SetKey(ctx, key)
 	if err == nil && !deleted && old[0] != key[0] { // a deletion with the old key may follow for each row
-		err = m.change.AddIndex(ctx, old)
+		err = m.change.IndexFormerKey(ctx, old)
 	}
 	if err != nil {
 		return err

@@ -145,6 +145,21 @@ func (c *comparison) dropSurplusIndexes(t *table) {
 	})
 }
 
+// dropFormerKeys drops the sink's indexes, so that none stands for one of the source, or keeps a column from being dropped.
+func (c *comparison) dropFormerKeys(t *table) {
+	for _, theirs := range slices.Clone(t.indexes) {
+		isNamesake := func(index sqlcatalog.Index) bool { return index.Name == theirs.Name } // the source may be a copy too
+		if !strings.HasPrefix(theirs.Name, sqlcatalog.FormerKeyPrefix) || slices.ContainsFunc(t.objects.Indexes, isNamesake) {
+			continue
+		}
+		if t.indexes = slices.DeleteFunc(t.indexes, isNamesake); c.isNeeded(t, theirs) && !t.hasIndex(theirs.Parts[:1]) {
+			t.indexes = append(t.indexes, theirs)
+		} else {
+			t.add(ddl.Difference{Object: t.object(ddl.Index, theirs.Name), Phase: c.settledPhase(t), Statements: []string{c.dropIndexSQL(t, theirs)}})
+		}
+	}
+}
+
 // isNeeded reports whether MySQL may need an index for a counter or a foreign key.
 func (c *comparison) isNeeded(t *table, index sqlcatalog.Index) bool {
 	first := index.Parts[0].Column

@@ -103,6 +103,7 @@ func (c *comparison) compareTable(t *table) []ddl.Difference {
 		t.key, t.rebuild.isPossible = t.wantedKey(), true
 	}
 	c.dropSurplusConstraints(t)
+	c.dropFormerKeys(t)
 	c.dropSurplusIndexes(t)
 	for _, col := range t.columns {
 		c.compareType(t, col)

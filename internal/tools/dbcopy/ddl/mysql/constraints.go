@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 )
 
@@ -19,9 +20,20 @@ func (t *tableComparison) dropParts() {
 			continue
 		}
 		d := t.difference(theirs.kind, theirs.name, ddl.Open, theirs.dropClause())
-		d.Surplus = p == nil
+		if p == nil {
+			d = t.surplus(theirs, ddl.Open)
+		}
 		t.changes, t.have.parts = append(t.changes, d), slices.DeleteFunc(slices.Clone(t.have.parts), func(p *part) bool { return p == theirs })
 	}
+}
+
+// surplus returns the difference for a part that the source lacks. Unless it is the sink's, it may be the user's.
+func (t *tableComparison) surplus(theirs *part, phase ddl.Phase) ddl.Difference {
+	d := t.difference(theirs.kind, theirs.name, phase, theirs.dropClause())
+	if d.Surplus = !strings.HasPrefix(theirs.name, sqlcatalog.FormerKeyPrefix); !d.Surplus {
+		d.Phase = t.once(ddl.Current)
+	}
+	return d
 }
 
 // servesForeignKey reports whether one of the target's foreign keys may depend on an index.
@@ -75,9 +87,7 @@ func (t *tableComparison) addIndexes() {
 	}
 	for _, theirs := range t.have.all(ddl.Index) { // after those that take their place
 		if t.want.part(theirs) == nil {
-			d := t.difference(ddl.Index, theirs.name, ddl.Loaded, theirs.dropClause())
-			d.Surplus = true
-			t.changes = append(t.changes, d)
+			t.changes = append(t.changes, t.surplus(theirs, ddl.Loaded))
 		}
 	}
 }

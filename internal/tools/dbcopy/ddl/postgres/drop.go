@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/schema/sqlcatalog"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 )
 
@@ -32,6 +33,8 @@ func (x *comparison) removeSurplus(ctx context.Context, o *object) {
 	switch {
 	case o.Kind == commentKind && strings.HasPrefix(o.Definition, releasedMark):
 		d.Phase, d.Surplus = ddl.Cutover, false
+	case o.Kind == ddl.Index && strings.Contains(o.Name, "."+sqlcatalog.FormerKeyPrefix):
+		d.Phase, d.Surplus = ddl.Current, false
 	case o.Kind == ddl.Table && o.parent != nil:
 		d.Phase, d.Statements = ddl.Current, x.dropPartition(ctx, o)
 	case o.Kind == ddl.Column && !o.isGenerated(): // the sink would add it again for an older row
