@@ -36,11 +36,12 @@ func (c *Comparer) Contents(ctx context.Context) ([]ddl.Difference, error) {
 	return found, nil
 }
 
-// exactDefault returns the default of a FLOAT with all its digits. A join gives an empty table a row, but MySQL has no default in that for
-// a column that is NOT NULL. It has one in the row of an aggregate.
+// exactDefault returns the default of a FLOAT with all its digits. A join gives an empty table a row, but that has no default for a
+// column that is NOT NULL. MySQL has one in the row of an aggregate, and MariaDB in a derived table.
 func (c *Comparer) exactDefault(ctx context.Context, table, column string) (string, error) {
 	for _, query := range []string{
 		"SELECT DEFAULT(weir_table.%s) * 1e0 FROM (SELECT 1) weir_row LEFT JOIN %s weir_table ON true LIMIT 1", "SELECT DEFAULT(%s) * 1e0, count(*) FROM %s",
+		"SELECT DEFAULT(weir_table.%s) * 1e0 FROM (SELECT 1) weir_row LEFT JOIN (SELECT %[1]s FROM %s LIMIT 0) weir_table ON true",
 	} {
 		if exact, err := c.source.Value(ctx, fmt.Sprintf(query, quote(column), quote(table))); exact != "" || err != nil {
 			return exact, err
