@@ -17,12 +17,13 @@ import (
 var (
 	postgres = rig.PostgreSQL("wal_level=logical", "max_replication_slots=100", "max_wal_senders=30", "max_connections=200")
 	mysql    = rig.BinlogServer()
+	crowded  = rig.BinlogServer() // for thousands of tables, whose statements every copy of that server would have to read
 	servers  = map[string]*rig.Server{"postgres": postgres, "mysql": mysql, "sqlite": nil}
 )
 
 func TestMain(m *testing.M) {
 	cleanUp := copycmd.Isolate()
-	code := rig.Main(m, postgres, oldPostgres, otherPostgres, mysql, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer)
+	code := rig.Main(m, postgres, oldPostgres, otherPostgres, mysql, crowded, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer)
 	cleanUp()
 	os.Exit(code)
 }

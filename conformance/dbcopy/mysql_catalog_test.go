@@ -297,7 +297,7 @@ func TestMySQLAndMariaDBUnderstandEachOther(t *testing.T) {
 
 func TestMySQLManyTablesCompareQuickly(t *testing.T) {
 	t.Parallel()
-	source, target := create(t, mysql), create(t, mysql)
+	source, target := create(t, crowded), create(t, crowded)
 	tables := testkit.Size(100, 5000)
 	for i := range tables {
 		source.run(fmt.Sprintf("CREATE TABLE t%d (id int AUTO_INCREMENT PRIMARY KEY, a varchar(20) DEFAULT 'x', b int, c datetime, d text, KEY (a), KEY (b))", i))

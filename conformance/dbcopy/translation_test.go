@@ -420,7 +420,7 @@ func TestTranslationWithinOneKind(t *testing.T) {
 
 func TestTranslationOfManyTables(t *testing.T) {
 	t.Parallel()
-	for name, from := range map[string]*rig.Server{"postgres": postgres, "mysql": mysql} {
+	for name, from := range map[string]*rig.Server{"postgres": postgres, "mysql": crowded} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, tables := newTranslator(t, from, nil), testkit.Size(20, 5000)
