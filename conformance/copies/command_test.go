@@ -63,7 +63,7 @@ func TestCommandCopyEqualsSource(t *testing.T) {
 	}
 }
 
-// commandUser reads the status of the copy, and repairs it only if it has stopped for a reason.
+// commandUser reads the status of the copy. No migration may need a repair, so every problem must end by itself.
 type commandUser struct {
 	*database
 	command *copycmd.Copy
@@ -91,30 +91,10 @@ func (u *commandUser) awaitEqual() {
 				return
 			}
 		}
-		if u.needsRepair(status) {
-			u.checkVerification()
-			r := u.command.Must("verify", "--repair", "--yes")
-			u.script = append(u.script, "-- "+strings.ReplaceAll(r.Err, "\n", "\n-- "))
-			u.count("repair")
-			rig.Wait(u.t, "a status that is newer than the repair", func() bool { return !u.needsRepair(u.command.Status()) })
-			deadline = time.Now().Add(*patience)
-		}
 		if now := <-tick.C; now.After(deadline) {
 			u.t.Fatalf("%v\nstatus: %+v", differences, status)
 		}
 	}
-}
-
-// needsRepair reports whether the copy has stopped at a table with another key or type. SQLite cannot widen a column. Any other problem
-// must end by itself.
-func (u *commandUser) needsRepair(status copycmd.Status) bool {
-	for _, p := range status.Problems {
-		allowed := u.target.Server == nil || u.stops[strings.ToLower(p.Table[strings.LastIndexByte(p.Table, '.')+1:])]&otherShape != 0
-		if p.NeedsRepair && allowed && status.State == "failing" {
-			return true
-		}
-	}
-	return false
 }
 
 func (u *commandUser) tableNamed(qualified string) *table {
