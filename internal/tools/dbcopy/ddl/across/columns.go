@@ -171,6 +171,8 @@ func (c *comparison) addColumn(t *table, col *column) {
 		statement := d.Statements[0]
 		d.Phase, d.Statements, col.waits = ddl.Current, nil, true
 		d.Then = func(ctx context.Context) error { return c.addThroughSink(ctx, t, col, statement) }
+		t.awaited, t.layout = append(t.awaited, d), slices.DeleteFunc(t.layout, func(def *definition) bool { return def == col.def })
+		return
 	}
 	t.add(d)
 }

@@ -28,8 +28,9 @@ type table struct {
 	indexes []sqlcatalog.Index // without the primary key
 
 	differences []ddl.Difference
-	rebuild     rebuild // in SQLite
-	outgrown    bool    // a column has a type that its values cannot be converted from
+	awaited     []ddl.Difference // the columns that the sink adds, which it can only once the others take its rows
+	rebuild     rebuild          // in SQLite
+	outgrown    bool             // a column has a type that its values cannot be converted from
 }
 
 // object names something that belongs to the table.
@@ -40,6 +41,18 @@ func (t *table) object(kind, name string) ddl.Object {
 func (t *table) add(d ddl.Difference) {
 	d.Table = t.Name
 	t.differences = append(t.differences, d)
+}
+
+// addAwaited adds the columns that wait for the sink.
+func (t *table) addAwaited() {
+	for _, col := range t.columns {
+		if col.waits {
+			t.layout = append(t.layout, col.def)
+		}
+	}
+	for _, d := range t.awaited {
+		t.add(d)
+	}
 }
 
 // lack adds an obstacle.
@@ -113,6 +126,7 @@ func (c *comparison) compareTable(t *table) []ddl.Difference {
 	}
 	c.compareKey(t)
 	c.reshape(t)
+	t.addAwaited()
 	create := c.createTable(t) // SQLite gets the rest at the cutover
 	for _, col := range t.columns {
 		c.compareValues(t, col)
