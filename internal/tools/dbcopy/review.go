@@ -3,6 +3,7 @@ package dbcopy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ const reviewInterval = 10 * time.Minute
 type review struct {
 	consent plan.Consent
 
-	version  string // of the source's keys and the followed tables, at the last review
+	version  string // of the source's keys and the copy's tables, at the last review
 	checkAt  time.Time
 	renewAt  time.Time
 	stuck    stuck
@@ -95,7 +96,7 @@ func (c *Copy) reviewTables(ctx context.Context, r *review, t *tracker, m *migra
 	if err != nil {
 		return false, err
 	}
-	version += strings.Join(t.tables, "\n")
+	version += fmt.Sprint(t.tables, len(r.aside)) // each move is reviewed again, since its cause may have come and gone between two digests
 	r.checkAt = start.Add(min(max(superviseInterval/2, 10*c.Clock.Now().Sub(start)), time.Minute))
 	if version == r.version && start.Before(r.renewAt) {
 		return false, nil

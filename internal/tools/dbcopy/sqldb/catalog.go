@@ -263,7 +263,12 @@ func (t *Table) KeyOn(names []string) *Key {
 
 // describe gives the listed tables their columns and keys. column converts a column, and reports whether an index on it is sorted.
 func (c *Catalog) describe(ctx context.Context, db *DB, read sqlcatalog.Reader, column func(*Table, *sqlcatalog.Column) (*Column, bool)) error {
-	rows := func(ctx context.Context, query string, _ ...any) ([][]string, error) { return db.Rows(ctx, query) } // this scope has no parameters
+	rows := func(ctx context.Context, query string, args ...any) ([][]string, error) {
+		if len(args) > 0 { // only the name of a table in MariaDB
+			query = strings.Replace(query, "?", MySQL.Text(fmt.Sprint(args[0])), 1)
+		}
+		return db.Rows(ctx, query)
+	}
 	found, err := read(ctx, rows, sqlcatalog.Scope{Details: true})
 	described := map[Name]sqlcatalog.Table{}
 	for _, d := range found {
@@ -271,6 +276,10 @@ func (c *Catalog) describe(ctx context.Context, db *DB, read sqlcatalog.Reader, 
 	}
 	for _, t := range c.Tables {
 		d, unsorted := described[t.Name], map[string]bool{}
+		// MariaDB leaves a table out of a list while ALTER TABLE replaces its files. Asked for that table alone, it waits.
+		if c.MariaDB && len(d.Keys) == 0 && err == nil {
+			d, err = read.Table(ctx, rows, sqlcatalog.Scope{Name: t.Name.Table, Details: true})
+		}
 		for i := range d.Columns {
 			from := &d.Columns[i]
 			to, sorted := column(t, from)
