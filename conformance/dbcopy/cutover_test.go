@@ -55,6 +55,8 @@ func TestCutoverSeesTheWritersOfPostgreSQL(t *testing.T) {
 	source, target, c := pair(t, postgres, nil)
 	source.run(plainOrders, "CREATE TABLE other (id int)")
 	c.Run("-T", "other")
+	source.run("INSERT INTO orders VALUES (2)")
+	target.await("SELECT count(*) FROM orders", "1") // an open transaction would hold up the slot's creation
 	source.run("BEGIN", "CREATE TABLE late (id int PRIMARY KEY)")
 	says(t, c.Do("finish", "--timeout", "0"), 1, "still open: process")
 	source.run("ROLLBACK", "BEGIN", "INSERT INTO orders VALUES (1)", "PREPARE TRANSACTION '"+source.name()+"'")
@@ -63,7 +65,7 @@ func TestCutoverSeesTheWritersOfPostgreSQL(t *testing.T) {
 	says(t, r, 1, "pg_prepared_xacts")
 	says(t, c.Do("finish"), 0, "not part of the copy: public.other")
 	source.run("COMMIT")
-	target.has("SELECT id FROM orders", "1")
+	target.has("SELECT sum(id) FROM orders", "3")
 }
 
 func TestCutoverOfAReadOnlySource(t *testing.T) {
