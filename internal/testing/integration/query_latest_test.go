@@ -455,8 +455,10 @@ func TestLatestRowsKnowPaddedText(t *testing.T) {
 	q.fill("plain", pairs(`a={"c":"ab  "}`)...)
 	free := capturedTable{"t", []string{column("c", "string", "")}}
 	q.fill("uneven", pairs(free.event(0, `,"c":"a "`), free.event(1, `,"c":"abc"`), free.event(2, `,"c":"a"`), free.event(3, `,"c":""`))...)
+	q.fill("few", pairs(free.event(0, `,"c":"a "`), free.event(2, `,"c":"a"`))...)
 	q.expect(
 		"select id from latest.uneven where c = 'a'", "2",
+		"select id from latest.few where c = 'a'", "2",
 		"select c, length(rtrim(c)), length(concat(c)) from latest.foreign where id = 0", "ab   2 4",
 		"select c::text from latest.foreign", unknown,
 		"select length(c) from latest.foreign", unknown,

@@ -16,15 +16,20 @@ import (
 
 // padding is what the texts of a column show.
 type padding struct {
-	widths      [3]int // 1 + the characters of a text, or 0; a migration may have changed the width of a char(n)
-	isUneven    bool   // there are more
-	endsInSpace bool
+	widths   [3]int // 1 + the characters of a text, or 0; a migration may have changed the width of a char(n)
+	isUneven bool   // there are more
+	spaces   int    // the most at the end of a text
+}
+
+// looksPadded takes one space for a slip of the typist, unless all texts have one width.
+func (p *padding) looksPadded() bool {
+	return !p.isUneven && (p.spaces > 1 || p.spaces == 1 && p.widths[1] == 0)
 }
 
 func (p *padding) observe(text []byte) {
 	if !p.isUneven {
 		p.addWidth(1 + utf8.RuneCount(text))
-		p.endsInSpace = p.endsInSpace || bytes.HasSuffix(text, []byte(" "))
+		p.spaces = max(p.spaces, len(text)-len(bytes.TrimRight(text, " ")))
 	}
 }
 
@@ -43,7 +48,7 @@ func (p *padding) merge(other padding) {
 	for _, width := range other.widths {
 		p.addWidth(width)
 	}
-	p.isUneven, p.endsInSpace = p.isUneven || other.isUneven, p.endsInSpace || other.endsInSpace
+	p.isUneven, p.spaces = p.isUneven || other.isUneven, max(p.spaces, other.spaces)
 }
 
 // declarable matches the types that a schema of Debezium may name. Any other name there may be a text of another database.
@@ -83,12 +88,12 @@ func (t *Table) capturedType(c *Column) value.Type {
 	}
 	name := t.sourceType(c)
 	typ, kinds := typeNamed(name), c.Kinds&^cell.Set(cell.Null, cell.Unknown)
-	switch p := c.typing.padding; {
+	switch {
 	case kinds == cell.Set(cell.JSON) && typ.IsOpaque(): // as an array or an hstore, which does not compare as its JSON
 		return value.JSON
 	case kinds&^cell.Set(cell.Text, cell.Time) != 0:
 		return value.Unknown
-	case name == "" && t.isOfChanges() && p.endsInSpace && !p.isUneven:
+	case name == "" && t.isOfChanges() && c.typing.padding.looksPadded():
 		return value.Padded
 	}
 	return typ
