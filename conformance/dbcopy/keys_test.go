@@ -3,8 +3,9 @@ package dbcopy
 import (
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // An index of MySQL has 3,072 bytes. The first key fits with its declared lengths, and the UUIDs of the second leave less to its text.
