@@ -149,7 +149,7 @@ func otherSuites() []suite {
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
-		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", seeds: 100, perUnit: 25}},
+		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", seeds: 100, perUnit: 50}},
 		{dir: "trial", part: part{components: "broker"}, parts: []part{
 			{name: "oracle", run: "^TestOracleOnWeir$", tests: "streams streams/trial", seeds: 100, perUnit: 50, fullOnly: true, alone: true},
 			{name: "on-kafka", run: "OnKafka$", tests: "streams streams/trial", needs: "kafka", fullOnly: true, alone: true},
