@@ -182,9 +182,9 @@ func TestPostgresMissingMembershipsAreListed(t *testing.T) {
 		"nested":   {source: "GRANT migrator@ TO staff@; GRANT SELECT ON t TO migrator@", target: "GRANT staff@ TO app@", want: `GRANT "migrator@" TO "staff@"`},
 		"no heir":  {source: "GRANT SELECT ON t TO staff@", target: "ALTER ROLE app@ NOINHERIT; GRANT staff@ TO app@", want: "INHERIT"},
 
-		"no rights":  {source: "SELECT 1"},
+		"no grants":  {source: "SELECT 1"},
 		"no member":  {source: "GRANT SELECT ON t TO staff@", target: "DROP ROLE app@"},
-		"own rights": {source: "GRANT SELECT ON t TO staff@, app@"},
+		"own grants": {source: "GRANT SELECT ON t TO staff@, app@"},
 		"superuser":  {source: "ALTER TABLE t OWNER TO staff@", target: "ALTER ROLE app@ SUPERUSER"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestPostgresMissingMembershipsAreListed(t *testing.T) {
 	}
 }
 
-// The source has a server of its own, since pg_read_all_data has rights in all its databases.
+// The source has a server of its own, since pg_read_all_data has privileges in all its databases.
 func TestPostgresAdminOfAHostedServerNeedsNoMembership(t *testing.T) {
 	t.Parallel()
 	server := rig.PostgreSQL()

@@ -13,7 +13,7 @@ import (
 // MaxStatementBytes bounds the text of a statement.
 const MaxStatementBytes = 256 << 10
 
-// tokenPattern matches a line's comment, a string or a quoted name, which may lack their ends, what opens another comment or string, a word,
+// tokenPattern matches a line comment, a string or a quoted name, which may lack their ends, the start of a block comment or a dollar quote, a word,
 // or any other character. It finds the ends of statements in a script that may be incomplete, which the parser's scanner refuses.
 var tokenPattern = regexp.MustCompile(`(?s)--[^\r\n]*|[eE]'(?:[^'\\]|\\.?|'')*(?:'|$)|(?:'[^']*(?:'|$))+|(?:"[^"]*(?:"|$))+|` +
 	`/\*|(\$(?:[\pL_][\pL\w]*)?\$)|[\w$\x{80}-\x{10ffff}]+|\S`)

@@ -14,7 +14,7 @@ import (
 
 type membership struct{ group, member string }
 
-// missingMemberships needs the target's rights as they will be after the statements.
+// missingMemberships needs the target's privileges as they will be after the statements.
 func (h *handover) missingMemberships() (differences []ddl.Difference) {
 	lacking, needed := h.lackingMembers(), map[membership]bool{}
 	for _, o := range slices.Concat(h.ours.Objects, h.ours.Defaults) {
@@ -34,7 +34,7 @@ func (h *handover) missingMemberships() (differences []ddl.Difference) {
 		if !slices.ContainsFunc(h.theirs.Roles[m.member].Groups, func(other string) bool { return other != m.member && needed[membership{m.group, other}] }) {
 			differences = append(differences, ddl.Difference{
 				Object: ddl.Object{Kind: "membership", Name: m.group + "." + m.member}, Phase: ddl.Cutover,
-				Obstacle: m.member + " has rights in this database through " + m.group + ", but only in the source. Run there: " + h.join(m),
+				Obstacle: m.member + " has privileges in this database through " + m.group + ", but only in the source. Run there: " + h.join(m),
 			})
 		}
 	}
@@ -43,7 +43,7 @@ func (h *handover) missingMemberships() (differences []ddl.Difference) {
 }
 
 // missingStarts lists the roles whose sessions become another one only in the source, if that has something in this database. Like a
-// membership, the copy does not set that: its own later sessions would lose their rights.
+// membership, the copy does not set that: its own later sessions would lose their privileges.
 func (h *handover) missingStarts(database string) (differences []ddl.Difference) {
 	for _, name := range slices.Sorted(maps.Keys(h.ours.Roles)) {
 		group, theirs := h.ours.Roles[name].Starts, h.theirs.Roles[name]
@@ -56,7 +56,7 @@ func (h *handover) missingStarts(database string) (differences []ddl.Difference)
 		}
 		advice, statement := "Run there: ", "ALTER ROLE "+quote(name)+" IN DATABASE "+quote(database)+" SET role = "+quote(group)
 		if name == h.theirs.User {
-			advice = "The copy needs its own rights, so accept this, and run there after finish: "
+			advice = "The copy needs its own privileges, so accept this, and run there after finish: "
 		}
 		differences = append(differences, ddl.Difference{
 			Object: ddl.Object{Kind: "role setting", Name: name + ".role"}, Phase: ddl.Cutover,

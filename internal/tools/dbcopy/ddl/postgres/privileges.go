@@ -64,7 +64,7 @@ func (o *owned) statements(prefix string, grants []grant) (give, revoke []string
 	return give, revoke
 }
 
-// needs reports whether a grant of the source can and must be given. The owner has all rights on the database and on future objects.
+// needs reports whether a grant of the source can and must be given. The owner has all privileges on the database and on future objects.
 func (h *handover) needs(o *owned, g grant) bool {
 	if g.Privilege == "MAINTAIN" && h.targetVersion < withMaintain {
 		return false
