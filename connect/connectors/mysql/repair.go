@@ -21,9 +21,10 @@ var _ sourcestate.TableSource = (*source)(nil)
 // repairState is what a task knows of its tables for the [debezium.Repairer], and of the running repair.
 type repairState struct {
 	repairer    *debezium.Repairer
-	keyedTopics map[string]bool   // by the latest records
-	tableOf     map[string]string // by topic
-	keyedTables map[string]bool   // by the catalog, since the last DDL
+	keyedTopics map[string]bool              // by the latest records
+	tableOf     map[string]string            // by topic
+	columnTypes map[string]map[string]string // by topic and field
+	keyedTables map[string]bool              // by the catalog, since the last DDL
 
 	condition string           // selects the rows in the scope of the running repair, or is ""
 	repaired  *change.Shape    // its table
@@ -44,10 +45,14 @@ func (s *source) Resends(topic string) bool {
 	return s.repairer.Resends(s.tableOf[topic], debezium.Captured{Topic: topic, Keyed: s.keyedTopics[topic]})
 }
 
+// ColumnTypes implements [sourcestate.ColumnTyper].
+func (s *source) ColumnTypes(topic string) map[string]string { return s.columnTypes[topic] }
+
 func (s *source) shapeOf(t *table.Table) (*change.Shape, error) {
 	shape, err := s.builder.Shape(t)
 	if err == nil {
 		s.keyedTopics[shape.Topic], s.tableOf[shape.Topic] = shape.Key() != nil, t.String()
+		s.columnTypes[shape.Topic] = shape.ColumnTypes()
 	}
 	return shape, err
 }

@@ -101,6 +101,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.repairState = repairState{
 		repairer:    debezium.NewRepairer(&t, &s.queue, s.findCaptured),
 		keyedTopics: map[string]bool{}, tableOf: map[string]string{}, keyedTables: map[string]bool{},
+		columnTypes: map[string]map[string]string{},
 	}
 	s.deferred, s.readable = map[string]bool{}, map[ddl.Name]bool{}
 	s.builder.Escapes, s.builder.Values = s.naming.Escapes, s.status.Values

@@ -231,7 +231,7 @@ func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i
 		return nil, err
 	}
 	shape.Topic = s.tableTopic(t.Schema, t.Name)
-	if s.keyed[shape.Topic], s.tableOf[shape.Topic], s.textTypes[shape.Topic] = shape.Keyed(), t.String(), shape.TextTypes(); layout == nil {
+	if s.keyed[shape.Topic], s.tableOf[shape.Topic], s.columnTypes[shape.Topic] = shape.Keyed(), t.String(), shape.ColumnTypes(); layout == nil {
 		return shape, nil
 	}
 	columns := make([]*continuity.Column, len(t.Columns))

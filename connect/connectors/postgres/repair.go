@@ -27,8 +27,8 @@ func (s *source) Resends(topic string) bool {
 	return !s.layouts.Partial && s.repairer.Resends(s.tableOf[topic], debezium.Captured{Topic: topic, Keyed: s.keyed[topic]})
 }
 
-// TextTypes implements [sourcestate.TextTyper].
-func (s *source) TextTypes(topic string) map[string]string { return s.textTypes[topic] }
+// ColumnTypes implements [sourcestate.ColumnTyper].
+func (s *source) ColumnTypes(topic string) map[string]string { return s.columnTypes[topic] }
 
 // findCaptured describes a table for the repairer.
 func (s *source) findCaptured(table string) (debezium.Captured, bool) {

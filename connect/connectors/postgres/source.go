@@ -68,7 +68,7 @@ type source struct {
 	keyed     map[string]bool   // by topic, whether its last records had keys
 	tableOf   map[string]string // by topic
 
-	textTypes map[string]map[string]string // by topic and field
+	columnTypes map[string]map[string]string // by topic and field
 
 	at        position // how far the task has read
 	unchecked bool     // the WAL before the position has not been verified by replay yet
@@ -100,7 +100,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: catalog.NewMaker(c.Settings, t, t.Version)}
 	c.OnNotice, s.bareNames, s.toasted, s.keyed = logNotices(t.Log), map[string]bool{}, map[string]bool{}, map[string]bool{}
-	s.tableOf, s.textTypes = map[string]string{}, map[string]map[string]string{}
+	s.tableOf, s.columnTypes = map[string]string{}, map[string]map[string]string{}
 	stall.FindBlockerWith(ctx, s.findBlocker)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err

@@ -34,8 +34,8 @@ type Topic struct {
 	From      string // its name before the transforms
 	KeepsRows bool   // see [sourcestate.TableSource]
 	Resends   bool   // likewise
-	// TextTypes is what a [sourcestate.TextTyper] says. A repair leaves it nil, since the stream may know of a later migration.
-	TextTypes map[string]string
+	// ColumnTypes is what a [sourcestate.ColumnTyper] says. A repair leaves it nil, since the stream may know of a later migration.
+	ColumnTypes map[string]string
 }
 
 // TopicState is a topic at some moment.

@@ -19,10 +19,10 @@ type TableSource interface {
 	Resends(topic string) bool
 }
 
-// TextTyper is a [TableSource] that sends values of other types than text as strings.
-type TextTyper interface {
-	// TextTypes returns those types for a topic, by field. The worker calls it with Resends.
-	TextTypes(topic string) map[string]string
+// ColumnTyper is a [TableSource] that knows the types of its columns in the database, which the schemas of its records do not tell.
+type ColumnTyper interface {
+	// ColumnTypes returns the types for the origin of a topic, by field, in a map that never changes. The worker calls it with Resends.
+	ColumnTypes(topic string) map[string]string
 }
 
 // Repairs starts repairs. A task has one at a time, so Begin closes the previous one.

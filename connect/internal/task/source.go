@@ -41,7 +41,7 @@ type Source struct {
 	// DeltaTopic is called once for each topic that gets the deltas of a [sourcestate.DeltaSender].
 	DeltaTopic func(topic, advice string)
 	// TableTopic is called, before Topic, for the first record that a table of a [sourcestate.TableSource] sends to a topic, for its
-	// first one without a key, and when the topic's Resends or TextTypes has changed.
+	// first one without a key, and when the topic's Resends or ColumnTypes has changed.
 	TableTopic func(ctx context.Context, topic repair.Topic, keyless bool) error
 	Repairs    repair.Config // for such a source
 

@@ -91,12 +91,13 @@ func (s *Source) announce(ctx context.Context, use tableUse) error {
 	if known && before.checkedAt == t.encoded {
 		return nil
 	}
-	resends, types := t.source.Resends(use.from), map[string]string{}
-	if typer, ok := t.source.(sourcestate.TextTyper); ok {
-		maps.Copy(types, typer.TextTypes(use.from))
+	resends := t.source.Resends(use.from)
+	var types map[string]string
+	if typer, ok := t.source.(sourcestate.ColumnTyper); ok {
+		types = typer.ColumnTypes(use.from)
 	}
 	if !known || resends != before.resends || !maps.Equal(types, before.types) {
-		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends, TextTypes: types}
+		topic := repair.Topic{Name: use.to, From: use.from, KeepsRows: !use.keyless && t.source.KeepsRows(use.from), Resends: resends, ColumnTypes: types}
 		if err := s.TableTopic(ctx, topic, use.keyless); err != nil {
 			return err
 		}

@@ -103,7 +103,7 @@ func (f *topicFacts) listOffsets(ctx context.Context, adm *kadm.Client, topic st
 	return err
 }
 
-// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends or TextTypes has changed.
+// prepare is called before the first record that a table sends to a topic, before its first one without a key, and when Resends or ColumnTypes has changed.
 func (t *tableTopics) prepare(ctx context.Context, topic repair.Topic, keyless bool) error {
 	if kafka.CheckTopic(topic.Name) != nil { // the task fails the record
 		return nil
@@ -160,11 +160,7 @@ func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, comp
 func (t *tableTopics) storeOrigin(ctx context.Context, topic repair.Topic, old, origin marktopic.Origin) (marktopic.Origin, error) {
 	origin.Shared = origin.Shared || origin.From != topic.From
 	origin.Resends = topic.Resends && (origin.Resends || !origin.Shared) // of a shared topic, it must hold for all tables
-	if origin.Shared {
-		origin.TextTypes = nil
-	} else if topic.TextTypes != nil {
-		origin.TextTypes = topic.TextTypes
-	}
+	origin.SetColumnTypes(topic.ColumnTypes)
 	if !reflect.DeepEqual(origin, old) {
 		if err := t.WriteMarks(ctx, origin.Record()); err != nil {
 			return marktopic.Origin{Shared: origin.Shared}, t.tolerate(err)

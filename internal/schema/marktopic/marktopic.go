@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -68,10 +70,36 @@ type Origin struct {
 	// Resends says that the source sends the table's rows again after a migration, so a sink may discard values that it cannot convert.
 	// It follows the source's settings, and changes before the first record to which the change applies.
 	Resends bool `json:"resends,omitempty"`
-	// TextTypes has PostgreSQL's type for each field, before the transforms, whose strings are not plain text, such as bpchar, or "array". It is
-	// nil if that is unknown, as in a shared topic. It changes like Resends. It is not in the records, since a parameter would add a
+	// ColumnTypes has PostgreSQL's name for the type of each field before the transforms, such as bpchar, int4[] or enum. A field of a shared
+	// topic has all that it has had, joined by [Or]. It changes like Resends. It is not in the records, since a parameter would add a
 	// version to their subjects, and the older ones would lack it.
-	TextTypes map[string]string `json:"types,omitzero"`
+	ColumnTypes map[string]string `json:"types,omitzero"`
+}
+
+// Or separates the types of one field in [Origin.ColumnTypes].
+const Or = "|"
+
+// SetColumnTypes notes the types of one of the topic's tables, unless they are nil. It changes no map, since copies of an origin share theirs.
+func (o *Origin) SetColumnTypes(types map[string]string) {
+	const maxFields = 2000 // more than a table can have; the origin of any number of tables must fit a record
+	if types == nil {
+		return
+	}
+	if !o.Shared {
+		o.ColumnTypes = types
+		return
+	}
+	all := map[string]string{}
+	maps.Copy(all, o.ColumnTypes)
+	for field, name := range types {
+		switch known, found := all[field]; {
+		case !found && len(all) < maxFields:
+			all[field] = name
+		case found && !strings.Contains(Or+known+Or, Or+name+Or):
+			all[field] = known + Or + name
+		}
+	}
+	o.ColumnTypes = all
 }
 
 // key is the key of a record.

@@ -1,6 +1,7 @@
 package marktopic
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -98,5 +99,27 @@ func TestAReaderStopsAtARecordThatItCannotRead(t *testing.T) {
 		if err := r.apply(&kgo.Record{Offset: 7, Key: []byte(`{"kind":"mark"}`), Value: []byte(value)}); err == nil || !strings.Contains(err.Error(), want) || r.next != 0 {
 			t.Errorf("%s: got %v at offset %d, want %q", value, err, r.next, want)
 		}
+	}
+}
+
+func TestASharedTopicKeepsTheTypesOfAllItsTables(t *testing.T) {
+	var o Origin
+	o.SetColumnTypes(map[string]string{"gone": "text"})
+	o.SetColumnTypes(map[string]string{"id": "int4", "c": "citext"})
+	o.SetColumnTypes(nil)
+	before := o
+	o.Shared = true
+	for range 2 {
+		o.SetColumnTypes(map[string]string{"id": "int4", "c": "text", "d": "date"})
+	}
+	if got := fmt.Sprint(before.ColumnTypes, o.ColumnTypes); got != "map[c:citext id:int4] map[c:citext|text d:date id:int4]" {
+		t.Error(got)
+	}
+	many := map[string]string{}
+	for i := range 3000 {
+		many[fmt.Sprint(i)] = "text"
+	}
+	if o.SetColumnTypes(many); len(o.ColumnTypes) != 2000 {
+		t.Errorf("%d fields", len(o.ColumnTypes))
 	}
 }

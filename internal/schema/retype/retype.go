@@ -59,3 +59,6 @@ func integerOf(v any) (int64, bool) {
 	}
 	return 0, false
 }
+
+// AsBytes precedes the name of a column's type, in the origin of a topic, if the column is sent as bytes. A string is then an encoding of them.
+const AsBytes = "binary "

@@ -38,7 +38,7 @@ func (t *Table) readMarks(ctx context.Context) error {
 		return fmt.Errorf("read the topic %s: %w", marktopic.Topic, err)
 	}
 	origin, found := c.marks.Origin(t.topic.Name)
-	c.isCaptured, c.isOfOneTable, c.types = found, found && !origin.Shared, origin.TextTypes
+	c.isCaptured, c.isOfOneTable, c.types = found, found && !origin.Shared, origin.ColumnTypes
 	return nil
 }
 

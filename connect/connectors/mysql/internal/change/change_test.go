@@ -172,3 +172,21 @@ func TestUpdates(t *testing.T) {
 		}
 	}
 }
+
+func TestColumnTypes(t *testing.T) {
+	of := &table.Table{Database: "db", Name: "t", Columns: []table.Column{
+		{Name: "a", Type: table.Decimal},
+		{Name: "b", Type: table.Blob},
+		{Name: "c", Type: table.Bit, Length: 1},
+		{Name: "d", Type: table.Bit, Length: 2},
+		{Name: "e", Type: table.DateTime},
+		{Name: "f", Type: table.Text, Collation: unicode},
+	}}
+	for settings, want := range map[string]string{
+		"": "binary numeric", "decimal.handling.mode=double": "rounded numeric", "decimal.handling.mode=string binary.handling.mode=hex": "numeric",
+	} {
+		if got := fmt.Sprint(shapeOf(t, settings, of).ColumnTypes()); got != "map[a:"+want+" b:binary bytea c:bool d:binary bit e:timestamp f:text]" {
+			t.Errorf("%s: %s", settings, got)
+		}
+	}
+}

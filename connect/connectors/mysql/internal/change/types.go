@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // converter returns the Go value for a cell that is not NULL. Its errors never quote the value, which may be masked.
@@ -67,6 +69,34 @@ func (b *Builder) codec(c *table.Column) codec {
 	default:
 		return textCodec(c)
 	}
+}
+
+// ColumnTypes returns the type of each field, as the origin of a topic has them.
+func (s *Shape) ColumnTypes() map[string]string {
+	names := map[table.Type]string{
+		table.TinyInt: "int2", table.SmallInt: "int4", table.MediumInt: "int4", table.Int: "int8", table.BigInt: "int8", table.Year: "int4",
+		table.Float: "float4", table.Double: "float8", table.Decimal: "numeric", table.DateTime: "timestamp", table.Timestamp: "timestamptz",
+		table.Set: "text", table.JSON: "jsonb", table.Binary: "bytea", table.Blob: "bytea",
+	}
+	types := map[string]string{}
+	for i, f := range s.layout.Envelope.Fields[0].Schema.Fields { // as field.name.adjustment.mode has named them
+		t := s.Table.Columns[s.fields[i].at].Type
+		switch name := cmp.Or(names[t], string(t)); {
+		case s.fields[i].edited && f.Schema.Kind == plugin.String:
+			types[f.Name] = "text"
+		case f.Schema.Kind == plugin.Bool:
+			types[f.Name] = "bool"
+		case f.Schema.Name == plugin.DecimalName: // also an unsigned BIGINT
+			types[f.Name] = retype.AsBytes + "numeric"
+		case f.Schema.Kind == plugin.Bytes || name == "bytea":
+			types[f.Name] = retype.AsBytes + name
+		case f.Schema.Kind == plugin.Float64 && t == table.Decimal:
+			types[f.Name] = "rounded " + name
+		default:
+			types[f.Name] = name
+		}
+	}
+	return types
 }
 
 func integerCodec(c *table.Column, mode string) codec {

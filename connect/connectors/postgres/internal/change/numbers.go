@@ -168,8 +168,11 @@ func (f *Format) encoded(raw func(text string) ([]byte, error)) codec {
 			read: func(text string) (any, error) { return raw(text) },
 		}
 	}
-	return codec{schema: plugin.Schema{Kind: plugin.String}, zero: "", placeholder: encode([]byte(f.Placeholder)), read: func(text string) (any, error) {
-		b, err := raw(text)
-		return encode(b), err
-	}}
+	return codec{
+		schema: plugin.Schema{Kind: plugin.String}, zero: "", placeholder: encode([]byte(f.Placeholder)), isEncoded: true,
+		read: func(text string) (any, error) {
+			b, err := raw(text)
+			return encode(b), err
+		},
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/slab"
 )
 
@@ -30,6 +31,7 @@ type field struct {
 	null        any           // the value for a null
 	placeholder any           // the placeholder for an unchanged TOAST value, or nil
 	edit        func(any) any // the edit that read applies, or nil
+	isEncoded   bool          // see [codec]
 
 	labels []string                 // of an enum that the stream sends
 	exact  func(text string) string // see [Format.exact]
@@ -86,6 +88,7 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 	x = edited(x, edit)
 	kind, _ := resolve(c.Type, -1)
 	f := field{at: at, name: c.Name, read: x.read, shortcut: m.shortcut(c.Type, c.Modifier, &x.schema), placeholder: x.placeholder, labels: kind.Labels}
+	f.isEncoded = x.isEncoded
 	s := x.schema
 	if s.Optional = s.Optional || !c.Required; !edit.Masks() {
 		s.Default = m.defaultValue(c, &x)
@@ -123,22 +126,37 @@ func (s *Shape) Keyed() bool { return len(s.keys) > 0 }
 // Key returns the schema of the records' keys, or nil.
 func (s *Shape) Key() *plugin.Schema { return s.layout.Key }
 
-// TextTypes returns the types of the fields that are arrays, or whose strings are not plain text, as the origin of a topic has them.
-func (s *Shape) TextTypes() map[string]string {
+// ColumnTypes returns the type of each field, as the origin of a topic has them.
+func (s *Shape) ColumnTypes() map[string]string {
 	types := map[string]string{}
 	for i, f := range s.layout.Envelope.Fields[0].Schema.Fields { // as field.name.adjustment.mode has named them
 		c := &s.Table.Columns[s.fields[i].at]
-		switch t, _ := resolve(c.Type, -1); {
-		case t.Element != nil && f.Schema.Elem != nil:
-			types[f.Name] = "array"
-		case f.Schema.Kind != plugin.String, s.fields[i].edit != nil, len(t.Labels) > 0:
+		switch name := typeName(c.Type); {
+		case s.fields[i].edit != nil && f.Schema.Kind == plugin.String:
+			types[f.Name] = "text"
+		case s.fields[i].isEncoded || f.Schema.Kind == plugin.Bytes:
+			types[f.Name] = retype.AsBytes + name
+		case f.Schema.Kind == plugin.Float64 && name != "float8":
+			types[f.Name] = "rounded " + name
 		case c.Nondeterministic:
-			types[f.Name] = "nondeterministic " + t.Name
-		case t.Name != "text" && t.Name != "varchar":
-			types[f.Name] = t.Name
+			types[f.Name] = "nondeterministic " + name
+		default:
+			types[f.Name] = name
 		}
 	}
 	return types
+}
+
+func typeName(t *Type) string {
+	switch t, _ = resolve(t, -1); {
+	case t.Element != nil:
+		return typeName(t.Element) + "[]"
+	case len(t.Labels) > 0:
+		return "enum"
+	case t.Name == "varchar":
+		return "text"
+	}
+	return t.Name
 }
 
 // Stale reports whether a row has an enum label that did not exist when the shape was built.

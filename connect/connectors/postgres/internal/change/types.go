@@ -56,8 +56,9 @@ type reader func(text string) (any, error)
 type codec struct {
 	schema      plugin.Schema // for a NOT NULL column
 	read        reader
-	zero        any // Debezium's substitute for a null in a required field
-	placeholder any // placeholder for an unchanged TOAST value; nil if the type cannot be TOASTed
+	zero        any  // Debezium's substitute for a null in a required field
+	placeholder any  // placeholder for an unchanged TOAST value; nil if the type cannot be TOASTed
+	isEncoded   bool // its strings are bytes, as binary.handling.mode writes them
 }
 
 // resolve follows domains to their base type.
