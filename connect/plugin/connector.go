@@ -22,6 +22,9 @@ type Connector struct {
 	// worker without a login accepts those only from its own user, or inside connectors.file.paths. The values may be invalid.
 	// Keys that end in keystore.location or truststore.location need not be reported. It may be nil.
 	Files func(c Config) []string
+	// Converters returns converter properties, such as value.converter, that take the place of the worker's. Those in the connector's
+	// configuration still win. It may be nil.
+	Converters func(c Config) map[string]string
 	// Check validates the configuration as a whole, for example that the database is reachable. It is called only
 	// after each value has passed its key's validation. It must change nothing, since the configuration may never
 	// be stored. It may be nil.

@@ -66,6 +66,9 @@ type Converters struct{ Key, Value, Header plugin.Converter }
 
 // Converters creates the converters of a task. The connector's configuration takes precedence over the worker's.
 func (c *Catalog) Converters(connector, worker map[string]string) (Converters, error) {
+	if own := c.Connector(connector["connector.class"]); own != nil && own.Converters != nil {
+		worker = own.Converters(plugin.NewConfig(own.Keys, connector))
+	}
 	var converters Converters
 	for _, part := range []struct {
 		key, fallback string

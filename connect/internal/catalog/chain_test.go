@@ -90,3 +90,19 @@ func TestToleranceIsReadAsConnectorsReadIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAConnectorsDefaultConvertersReplaceTheWorkers(t *testing.T) {
+	t.Parallel()
+	c := New([]plugin.Connector{{Class: "Text", Converters: func(plugin.Config) map[string]string {
+		return map[string]string{"value.converter": "StringConverter"}
+	}}})
+	for own, want := range map[string]string{"": "x", "JsonConverter": `{"schema":null,"payload":"x"}`} {
+		converters, err := c.Converters(map[string]string{"connector.class": "Text", "value.converter": own}, map[string]string{"value.converter": "LongConverter"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := converters.Value.Encode("t", plugin.Value{Data: "x"}); err != nil || string(got) != want {
+			t.Errorf("with %q: got %s, %v", own, got, err)
+		}
+	}
+}

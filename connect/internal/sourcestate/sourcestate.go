@@ -12,3 +12,11 @@ type DeltaSender interface {
 	// The topic is the one before the transforms. The worker calls it for each record, after the Read that returned it.
 	DeltaAdvice(topic string) string
 }
+
+// Receiver is a source whose senders wait for the outcome of their records. A record that fails goes back to its sender, so it neither
+// stops the task nor becomes a dead letter. A Receiver sets neither More nor Behind, and has one transaction for each batch.
+type Receiver interface {
+	// Refuse reports that no record or position of the last batch will be committed, because some records have failed. reasons has
+	// their errors by index, without secrets. The source may return the other records again.
+	Refuse(reasons map[int]error)
+}

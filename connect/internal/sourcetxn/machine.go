@@ -62,6 +62,7 @@ type Result[R any] struct {
 	Positions []plugin.Position // Read
 	More      bool              // Read
 	Behind    bool              // Read
+	Refused   bool              // Reject: the source has taken back the whole batch, with its positions
 	Rejected  map[int]error     // Send: by index; the broker may reject good records together with a bad one
 }
 
@@ -160,7 +161,9 @@ func (m *Machine[R]) succeeded(r *Result[R]) Action[R] {
 		m.batch = *r
 		return m.filterRejected()
 	case Reject:
-		m.batch.Records = r.Records
+		if m.batch.Records = r.Records; r.Refused {
+			m.batch, m.rejections = Result[R]{}, nil
+		}
 		return m.send()
 	case Send:
 		return m.sent(r.Rejected)

@@ -49,6 +49,7 @@ type Source struct {
 	source      plugin.Source
 	tables      *tables                 // nil unless the source captures tables
 	deltas      sourcestate.DeltaSender // the source, or nil
+	receiver    *receiver               // nil unless the source is a [sourcestate.Receiver]
 	knownTopics map[string]bool         // topics for which Topic was called
 	deltaTopics map[string]bool         // topics for which DeltaTopic was called
 	// partitions caches the partition counts of topics whose records specify a partition.
@@ -107,7 +108,11 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 			s.tables.taken += int64(len(r.Records))
 		}
 	case sourcetxn.Reject:
-		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
+		if r.Refused = s.receiver != nil; r.Refused {
+			s.refuseRejected(a.Reasons)
+		} else {
+			r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
+		}
 	case sourcetxn.Send:
 		r.Rejected, r.Err = s.send(writing, a)
 	case sourcetxn.Abort:
@@ -164,7 +169,7 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 	}
 	s.source, s.knownTopics, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
 	s.deltas, _ = source.(sourcestate.DeltaSender)
-	s.deltaTopics = map[string]bool{}
+	s.deltaTopics, s.receiver = map[string]bool{}, newReceiver(source)
 	s.openTables(ctx)
 	return timeout, nil
 }

@@ -25,7 +25,10 @@ func (s *Source) encodeBatch(ctx context.Context, batch plugin.Batch, err error)
 		s.encoding.Lock()
 		defer s.encoding.Unlock()
 		s.nextMemory(batch.Behind)
-		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
+		s.receiver.reset()
+		if r.Records, r.Err = s.encodeAll(ctx, batch.Records); r.Err == nil && s.refuseFailed() {
+			return result{}
+		}
 	}
 	return r
 }
@@ -58,7 +61,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		if failed == nil && to != nil {
 			failed = s.check(ctx, to, limit, startedAt)
 		}
-		if to, err = s.settle(ctx, &before, to, failed); err != nil {
+		if to, err = s.settle(ctx, i, &before, to, failed); err != nil {
 			return nil, err
 		}
 		if to != nil {
@@ -71,8 +74,11 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 	return records, nil
 }
 
-// settle counts the outcome of a record, and returns what is to be sent for it: its result, its dead letter, or nil.
-func (s *Source) settle(ctx context.Context, original *plugin.Record, result *kgo.Record, failed *failure) (_ *kgo.Record, err error) {
+// settle counts the outcome of the record at an index of its batch, and returns what is to be sent for it: its result, its dead letter, or nil.
+func (s *Source) settle(ctx context.Context, index int, original *plugin.Record, result *kgo.Record, failed *failure) (_ *kgo.Record, err error) {
+	if s.receiver.note(index, result, failed) {
+		return nil, nil
+	}
 	if failed != nil {
 		if result, err = s.fail(ctx, failed); err == nil {
 			s.noteFailed(ctx, failed)

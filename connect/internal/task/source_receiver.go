@@ -1,0 +1,68 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/internal/sourcestate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// receiver follows the last batch of a [sourcestate.Receiver]. Its methods do nothing if it is nil.
+type receiver struct {
+	source  sourcestate.Receiver
+	indexes []int         // for each record that is sent, its index in the batch; transforms may have dropped others
+	reasons map[int]error // by index in the batch
+}
+
+func newReceiver(source plugin.Source) *receiver {
+	if r, ok := source.(sourcestate.Receiver); ok {
+		return &receiver{source: r}
+	}
+	return nil
+}
+
+func (r *receiver) reset() {
+	if r != nil {
+		r.indexes, r.reasons = r.indexes[:0], map[int]error{}
+	}
+}
+
+// note records the outcome of encoding a record, and reports whether it goes back to its sender.
+func (r *receiver) note(index int, result *kgo.Record, failed *failure) bool {
+	switch {
+	case r == nil:
+	case failed != nil && failed.blamesRecord():
+		r.reasons[index] = fmt.Errorf("%s: %w", failed.class, failed.err)
+		return true
+	case result != nil:
+		r.indexes = append(r.indexes, index)
+	}
+	return false
+}
+
+// refuseRejected returns the last batch to the source, because the broker rejects some of the records that were sent.
+func (s *Source) refuseRejected(reasons map[int]error) {
+	for i, reason := range reasons {
+		s.receiver.reasons[s.receiver.indexes[i]] = reason
+	}
+	s.refuseFailed()
+}
+
+// refuseFailed returns the last batch to a receiver if some of its records have failed, and reports whether it did.
+func (s *Source) refuseFailed() bool {
+	r := s.receiver
+	if r == nil || len(r.reasons) == 0 {
+		return false
+	}
+	for i, reason := range r.reasons {
+		r.reasons[i] = errors.New(s.Redactor.Text(reason.Error()))
+	}
+	s.Counts.Failed.Add(int64(len(r.reasons)))
+	s.Counts.LastErrorTime.Store(time.Now().UnixMilli())
+	r.source.Refuse(r.reasons)
+	return true
+}
