@@ -5,6 +5,7 @@ package connectors
 import (
 	"github.com/weirstream/weir/connect/connectors/datagen"
 	"github.com/weirstream/weir/connect/connectors/file"
+	"github.com/weirstream/weir/connect/connectors/httpsource"
 	"github.com/weirstream/weir/connect/connectors/internal/httpsink"
 	"github.com/weirstream/weir/connect/connectors/internal/search"
 	"github.com/weirstream/weir/connect/connectors/postgres"
@@ -23,6 +24,7 @@ func All(environment env.Env, dirs []string) []plugin.Connector {
 		postgres.Source(),
 		datagen.Source(),
 		httpsink.Sink(),
+		httpsource.Source(environment),
 		search.Sink(),
 	}
 }

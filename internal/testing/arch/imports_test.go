@@ -53,7 +53,7 @@ func repositoryRules() Rules {
 			"streams/internal/op":      append(list("streams/processor streams/serde statestore internal/schema/exact internal/schema/schemaformat internal/streamsmeta/grid"), in("streams/internal/", "capability fill host route untyped watermark")...),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/exact internal/schema/schemaformat"), in("streams/internal/", "assign fill graph host route watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/conditions connect/internal/sinkstate internal/schema/connecttext internal/schema/exact"),
-			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/marks connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/parquetfile internal/schema"),
+			"connect/connectors":       list("connect/plugin connect/convert connect/internal/conditions connect/internal/httpclient connect/internal/marks connect/internal/sinkstate connect/internal/sourcestate internal/httpapi/ops internal/httpapi/rest internal/kafka internal/parquetfile internal/schema"),
 
 			// The ground imports only the ground: see TestGroundImportsNothingAboveIt.
 			"internal/cluster":     nil,

@@ -1,0 +1,147 @@
+package httpsource
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/internal/schema/connectjson"
+)
+
+func nested(depth int) string {
+	return `{"a":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
+}
+
+func TestEventsArriveUnchanged(t *testing.T) {
+	const odd = `{ "z":1.10, "a":123456789012345678901234567890, "e":1E400, "s":"é\u00e9🥊\n\/" }`
+	for body, want := range map[string]string{
+		odd:                               odd,
+		"[" + odd + " ,\n{}]":             odd + " {}",
+		"{\"a\":1}\r\n\r\n{\"a\":[{}]}\n": `{"a":1} {"a":[{}]}`,
+		"\ufeff{}":                        "{}",
+		"[]":                              "",
+		"[" + nested(maxDepth) + "]":      nested(maxDepth),
+	} {
+		simulate(t, "", func(_ *testing.T, r *rig) {
+			r.post(body, "Content-Type", "text/plain;charset=UTF-8").want(200, "")
+			r.wantValues(want)
+		})
+	}
+}
+
+func TestABadRequestStoresNothing(t *testing.T) {
+	simulate(t, "time.field=at", func(t *testing.T, r *rig) {
+		for _, c := range []struct {
+			body   string
+			status int
+			cause  string
+		}{
+			{" \n", 400, "empty"},
+			{`{} {"a":}`, 400, "not valid JSON at byte 8"},
+			{`[{},{}`, 400, "not valid JSON"},
+			{`{"a":1`, 400, "not valid JSON"},
+			{`{}]`, 400, "not valid JSON"},
+			{`a=1`, 400, "not valid JSON"},
+			{`{"a":1,"a":2}`, 400, "duplicate"},
+			{"{\"a\":\"\xff\"}", 400, "UTF-8"},
+			{`[{},1]`, 400, "event 2 is not a JSON object"},
+			{`[[{}]]`, 400, "event 1 is not a JSON object"},
+			{`{}` + nested(maxDepth+1), 400, "event 2 is nested more than 64"},
+			{strings.Repeat(`{}`, maxEvents+1), 413, "more than 10000 events"},
+			{`{} {"at":"noon"}`, 422, "event 2: the field at"},
+			{`{"at":-1}`, 422, "since 1970"},
+			{`{"at":1e300}`, 422, "since 1970"},
+			{`{"at":"0001-01-01T00:00:00Z"}`, 422, "since 1970"},
+		} {
+			r.post(c.body).want(c.status, c.cause)
+		}
+		r.post(`{}`, "Content-Encoding", "gzip").want(415, "uncompressed")
+		r.send(http.MethodPost, "/other", nil).want(404, "http.path")
+		r.send(http.MethodGet, "/", nil).want(405, "POST")
+		if r.post(`{"ok":1}`); strings.Count(r.log.String(), "a request has failed") != 1 {
+			t.Errorf("want one line about failures in:\n%s", &r.log)
+		}
+		r.wantValues(`{"ok":1}`)
+	})
+}
+
+func TestTheSizeOfABodyIsLimited(t *testing.T) {
+	simulate(t, "http.max.body.bytes=8192", func(_ *testing.T, r *rig) {
+		for _, chunked := range []bool{false, true} {
+			send := func(size int) *call {
+				var body io.Reader = strings.NewReader(strings.Repeat(" ", size-2) + "[]")
+				if chunked {
+					body = io.MultiReader(body)
+				}
+				return r.send(http.MethodPost, "/", body)
+			}
+			send(firstBodyBytes).want(200, "")
+			send(8192).want(200, "")
+			send(8193).want(413, "larger than 8192 bytes")
+		}
+	})
+}
+
+func TestTheRecord(t *testing.T) {
+	simulate(t, "key.field=user.id time.field=at time.unit=s http.headers=User-Agent,X-Absent", func(t *testing.T, r *rig) {
+		now := time.Now().UnixMilli()
+		r.post(`{"id":0,"user":{"x":{"id":1},"id":"\u00e9"},"at":1700000000.123}
+			{"user":{"id":12345678901234567890.0},"at":"2026-01-31T10:00:00.5+01:00"}
+			{"user":{"id":null},"at":null}  {"user":"id","topic":"other"}  {"user":{}}`, "User-Agent", "test").want(200, `{"events":5}`)
+		for i, want := range []string{"é 1700000000123", "12345678901234567890.0 1769850000500", fmt.Sprint("<nil> ", now), fmt.Sprint("<nil> ", now), fmt.Sprint("<nil> ", now)} {
+			record := r.stored[i]
+			got := fmt.Sprintf("%s %v %d", record.Topic, record.Key.Data, record.Time.UnixMilli())
+			for _, h := range record.Headers {
+				got += fmt.Sprintf(" %s=%v", h.Name, h.Value.Data)
+			}
+			if want = fmt.Sprintf("events %s http.received=%d http.client=127.0.0.1 http.header.user-agent=test", want, now); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	})
+}
+
+func TestTheValueFollowsTheConverter(t *testing.T) {
+	for config, want := range map[string]string{
+		"":             "string",
+		"transforms=x": "map[string]interface {}",
+		"transforms=x value.converter=org.apache.kafka.connect.storage.StringConverter": "string",
+		"value.converter=ByteArray":     "[]uint8",
+		"value.converter=JsonConverter": "map[string]interface {}",
+	} {
+		if got := fmt.Sprintf("%T", must(valueFor(parseConfig(config))([]byte(`{}`))).Data); got != want {
+			t.Errorf("%s: got %s, want %s", config, got, want)
+		}
+	}
+}
+
+func TestParsedNumbersAreExact(t *testing.T) {
+	const event = `{"a":[1.10,-7,0.1000000000000000000001,123456789012345678901234567890,true,null,[]],"b":{"c":"é"},"e":%s}`
+	v := must(parseValue(fmt.Appendf(nil, event, "1.5e-3")))
+	if got, want := string(must(connectjson.Codec{}.Append(nil, nil, v.Data))), fmt.Sprintf(event, "0.0015"); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	for _, number := range []string{"1e9999", "1e99999", "1e-9999", strings.Repeat("9", maxNumberBytes+1), "[" + strings.Repeat("1e300,", 100) + "1]"} {
+		if _, err := parseValue(fmt.Appendf(nil, event, number)); err == nil || !strings.Contains(err.Error(), "send it as a string") {
+			t.Errorf("%.20s gives %v", number, err)
+		}
+	}
+}
+
+func FuzzSplitEvents(f *testing.F) {
+	f.Add([]byte(`[{"a":{"b":1e3}},{}] {"a":"\ud83e\udd4a"}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		events, _ := splitEvents(body)
+		for _, e := range events {
+			if !json.Valid(e.text) || e.text[0] != '{' {
+				t.Errorf("%q is not an object", e.text)
+			}
+			findField(e.text, "a.b")
+			parseValue(e.text)
+		}
+	})
+}

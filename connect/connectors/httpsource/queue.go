@@ -1,0 +1,175 @@
+package httpsource
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+)
+
+// maxBatchBytes limits the weight of the requests that share a commit. A heavier request has one of its own.
+const maxBatchBytes = 2 << 20
+
+// request is a valid request, on its way to a commit.
+type request struct {
+	events  []event
+	headers []plugin.Header // for each of its records, apart from the time
+	key     *entry          // nil for none
+	weight  int64           // an estimate of the memory of its records
+
+	received time.Time
+	done     chan struct{} // closed once err is set
+	err      error         // nil if it is committed
+}
+
+// queue passes requests from the handlers to the task.
+//
+// A key is in pending from the time its request is queued until that is finished, and a commit moves it to memory under the same lock.
+// So no retry can come in between, and be stored again.
+type queue struct {
+	maxKeys int64
+	wake    chan struct{} // signaled while there are waiting requests
+
+	mu      sync.Mutex
+	memory  *memory
+	waiting []*request          // not yet read by the task
+	pending map[digest]*request // waiting, or in the task's batch
+	wasFull bool                // a key was refused since the last call of expire
+	closed  bool
+}
+
+func newQueue(m *memory, maxKeys int64) *queue {
+	return &queue{memory: m, maxKeys: maxKeys, wake: make(chan struct{}, 1), pending: map[digest]*request{}}
+}
+
+// retryLater returns an error that asks the sender to try again after some time.
+func retryLater(status int, after time.Duration, text string) error {
+	return &rest.Error{Status: status, Text: text, Header: http.Header{"Retry-After": {fmt.Sprint(after.Seconds())}}}
+}
+
+// unconfirmed returns the error for a request that may have been committed, or may still be.
+func unconfirmed(cause string) error {
+	return retryLater(http.StatusServiceUnavailable, time.Second, cause+"; the events may be stored or not, so retry with the same idempotency key")
+}
+
+// add queues a request, and returns the request whose outcome counts for it: r itself, an earlier one with its key, or nil if that is
+// committed.
+func (q *queue) add(r *request) (*request, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return nil, unconfirmed("the connector is stopping")
+	}
+	r.received, r.done = time.Now(), make(chan struct{}) // under the lock, so that times follow the order of the records
+	if r.key != nil {
+		earlier, isKnown := q.memory.find(r.key.Key, r.received)
+		first := q.pending[r.key.Key]
+		if first != nil {
+			earlier, isKnown = first.key.Use, true
+		}
+		switch {
+		case isKnown && earlier.Body != r.key.Use.Body:
+			return nil, rest.Errorf(http.StatusUnprocessableEntity, "the idempotency key was already used with another body; use a new key for new events")
+		case isKnown:
+			return first, nil
+		case q.memory.size+int64(len(q.pending)) >= q.maxKeys: // forgetting a key early would store its retry twice
+			q.wasFull = true
+			return nil, retryLater(http.StatusTooManyRequests, sweepInterval, "the connector remembers no more idempotency keys until some expire; retry later")
+		}
+		r.key.Use.At, q.pending[r.key.Key] = r.received.UnixMilli(), r
+	}
+	q.waiting = append(q.waiting, r)
+	env.Notify(q.wake)
+	return r, nil
+}
+
+// abandon fails a request if the task has not read it yet, so that requests whose handlers have ended do not pile up.
+func (q *queue) abandon(r *request, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if i := slices.Index(q.waiting, r); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		q.finish(r, err)
+	}
+}
+
+// take returns the requests for the next commit.
+func (q *queue) take() []*request {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := 0
+	for weight := int64(0); n < len(q.waiting); n++ {
+		if weight += q.waiting[n].weight; weight > maxBatchBytes && n > 0 {
+			env.Notify(q.wake)
+			break
+		}
+	}
+	batch := slices.Clone(q.waiting[:n])
+	q.waiting = slices.Delete(q.waiting, 0, n)
+	return batch
+}
+
+// plan returns the pages that store the keys of a batch.
+func (q *queue) plan(batch []*request) []page {
+	var entries []entry
+	for _, r := range batch {
+		if r.key != nil {
+			entries = append(entries, *r.key)
+		}
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.memory.plan(entries)
+}
+
+// commit reports that a batch and its pages are committed.
+func (q *queue) commit(batch []*request, pages []page) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, p := range pages {
+		q.memory.store(p)
+	}
+	for _, r := range batch {
+		q.finish(r, nil)
+	}
+}
+
+// fail ends a request that the task has read. Its key may be used again.
+func (q *queue) fail(r *request, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.finish(r, err)
+}
+
+// expire forgets old keys. It returns the positions to commit, and whether a key was refused since the last call.
+func (q *queue) expire() (emptied []plugin.Position, wasFull bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	wasFull, q.wasFull = q.wasFull, false
+	return q.memory.expire(time.Now()), wasFull
+}
+
+// close fails the task's batch and all other requests, including later ones. The batch may have been committed: the next task finds
+// that out when it loads the keys.
+func (q *queue) close(batch []*request) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, r := range slices.Concat(batch, q.waiting) {
+		q.finish(r, unconfirmed("the connector is stopping"))
+	}
+	q.closed, q.waiting = true, nil
+}
+
+// finish wakes the handlers of a request. The caller holds the lock.
+func (q *queue) finish(r *request, err error) {
+	if r.key != nil {
+		delete(q.pending, r.key.Key)
+	}
+	r.err = err
+	close(r.done)
+}

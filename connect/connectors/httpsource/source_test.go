@@ -1,0 +1,247 @@
+package httpsource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+)
+
+const (
+	keyHeader = "Idempotency-Key"
+	once      = `{"events":1}`
+	again     = `{"events":1,"duplicate":true}`
+)
+
+func TestRequestsShareACommitAndWaitForIt(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		began := time.Now()
+		a := r.start(`{"a":1}`)
+		first := r.read()
+		b, c := r.start(`{"b":1}`), r.start(`[{"c":1},{"c":2}]`)
+		a.wantWaiting()
+		r.commit(first)
+		a.want(200, once)
+		b.wantWaiting()
+		r.commit(r.read())
+		b.want(200, once)
+		c.want(200, `{"events":2}`)
+		r.wantValues(`{"a":1} {"b":1} {"c":1} {"c":2}`)
+		if waited := time.Since(began); waited > 0 || len(r.offsets) > 0 {
+			t.Errorf("waited for %s, and stored the offsets %v", waited, r.offsets)
+		}
+	})
+}
+
+func TestABatchIsLimited(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		for range 3 {
+			r.start(`{"a":"` + strings.Repeat("x", 900<<10) + `"}`)
+		}
+		for _, want := range []int{2, 1} {
+			b := r.read()
+			if r.commit(b); len(b.Records) != want {
+				t.Errorf("a batch has %d records, want %d", len(b.Records), want)
+			}
+		}
+	})
+}
+
+func TestARetryIsStoredOnce(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		first, queued := r.start(`{"n":1}`, keyHeader, "k"), r.start(`{"n":1}`, keyHeader, `"k"`)
+		b := r.read()
+		inFlight := r.start(`{"n":1}`, keyHeader, "k")
+		r.start(`{"n":2}`, keyHeader, "k").want(422, "another body")
+		queued.wantWaiting()
+		inFlight.wantWaiting()
+		r.commit(b)
+		first.want(200, once)
+		queued.want(200, again)
+		inFlight.want(200, again)
+		for range 2 {
+			r.post(`{"n":1}`, keyHeader, "k").want(200, again)
+			r.post(`{"n":2}`, keyHeader, "k").want(422, "another body")
+			r.restart()
+		}
+		r.post(`{"n":1}`, keyHeader, "other").want(200, once)
+		r.wantValues(`{"n":1} {"n":1}`)
+	})
+}
+
+func TestACommitOfUnknownOutcomeIsDecidedByTheRetry(t *testing.T) {
+	for _, isCommitted := range []bool{true, false} {
+		simulate(t, "", func(t *testing.T, r *rig) {
+			first := r.start(`{"n":1}`, keyHeader, "k")
+			b, want := r.read(), once
+			twin, queued := r.start(`{"n":1}`, keyHeader, "k"), r.start(`{"n":2}`)
+			if isCommitted {
+				r.write(b)
+				want = again
+			}
+			r.restart()
+			for _, c := range []*call{first, twin, queued} {
+				if c.want(503, "retry with the same idempotency key"); c.header.Get("Retry-After") != "1" {
+					t.Errorf("got the headers %v", c.header)
+				}
+			}
+			r.post(`{"n":1}`, keyHeader, "k").want(200, want)
+			r.wantValues(`{"n":1}`)
+		})
+	}
+}
+
+func TestASlowCommitKeepsItsKeyAndDropsTheQueue(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		first := r.start(`{"n":1}`, keyHeader, "1")
+		b := r.read()
+		queued := r.start(`{"n":2}`, keyHeader, "2")
+		time.Sleep(commitTimeout)
+		first.want(503, "not confirmed")
+		queued.want(503, "not confirmed")
+		retry := r.start(`{"n":1}`, keyHeader, "1")
+		retry.wantWaiting()
+		r.commit(b)
+		retry.want(200, again)
+		r.post(`{"n":2}`, keyHeader, "2").want(200, once)
+		r.wantValues(`{"n":1} {"n":2}`)
+	})
+}
+
+func TestARefusedRequestStoresNothingAndHoldsNobodyUp(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		a, bad, c := r.start(`{"a":1}`, keyHeader, "a"), r.start(`{"b":1} {"b":2}`, keyHeader, "b"), r.start(`{"c":1}`, keyHeader, "c")
+		r.read()
+		late := r.start(`{"d":1}`)
+		r.source.Refuse(map[int]error{2: errors.New("too ugly")})
+		bad.want(422, "event 2 cannot be stored: too ugly")
+		a.wantWaiting()
+		r.commit(r.read())
+		a.want(200, once)
+		c.want(200, once)
+		late.wantWaiting()
+		r.restart()
+		r.post(`{"b":3}`, keyHeader, "b").want(200, once)
+		r.post(`{"c":1}`, keyHeader, "c").want(200, again)
+		r.wantValues(`{"a":1} {"c":1} {"b":3}`)
+	})
+}
+
+func TestARequestWhoseRecordsAreAllDroppedIsConfirmed(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		c := r.start(`{}`)
+		r.read()
+		b := r.read()
+		if c.wantWaiting(); len(b.Records) > 0 || len(b.Positions) == 0 {
+			t.Fatalf("got %+v, want only a position", b)
+		}
+		r.commit(b)
+		c.want(200, once)
+	})
+}
+
+func TestKeysExpireAndAreLimited(t *testing.T) {
+	simulate(t, "idempotency.max.keys=100", func(t *testing.T, r *rig) {
+		post := func(n int) *call { return r.post(`{}`, keyHeader, fmt.Sprint(n)) }
+		sweep := func(after time.Duration, wantConditions int) {
+			t.Helper()
+			time.Sleep(after)
+			if r.commit(r.read()); len(r.conditions.All()) != wantConditions {
+				t.Errorf("the conditions are %v", r.conditions.All())
+			}
+		}
+		for round := range 3 {
+			for n := range 100 {
+				post(n).want(200, once)
+			}
+			post(100).want(429, "no more idempotency keys")
+			r.post(`{}`).want(200, once)
+			sweep(keyWindow-time.Millisecond, 1)
+			if round == 1 {
+				r.restart()
+			}
+			post(0).want(200, again)
+			sweep(sweepInterval, 0)
+			if m := r.source.queue.memory; len(m.uses) > 0 || len(r.offsets) != 2 || len(fmt.Sprint(r.offsets)) > 200 {
+				t.Fatalf("%d keys are left in memory, and these offsets: %v", len(m.uses), r.offsets)
+			}
+		}
+	})
+}
+
+func TestAWindowOfZeroStoresEachRetry(t *testing.T) {
+	simulate(t, "idempotency.window.ms=0", func(_ *testing.T, r *rig) {
+		r.post(`{}`, keyHeader, "k").want(200, once)
+		r.post(`{}`, keyHeader, "k").want(200, once)
+	})
+}
+
+func TestFailuresOfTheTask(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		wantOpenError := func(config, want string) {
+			t.Helper()
+			r.config = parseConfig(config)
+			if _, err := open(t.Context(), r.env, r.task()); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", config, err, want)
+			}
+		}
+		wantOpenError("", "choose a free port")
+		wantOpenError("http.auth=bearer", "needs http.auth.secret")
+		wantOpenError("http.listen=https://127.0.0.1:1 ssl.keystore.location=missing.pem", "missing.pem")
+		for _, keys := range []any{"!", "AAAA", 1} {
+			r.write(plugin.Batch{Positions: []plugin.Position{{Partition: partitionOf(0), Offset: map[string]any{"keys": keys}}}})
+			wantOpenError("", "reset its offsets")
+		}
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		if _, err := r.source.Read(stopped); !errors.Is(err, context.Canceled) {
+			t.Errorf("a stopped task reads %v", err)
+		}
+		r.source.Close()
+		if _, err := r.source.Read(t.Context()); err == nil || !strings.Contains(err.Error(), "HTTP listener") {
+			t.Errorf("a task without a listener reads %v", err)
+		}
+		if _, err := r.source.queue.add(&request{}); err == nil {
+			t.Error("a closed queue takes a request")
+		}
+	})
+}
+
+func TestCheck(t *testing.T) {
+	for config, want := range map[string]string{
+		"":                        "",
+		"http.auth=":              "http.auth: want bearer",
+		"http.auth=github":        "http.auth: github needs http.auth.secret",
+		"http.auth.secret=s3cret": "http.auth: none would not check",
+		"http.auth=standard-webhooks http.auth.secret=whsec_s3cret!": "http.auth: http.auth.secret must be",
+		"topic=a/b":                                 "topic: ",
+		"http.listen=":                              "http.listen: want host:port",
+		"http.listen=8088":                          "http.listen: want host:port",
+		"http.listen=https://localhost:1":           "http.listen: TLS needs",
+		"ssl.keystore.location=a.pem":               "http.listen: TLS needs",
+		"http.listen=https://:1 ssl.keystore.key=k": "http.listen: TLS needs",
+		"http.path=events":                          "http.path: ",
+		"http.cors.origins=example.com":             "http.cors.origins: ",
+		"http.cors.origins=https://example.com/a":   "http.cors.origins: ",
+		"http.cors.origins=https://*.example.com":   "http.cors.origins: ",
+		"http.trusted.proxies=proxy":                "http.trusted.proxies: ",
+		"http.headers=authorization":                "http.headers: ",
+		"http.max.body.bytes=60000000":              "http.max.body.bytes: ",
+		"transaction.boundary=interval":             "transaction.boundary: ",
+		"tasks.max=2":                               "warning tasks.max: ",
+		"errors.tolerance=all":                      "warning errors.tolerance: ",
+	} {
+		got := ""
+		for _, p := range Source(env.Env{}).Check(t.Context(), parseConfig(config)) {
+			got += map[bool]string{true: "warning "}[p.Warning] + p.Key + ": " + p.Text
+		}
+		if !strings.HasPrefix(got, want) || want == "" && got != "" || strings.Contains(got, "s3cret") {
+			t.Errorf("%s: got %q, want %q", config, got, want)
+		}
+	}
+}
