@@ -37,7 +37,9 @@ var words = map[string][]string{
 	"dir":    {"", "", " asc", " desc", " desc", " nulls first", " desc nulls last", " nulls last"},
 	"piece":  list(`'a' ¦ 'A' ¦ ',' ¦ ' ' ¦ 'é' ¦ 'da' ¦ '' ¦ '0' ¦ '本' ¦ 'ab'`),
 	"like":   list(`'a%' ¦ 'A%' ¦ '%a' ¦ '%d%' ¦ '_da' ¦ '___' ¦ '%' ¦ '' ¦ 'é%' ¦ '%\%' ¦ 'a\_b' ¦ 'a_b' ¦ '%\\%' ¦ 'ж%' ¦ '%[a]%' ¦ '1%' ¦ '%.%' ¦ '%*%'`),
-	"regexp": list(`'^a' ¦ 'a$' ¦ '[0-9]+' ¦ '\d+' ¦ '^[A-Z]' ¦ '^.{3}$' ¦ 'a|b' ¦ '\s+' ¦ '^\w+$' ¦ '[^a-z]' ¦ 'é' ¦ 'o.l' ¦ '\.' ¦ '(a|d)+' ¦ '([a-z]+)@'`),
+	"regexp": list(`'^a' ¦ 'a$' ¦ '[0-9]+' ¦ '\d+' ¦ '^[A-Z]' ¦ '^.{3}$' ¦ 'a|b' ¦ '\s+' ¦ '^\w+$' ¦ '[^a-z]' ¦ 'é' ¦ 'o.l' ¦ '\.' ¦ '(a|d)+' ¦ '([a-z]+)@'
+		'^[[:upper:]]' ¦ '[[:lower:]]{02}' ¦ '(?i)A'`),
+	"alike":  list(`'a%' ¦ '(A|a)_a' ¦ '%[0-9]+' ¦ 'A\"d|b\"%' ¦ '[[:alpha:] ]*' ¦ '%.%'`),
 	"zone":   list(`'UTC' ¦ 'Europe/Berlin' ¦ 'Europe/Berlin' ¦ 'America/New_York' ¦ 'Asia/Kolkata' ¦ 'Asia/Tokyo' ¦ 'Australia/Sydney'`),
 	"unit":   list(`'second' ¦ 'minute' ¦ 'hour' ¦ 'day' ¦ 'day' ¦ 'week' ¦ 'month' ¦ 'quarter' ¦ 'year' ¦ 'MONTH' ¦ 'milliseconds' ¦ 'decade'`),
 	"ofdate": list(`year ¦ month ¦ day ¦ dow ¦ isodow ¦ doy ¦ week ¦ quarter ¦ isoyear ¦ epoch ¦ century`),
@@ -71,7 +73,7 @@ var literals = map[kind][]string{
 	timestamptz: append(list(`2026-05-17 ¦ 2026-05-17 10:05:00.5 ¦ 2026-05-17 12:05:00.5+02 ¦ 2026-10-25 02:30 Europe/Berlin ¦ 2026-01-01 00:00:00 UTC`), instants[:5]...),
 	clock:       list(`10:05 ¦ 10:05:00.5 ¦ 00:00:00 ¦ 12:00 ¦ 23:59:59`),
 	interval: list(`1 day ¦ 24 hours ¦ 1 month ¦ 30 days ¦ 1 year ¦ 90 minutes ¦ 1 hour ¦ 7 days ¦ 2 weeks ¦ -1 day ¦ 1.5 seconds ¦ 01:30:00 ¦ 3 months
-		1 year 2 months 3 days 04:05:06 ¦ 1 day -2 hours ¦ 0 seconds ¦ 1.5 days ¦ 2 hours ago ¦ P1DT2H ¦ 500 milliseconds`),
+		1 year 2 months 3 days 04:05:06 ¦ 1 day -2 hours ¦ 0 seconds ¦ 1.5 days ¦ 2 hours ago ¦ P1DT2H ¦ 500 milliseconds ¦ 01:00:00 1.5 days ¦ 1h30m`),
 	jsonb:  list(`{"tag":"a"} ¦ {"size": 1} ¦ {"size": 1.0, "tag": "a"} ¦ {} ¦ {"o":{"y":[1]}} ¦ ["a"] ¦ "a" ¦ 1 ¦ null ¦ {"b":1,"aa":2,"a":3,"b":4} ¦ true`),
 	"list": list(`[] ¦ ["a"] ¦ [1, 2] ¦ ["b","a"]`),
 	bytea:  list(`\x00ff10 ¦ \x ¦ Ada ¦ \xC3A9`),
@@ -139,7 +141,7 @@ var expressions = map[kind][]string{
 		«text» «#cmp» case when «U» «#cmp» «U» then «text» else «text» end ¦ «text» between 'A' and case «U» when «U» then 'Ada' else 'b' end
 		«bool» and «bool» ¦ «bool» or «bool» ¦ not «bool» ¦ «bool» or «bool» and not «bool» ¦ «bool» is «#not»true ¦ «bool» is «#not»false ¦ «int»::int::boolean
 		«text» «#not»like «#like» ¦ «text» «#not»ilike «#like» ¦ «text» like '%' || «#piece» || '%' ¦ «text» like 'a!_%' escape '!' ¦ «text» ~ «#regexp»
-		«text» ~* «#regexp» ¦ «text» !~ «#regexp» ¦ starts_with(«text», «#piece») ¦ «json» @> «'json» ¦ «list» @> «'list» ¦ «json» <@ «json» ¦ «json» ? «#key»
+		«text» «#not»similar to «#alike» ¦ «text» ~* «#regexp» ¦ «text» !~ «#regexp» ¦ starts_with(«text», «#piece») ¦ «json» @> «'json» ¦ «list» @> «'list» ¦ «json» <@ «json» ¦ «json» ? «#key»
 		«list» ? 'a' ¦ «json» = «json» ¦ «json» ->> 'size' = '1' ¦ («json» ->> 'ok')::boolean ¦ «tz» < now() + interval '500 years'`),
 	date: list(`
 		«date» «#add» «small» ¦ «date» + 30 ¦ «ts»::date ¦ cast(«tz» as date) ¦ date(«tz») ¦ date_trunc(«#unit», «date»)::date ¦ «date»::text::date

@@ -78,9 +78,8 @@ func runSeed(t *testing.T, addr string, seed uint64, all *tally) {
 		tables = append(tables, randomTable(random, fmt.Sprintf("%c_%d", 'a'+i, seed), hasEnvelope))
 		p.load(tables[i], random)
 	}
-	hasPowers := p.conn.ParameterStatus("server_version") >= "16"
 	for i := 0; i < *statements && !all.hasEnoughFaults(); i++ {
-		g := generator{Rand: rand.New(rand.NewPCG(seed, uint64(i+1))), tables: tables, hasPowers: hasPowers}
+		g := generator{Rand: rand.New(rand.NewPCG(seed, uint64(i+1))), tables: tables, hasPowers: p.hasPowers()}
 		st := g.statement()
 		result, detail := p.compare(st)
 		if all.add(result, detail, st.sql); result == differs || result == answered {
@@ -100,6 +99,9 @@ type pair struct {
 	conn    *pgconn.PgConn
 	options query.Options
 }
+
+// hasPowers reports whether the server gives a whole power of a numeric the scale that Weir does.
+func (p pair) hasPowers() bool { return p.conn.ParameterStatus("server_version") >= "16" }
 
 func (p pair) load(t table, random *rand.Rand) {
 	execute(p.T, p.conn, t.script)

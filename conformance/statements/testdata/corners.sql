@@ -24,7 +24,25 @@ select distinct on (a) a / 9 as "A" from t
 select a / 9 as "A", count(*) from t group by "A"
 select a / 9 as "A", count(*) from t group by a
 select "A" / 9 as a, count(*) from (select a as "A" from t) x group by a
+select (select a from (select 9 as "A") x) from t
+select (select "A" from (select 9 as a) x) from (select 1 as "A") y
+select (select (select a from (select 8 as "A") y) from (select 9 as "A") x) from t
+select a, x from t, lateral (select a as x from (values (9)) v("A")) y
+select a in (select a from (select b as "A" from u) x) from t
+select (select b as "A" from u order by a, b desc limit 1) from t
+select (select count(*) from (select 1 as "A" from u group by a, b) x) from t
+select (select b as "A" from u group by a) from t
+select (select t.a from u "T" where "T".b = 1) from t
+select x.*, "X".a from (select 1 as a) x, (select 2 as a) "X"
+select * from (select 1 as "A") x natural join (select 2 as a) y
+select * from (select 1 as "A", 2 as a) x natural join (select 2 as a) y
 -- Joins
+select t.b, u.b from t join u on t.a = (select u.a)
+select t.b, u.b from t left join u on (select t.a + 1) = u.a + (select 1)
+select t.b, u.b from t left join u on t.b = u.b * 10 + t.a - t.a
+select a, w.b from t join u using (a) left join u w on a = w.b + 1
+select a, (select count(*) from u x join u y on x.b = y.b + t.a) from t group by a
+select t.b, u.b from t cross join generate_series(1, 2) g left join u on g = u.b - 1
 select * from (select a, b from t) x join (select a, s from u) y using (a) full join (select a, n from u) w using (a)
 select x.*, y.*, a from (select a, b from t) x full join (select a, s from u) y using (a) right join (select a, n from u) w using (a)
 select * from (select a, b from t) x left join ((select a, s from u) y full join (select a, n from t) w using (a)) using (a)
@@ -176,6 +194,12 @@ select '"\\u0000"'::jsonb
 select '{"a":1, "a":2}'::json::text, '{"a":1, "a":2}'::json::jsonb::text, ' 1.0 '::jsonb = '1', '1e2'::jsonb::text
 select '{"b":1,  "a":2}'::jsonb::json::text, '{"b":1,  "a":2}'::json ->> 'a', ('{"b": [1,  2]}'::json -> 'b')::text
 select interval '1.5 months', interval '1 day ago', interval 'P1Y2M', interval '90', interval '1.5 weeks', interval '-1:30', interval '1 m'
+select interval '01:00:00 1.5 days', interval '1.5 days 01:00:00', interval '1 hour 1.5 days', interval '1.5 us', interval '1h30m', interval '1000000000000.000001 s'
+select interval 'P1.5Y1.5M1.5W1.5DT1.5H', interval 'PT-0.0000015S', interval 'P1DT'
+select interval 'p1d'
+select interval 'P1D ago'
+select interval '9999999999:00'
+select power(100.0, 0.5)::text, power(1000000.0, 0.5)::text, power(1.0000001::float8, 1e9), power(2::float8, -1074), acos(0.9999999999::float8)
 select interval '-1 day 2 hours', interval '1 day -02:00', interval '0.5 years', interval '1 ms', interval '100:00'
 select z + 1, z || 'a', -z, z = 1, coalesce(z, 1), greatest(z, 1), z in (1, 2), case z when 1 then 2 end, nullif(z, 1), z::text from t
 select sum(z), avg(z), min(z), count(z), count(distinct z), jsonb_agg(z), stddev(z), mode() within group (order by z) from t
@@ -209,6 +233,14 @@ select x, regexp_split_to_table(x, p) from (values ('a,b,', ','), ('', ','), ('a
 select '"\ud83d\ude00 \u00e9 \u0001 \u0d00 \ue000"'::jsonb ->> 0, '"\u0000"'::json::text
 select '"\u0000"'::jsonb
 select '"\ude00"'::jsonb
+select 'a' similar to '\"a\"', '"a"' similar to '\"a\"', 'bc' similar to 'a|b\"c|d', '"' similar to '[\"]', 'a' similar to 'a\', '[x' similar to '[[]%'
+select 'a' similar to '\"a\"\"'
+select 'ª' ~ '[[:lower:]]', 'ǅ' ~ '[[:lower:]]', 'Ⅷ' ~ '[[:upper:]]', '本' ~* '[[:lower:]]', '本' ~ '(?i)[[:upper:]]', '本' ~ '[[:upper:]]', 'ß' ~* 'ß', 'ΐ' ~* 'ΐ'
+select 'aa' ~ '^a{02}$', regexp_replace('aA', '(?i)a', 'x', 'g')
+select 'ς' ~ '(?i)σ' -- refused
+select 'ǅ' ~* 'ǆ' -- refused
+select 'ﬅ' ~* 'ﬆ' -- refused
+select E'\n' ~ '(?im).' -- refused
 -- Formats
 select to_char(timestamp '2026-01-05 00:07:09.123456', 'FMDay, FMDD Mon YYYY HH12:MI:SS.MS AM "at Q" Q IW IYYY DDD D ID US'), to_char(date '2026-01-05', 'Month|MONTH|mon|Dy|DY|yy|FMMM|WW|W')
 select to_char(timestamptz '2026-01-05 10:00Z', 'YYYY-MM-DD"T"HH24:MI:SSOF TZ'), to_char(timestamp '2026-01-05', 'TZ'), to_char(date '2026-01-05', '')

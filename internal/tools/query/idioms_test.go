@@ -67,6 +67,43 @@ func TestAnAliasAndAColumnThatDifferInCase(t *testing.T) {
 	})
 }
 
+func TestAnInnerNameInAnotherCaseHidesNoOuterOne(t *testing.T) {
+	t.Parallel()
+	const from = " from (values (1)) t(a)"
+	checkAnswers(t, [][2]string{
+		{`select (select a from (select 2 as "A") u)` + from, "1"},
+		{`select (select b from (select 2 as "B") u)` + from, "2"},
+		{`select (select t.a from (select 2 as a) "T")` + from, "1"},
+		{`select (select n as "A" from generate_series(2, 3) n order by a, n desc limit 1)` + from, "3"},
+		{"select *" + from + ` natural join (select 2 as "A") u`, "1 2"},
+	})
+}
+
+func TestPatternsHavePostgresMeaning(t *testing.T) {
+	t.Parallel()
+	checkAnswers(t, [][2]string{
+		{`select 'a' similar to '\"a\"', '"a"' similar to '\"a\"', 'bc' similar to 'a|b\"c|d', 'a' similar to 'a\'`, "1 0 1 1"},
+		{"select 'ª' ~ '[[:lower:]]', 'Ⅷ' ~ '[[:upper:]]', '本' ~ '[[:upper:]]', '本' ~ '(?i)[[:upper:]]', initcap('ⅰa İzmir')", "1 1 0 1 Ⅰa İzmir"},
+		{"select 'aa' ~ '^a{02}$'", "1"},
+	})
+}
+
+func TestFractionsInIntervals(t *testing.T) {
+	t.Parallel()
+	checkAnswers(t, [][2]string{
+		{"select interval '1.5 days 01:00:00', interval '01:00:00 1.5 days'", "1 day 13:00:00 1 day 01:00:00"},
+		{"select interval '1.5 us', interval '00:00:00.0000015', interval '1h0.5m'", "00:00:00.000001 00:00:00.000002 01:00:30"},
+	})
+}
+
+func TestDigitsOfPowersAndAngles(t *testing.T) {
+	t.Parallel()
+	checkAnswers(t, [][2]string{
+		{"select power(1.0000001::float8, 1e9)::numeric(60, 0) between 2.68810385820e43 and 2.68810385822e43", "1"},
+		{"select (acos(0.9999999999::float8) * 1e5)::numeric(13, 12)", "1.414213620891"},
+	})
+}
+
 func TestFractionsAndHalfDaysInFormats(t *testing.T) {
 	t.Parallel()
 	checkAnswers(t, [][2]string{
@@ -84,6 +121,14 @@ func TestRefusedIdioms(t *testing.T) {
 		{"select 1" + from + ", lateral (select n" + strings.Repeat(", n", 200) + ") u", "so many columns"},
 		{"select 1" + from + ", lateral (select repeat('a', 999999) from generate_series(n, 99)) u", "limit of memory"},
 		{"select unnest(lower('a'))", "string_to_table"},
+		{`select 'a' similar to '\"\"\"'`, "only twice"},
+		{"select 'ς' ~ '(?i)σ'", "more than two cases"},
+		{"select 'ǅ' ~* 'ǆ'", "more than two cases"},
+		{"select 'a' ~ '(?im)a'", "the syntax of Go"},
+		{"select 'a' ~ 'a{256}'", "the syntax of Go"},
+		{"select 'a' ~ '[a-c-e]'", "the syntax of Go"},
+		{"select interval '1day2hours'", "write one such as"},
+		{"select interval '9999999999:00'", "out of range"},
 		{"select to_char(1, 'RN')", "write one such as"},
 		{"select to_timestamp('2026 12', 'YYYY HH')", "write HH24"},
 		{"select '{}'::jsonb #> '{null}'", "-> takes any key"},

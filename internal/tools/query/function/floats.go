@@ -64,7 +64,7 @@ func (c *Catalog) addMathematics() {
 		add1(c, name, f, f, func(a float64) float64 { return c.bounded(compute(a), a) })
 	}
 	for name, compute := range map[string]func(float64) float64{
-		"sqrt": math.Sqrt, "ln": math.Log, "log10": log10, "sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": math.Asin, "acos": math.Acos,
+		"sqrt": math.Sqrt, "ln": math.Log, "log10": log10, "sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": asin, "acos": acos,
 	} {
 		add1(c, name, f, f, func(a float64) float64 {
 			result := c.bounded(compute(a), a)
@@ -85,7 +85,7 @@ func (c *Catalog) addMathematics() {
 		if a == 0 && b < 0 || a < 0 && math.Floor(b) != b && !math.IsNaN(b) {
 			c.check(errDomain)
 		}
-		return c.scaled(math.Pow(a, b), a, b)
+		return c.scaled(pow(a, b), a, b)
 	})
 	add0(c, "pi", f, func() float64 { return math.Pi })
 	add0(c, "random", f, rand.Float64).IsVolatile = true
@@ -93,6 +93,20 @@ func (c *Catalog) addMathematics() {
 	c.alias("ceil", "ceiling")
 	c.alias("log10", "log")
 }
+
+// pow keeps 12 digits for any exponent. [math.Pow] multiplies, so its error grows with the exponent, but it is exact for the powers of two.
+func pow(a, b float64) float64 {
+	const maxExact = 1074
+	result := math.Pow(a, b)
+	if math.Abs(b) <= maxExact || result == 0 || !isFinite(result) || math.Abs(a) == 1 {
+		return result
+	}
+	return math.Copysign(math.Exp(b*math.Log(math.Abs(a))), result)
+}
+
+// asin and acos keep their digits near 1, where those of package math subtract almost equal numbers.
+func asin(a float64) float64 { return math.Atan2(a, math.Sqrt((1-a)*(1+a))) }
+func acos(a float64) float64 { return 2 * math.Atan2(math.Sqrt(1-a), math.Sqrt(1+a)) }
 
 // log10 is exact for the powers of ten, which that of package math is not.
 func log10(a float64) float64 {

@@ -157,6 +157,9 @@ func (c *Catalog) root(d decimal, scale int64) decimal {
 // spareDigits are computed beyond those of a result that is rounded.
 const spareDigits = 25
 
+// log10E has the digits with which PostgreSQL estimates.
+const log10E = 0.434294481903252
+
 // approximate returns a float for estimates.
 func approximate(d decimal) float64 {
 	f, _ := strconv.ParseFloat(d.Text('e'), 64)
@@ -184,7 +187,7 @@ func (c *Catalog) grown(op operation, digits float64, a, b decimal) decimal {
 
 func (c *Catalog) exponential(d decimal) decimal {
 	exp := func(context *apd.Context, result, a, _ decimal) (apd.Condition, error) { return context.Exp(result, a) }
-	return c.grown(exp, approximate(d)*math.Log10E, d, d)
+	return c.grown(exp, approximate(d)*log10E, d, d)
 }
 
 func (c *Catalog) power(base, exponent decimal) decimal {
@@ -200,7 +203,19 @@ func (c *Catalog) power(base, exponent decimal) decimal {
 	case base.IsZero():
 		return apd.New(0, -minDigits)
 	}
-	return c.grown((*apd.Context).Pow, approximate(exponent)*approximateLog10(base), base, exponent)
+	return c.grown((*apd.Context).Pow, c.digitsOfPower(base, exponent, isWhole), base, exponent)
+}
+
+// digitsOfPower estimates the power of ten of a power. The result's scale depends on it, so it has the errors of PostgreSQL's estimate:
+// unless the exponent is an integer of 32 bits, that comes from a logarithm with 8 digits, and may be just below 1 for 100 ^ 0.5.
+func (c *Catalog) digitsOfPower(base, exponent decimal, isWhole bool) float64 {
+	if n := approximate(exponent); isWhole && math.MinInt32 <= n && n <= math.MaxInt32 {
+		return n * approximateLog10(base)
+	}
+	base = new(value.Decimal).Abs(base)
+	scale := max(8-c.digitsOfLogarithm(base), 0)
+	logarithm := rescale(c.logarithm(base, 8), scale, halfUp)
+	return approximate(rescale(c.product(logarithm, exponent), scale, halfUp)) * log10E
 }
 
 // digitsOfLogarithm estimates the power of ten of a natural logarithm.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/tools/query/value"
 )
@@ -30,6 +28,8 @@ type dialect struct {
 	name      string
 	translate func(string) (string, error)
 }
+
+func (d dialect) isPostgres() bool { return d.name[0] == '~' }
 
 func sizeOf(tree *syntax.Regexp) int {
 	size := 1
@@ -81,23 +81,17 @@ func compile(expression string, isPostgres bool) (p *pattern, err error) {
 	return p, p.study(tree)
 }
 
-// foldsOtherwise reports whether a pattern may meet a third form of a letter. Go takes all for equal, and PostgreSQL only upper and lower case.
-func foldsOtherwise(text, source string) bool {
-	return strings.ContainsFunc(text, func(r rune) bool {
-		upper, lower := unicode.ToUpper(r), unicode.ToLower(r)
-		isThird := r > unicode.MaxASCII && (unicode.ToLower(upper) != lower || unicode.ToUpper(lower) != upper)
-		return isThird && strings.ContainsAny(source, "["+string([]rune{upper, lower, unicode.ToLower(upper), unicode.ToUpper(lower)}))
-	})
-}
-
 // patternFor returns the pattern with which a text is searched, or nil after an error.
 func (c *Catalog) patternFor(d dialect, source, text string) *pattern {
+	if rest, ignoresCase := strings.CutPrefix(source, "(?i)"); ignoresCase && d.isPostgres() {
+		d, source = posixWith("i"), rest
+	}
 	p, err := cached(c.patterns, d.name+source, func(key string) (*pattern, error) {
 		expression, err := d.translate(key[len(d.name):])
 		if err != nil {
 			return nil, err
 		}
-		return compile(expression, d.name[0] == '~')
+		return compile(expression, d.isPostgres())
 	})
 	if err == nil && p.size*len(text) > maxSteps {
 		err = errTooLong
@@ -139,56 +133,6 @@ func wildcards(name, flags string, many, one, escape rune) dialect {
 	}}
 }
 
-var posixPart = regexp.MustCompile(`(?s)\\.|\[:\w+:\]|\[[.=]|\[\^?\]?|\(\?[^:]|.`)
-
-// letters returns the inside of a class for [:alpha:], which also has the vowel signs and the digits of scripts other than Latin.
-func letters() string {
-	class := []byte(`\pL\p{Nl}`)
-	add := func(first, last, stride rune) {
-		for ; stride > 1 && first < last; first += stride {
-			class = utf8.AppendRune(class, first)
-		}
-		class = fmt.Appendf(class, "%c-%c", first, last)
-	}
-	for _, r := range slices.Concat(unicode.Other_Alphabetic.R16, unicode.Nd.R16[1:]) {
-		add(rune(r.Lo), rune(r.Hi), rune(r.Stride))
-	}
-	for _, r := range slices.Concat(unicode.Other_Alphabetic.R32, unicode.Nd.R32) {
-		add(rune(r.Lo), rune(r.Hi), rune(r.Stride))
-	}
-	return string(class)
-}
-
-// posix translates a regular expression of PostgreSQL, whose classes know all of Unicode.
-func posix(source string) (string, error) {
-	const space = `\t-\r \x{1680}\x{2000}-\x{2006}\x{2008}-\x{200a}\x{2028}\x{2029}\x{205f}\x{3000}`
-	letter := letters()
-	classes := map[string]string{
-		`\w`: letter + `0-9_`, `\s`: space, "[:alpha:]": letter, "[:alnum:]": letter + "0-9", "[:upper:]": `\p{Lu}`, "[:lower:]": `\p{Ll}`, "[:space:]": space,
-		"[:digit:]": "0-9", "[:xdigit:]": "[:xdigit:]",
-	}
-	var out strings.Builder
-	inClass := false
-	for _, part := range posixPart.FindAllString(source, -1) {
-		class, isNegated := classes[strings.ToLower(part)], part != strings.ToLower(part)
-		switch {
-		case class != "" && !inClass && part[0] == '\\':
-			part = map[bool]string{false: "[", true: "[^"}[isNegated] + class + "]"
-		case class != "" && inClass && !isNegated:
-			part = class
-		case foreignPart.MatchString(part) && (inClass || part != "[."):
-			return "", fmt.Errorf("%s is not supported in a pattern of PostgreSQL; REGEXP and regexp_extract have the syntax of Go", part)
-		case part[0] == '[' || part == "]":
-			inClass = part != "]" && (!inClass || part[len(part)-1] != ']')
-		}
-		out.WriteString(part)
-	}
-	return "(?s)" + out.String(), nil
-}
-
-// foreignPart matches what has another meaning in Go, or none.
-var foreignPart = regexp.MustCompile(`^(\\[0-9BCE-Zbcegh-mo-qsuw-z]|\[:.*|\[[.=]|\(\?[^:i])$`)
-
 func (c *Catalog) addPatterns() {
 	t := c.text
 	match := func(name string, d dialect, prepare func(string) string) {
@@ -205,7 +149,7 @@ func (c *Catalog) addPatterns() {
 	match("~*", posixWith("i"), same)
 	match("regexp", golang, same)
 	add2(c, "like_escape", t, t, t, c.likeEscape)
-	add1(c, "similar_to_escape", t, t, similarTo)
+	add1(c, "similar_to_escape", t, t, c.similarTo)
 	add2(c, "regexp_like", t, t, c.bool, func(text, source string) bool {
 		p := c.patternFor(posixWith(""), source, text)
 		return p != nil && p.MatchString(text)
@@ -234,13 +178,6 @@ func (c *Catalog) addPatterns() {
 	c.register(c.scalar("regexp_replace", value.Text, func(v []value.Value) value.Value {
 		return value.OfText(c.replaceMatches(v[0].Text, v[1].Text, v[2].Text, v[3].Text))
 	}, value.Text, value.Text, value.Text, value.Text))
-}
-
-func posixWith(flags string) dialect {
-	return dialect{"~" + flags + ":", func(source string) (string, error) {
-		expression, err := posix(source)
-		return "(?s" + flags + ")" + expression, err
-	}}
 }
 
 // searchPattern returns a pattern of PostgreSQL for a function that shows what has matched.
@@ -343,16 +280,4 @@ func (c *Catalog) likeEscape(source, escape string) string {
 		}
 	}
 	return out.String()
-}
-
-var similarPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|[%_.^$(]`)
-
-// similarTo returns the regular expression for a pattern of SIMILAR TO.
-func similarTo(source string) string {
-	return "^(?:" + similarPart.ReplaceAllStringFunc(source, func(part string) string {
-		if len(part) > 1 {
-			return part
-		}
-		return map[string]string{"%": ".*", "_": ".", ".": `\.`, "^": `\^`, "$": `\$`, "(": "(?:"}[part]
-	}) + ")$"
 }

@@ -141,10 +141,12 @@ func (c *Catalog) repeat(text string, count int64) string {
 func initials(text string) string {
 	inWord := false
 	return strings.Map(func(r rune) rune {
-		if r = unicode.ToLower(r); !inWord {
+		if inWord {
+			r = unicode.ToLower(r)
+		} else {
 			r = unicode.ToUpper(r)
 		}
-		inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
+		inWord = isAlphanumeric(r)
 		return r
 	}, text)
 }

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
@@ -8,10 +9,18 @@ import (
 	"github.com/weirstream/weir/internal/tools/query/value"
 )
 
-// expr translates an expression. In a grouped query, one that is a key stands for that.
+// expr translates an expression.
 func (t *translator) expr(s *scope, n *ast.Node) expr {
 	defer t.enter(n)()
 	t.spend(partBytes)
+	first := len(t.reads)
+	e := t.keyOrValue(s, n)
+	e.tables = slices.Clip(t.reads[first:])
+	return e
+}
+
+// keyOrValue computes an expression, unless it is a key of a grouped query.
+func (t *translator) keyOrValue(s *scope, n *ast.Node) expr {
 	g := s.grouped()
 	if g == nil {
 		return t.compute(s, n)
@@ -43,7 +52,7 @@ func (t *translator) compute(s *scope, n *ast.Node) expr {
 	case *ast.A_Const:
 		return t.literal(x)
 	case *ast.ColumnRef:
-		table, name := splitName(x)
+		table, name := t.splitName(s, x)
 		return t.columnRef(s, table, name)
 	case *ast.TypeCast:
 		return t.typeCast(s, x)

@@ -41,7 +41,7 @@ func (t *translator) relation(outer *scope, before []column, n *ast.Node) relati
 	defer t.enter(n)()
 	switch x := contentOf(n).(type) {
 	case *ast.RangeVar:
-		return t.renamed(t.table(outer, x), tableName{x.GetSchemaname(), x.GetRelname()}, x.GetAlias())
+		return t.renamed(t.table(outer, x), tableName{schema: x.GetSchemaname(), name: x.GetRelname()}, x.GetAlias())
 	case *ast.RangeSubselect:
 		return t.renamed(t.rowsOfSubquery(outer, before, x), tableName{}, x.GetAlias())
 	case *ast.RangeFunction:
@@ -68,7 +68,7 @@ func (t *translator) renamed(r relation, name tableName, alias *ast.Alias) relat
 	for i := range r.columns {
 		c := &r.columns[i]
 		if c.table = name; len(names) > 0 && !c.isHidden {
-			c.name, c.heading, names = names[0], names[0], names[1:]
+			c.name, c.heading, c.isField, names = names[0], names[0], false, names[1:]
 		}
 	}
 	if len(names) > 0 {
@@ -114,6 +114,9 @@ func (t *translator) rowsOfFunction(s *scope, item *ast.RangeFunction) relation 
 	if item.GetOrdinality() {
 		r.columns = append(r.columns, column{expr: t.make(value.Int8, "%s.%s", alias, ColumnName(len(f.Columns))), name: "ordinality", heading: "ordinality"})
 	}
+	for i := range r.columns {
+		r.columns[i].tables = []string{alias}
+	}
 	if r = t.renamed(r, tableName{name: name}, item.GetAlias()); len(r.columns) == 1 && r.columns[0].name != name { // the table's name is that of its value too
 		r.columns = append(r.columns, column{expr: r.columns[0].expr, name: name, heading: name, isHidden: true, isExtra: true})
 	}
@@ -144,14 +147,28 @@ func (t *translator) join(outer *scope, before []column, j *ast.JoinExpr) relati
 	return r
 }
 
+// commonNames returns the columns of a NATURAL JOIN.
+func (t *translator) commonNames(left, right []column) (names []string) {
+	const instead = "write JOIN … USING (COLUMN)"
+	for _, c := range left {
+		if c.isHidden {
+			continue
+		}
+		if other := t.find(right, tableName{}, c.name); other != nil && other.name == c.name {
+			t.refuseIf(c.isRecord, "a NATURAL JOIN of topics, which would compare their offsets too,", instead)
+			names = append(names, c.name)
+		} else if other != nil {
+			t.refuseIf(c.isField || other.isField, "a NATURAL JOIN of "+c.name+" and "+other.name+", which differ in case,", instead)
+		}
+	}
+	return names
+}
+
 // using returns the columns that a join merges, and the tests of their equality. It hides them on both sides.
 func (t *translator) using(j *ast.JoinExpr, left []column, right *relation) (merged []column, tests []string) {
 	names := words(j.GetUsingClause())
-	for _, c := range left {
-		if j.GetIsNatural() && !c.isHidden && t.find(right.columns, tableName{}, c.name) != nil {
-			t.refuseIf(c.isRecord, "a NATURAL JOIN of topics, which would compare their offsets too,", "write JOIN … USING (COLUMN)")
-			names = append(names, c.name)
-		}
+	if j.GetIsNatural() {
+		names = t.commonNames(left, right.columns)
 	}
 	for _, name := range names {
 		a, b := t.findAny(left, name), t.findAny(right.columns, name)
@@ -160,12 +177,13 @@ func (t *translator) using(j *ast.JoinExpr, left []column, right *relation) (mer
 		}
 		tests = append(tests, t.equality([]expr{a.read()}, []expr{b.read()}, right))
 		both := t.unify("USING", a.expr, b.expr)
-		c := column{expr: both[0], name: a.name, heading: a.heading}
+		c := column{expr: both[0], name: a.name, heading: a.heading, isField: a.isField}
 		if j.GetJointype() == ast.JoinType_JOIN_RIGHT || j.GetJointype() == ast.JoinType_JOIN_INNER && a.typ != c.typ {
 			c.expr = both[1]
 		} else if j.GetJointype() == ast.JoinType_JOIN_FULL {
 			c.expr = t.make(c.typ, "coalesce(%s)", list(both, textOf))
 		}
+		c.tables = slices.Concat(a.tables, b.tables)
 		a.isHidden, a.needsTable, b.isHidden, b.needsTable = true, true, true, true
 		merged = append(merged, c)
 	}

@@ -2,9 +2,7 @@ package translate
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
 )
@@ -31,30 +29,36 @@ func (t *translator) on(s *scope, n *ast.Node, right *relation) string {
 // equality compares two rows in a join. SQLite indexes only columns, and would compare all pairs of rows for ON a.x = lower(b.y). So a
 // value that depends on the right table alone becomes a column of that table.
 func (t *translator) equality(a, b []expr, right *relation) string {
-	a, b = t.pair(a, b)
-	for i := range a {
-		t.addKey(right, &a[i], b[i])
-		t.addKey(right, &b[i], a[i])
+	x, y := t.pair(a, b)
+	for i := range x {
+		if right.determines(a[i]) && right.isJoinedTo(b[i]) {
+			x[i] = t.keyOf(right, x[i])
+		} else if right.determines(b[i]) && right.isJoinedTo(a[i]) {
+			y[i] = t.keyOf(right, y[i])
+		}
 	}
-	return t.compare("=", a, b).sql
+	return t.compare("=", x, y).sql
 }
 
-// reference matches a column in a translated expression.
-var reference = regexp.MustCompile(`\b(a\d+)\.\w+`)
+// determines reports whether an expression reads this relation and no other.
+func (r *relation) determines(e expr) bool {
+	return len(e.tables) > 0 && !slices.ContainsFunc(e.tables, func(alias string) bool { return alias != r.alias })
+}
 
-// addKey replaces an expression by a new column of a relation, if it is computed from that alone and is compared with other tables.
-func (t *translator) addKey(r *relation, e *expr, other expr) {
-	isComputed := reference.FindString(e.sql) != e.sql && !strings.Contains(e.sql, "SELECT")
-	if others := tablesIn(other); !isComputed || !slices.Equal(tablesIn(*e), []string{r.alias}) || len(others) == 0 || slices.Contains(others, r.alias) {
-		return
+// isJoinedTo reports whether an expression reads other relations, and not this one.
+func (r *relation) isJoinedTo(e expr) bool {
+	return len(e.tables) > 0 && !slices.Contains(e.tables, r.alias)
+}
+
+// keyOf returns a column of a relation for an expression, and adds it unless the expression is one.
+func (t *translator) keyOf(r *relation, e expr) expr {
+	t.spend(len(r.columns))
+	if slices.ContainsFunc(r.columns, func(c column) bool { return c.sql == e.sql }) {
+		return e
 	}
 	r.keys++
-	r.sql = fmt.Sprintf("(SELECT *, %s AS k%d FROM %s) AS %s", ordered(*e), r.keys, r.sql, r.alias)
+	r.sql = fmt.Sprintf("(SELECT *, %s AS k%d FROM %s) AS %s", ordered(e), r.keys, r.sql, r.alias)
 	t.spend(len(r.sql))
 	e.sql = fmt.Sprintf("%s.k%d", r.alias, r.keys)
-}
-
-// tablesIn returns the aliases of the columns that an expression uses.
-func tablesIn(e expr) []string {
-	return slices.Compact(mapped(reference.FindAllStringSubmatch(e.sql, -1), func(match []string) string { return match[1] }))
+	return e
 }

@@ -169,6 +169,7 @@ func membership(operator string, isAny bool) string {
 
 func (t *translator) subquery(s *scope, link *ast.SubLink) expr {
 	tree, kind := link.GetSubselect().GetSelectStmt(), link.GetSubLinkType()
+	t.reads = append(t.reads, t.newAlias()) // it is a table itself, also if it reads no column
 	if kind == ast.SubLinkType_EXISTS_SUBLINK {
 		q := t.selection(tree, s, true)
 		if q.isDistinct { // SQLite would drop it, although OFFSET counts the rows

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -105,24 +106,27 @@ func (t *translator) checkDistinctOn(o ordering) {
 	}
 }
 
-// spelledAs reports whether an item of the select list, and whether a column of FROM, has a name in the same case. If only one has, it wins
-// in ORDER BY and in GROUP BY: for PostgreSQL, the alias "Day" and the column day are two names.
-func (t *translator) spelledAs(s *scope, name string) (isItem, isColumn bool) {
-	t.spend(len(s.targets) + len(s.columns))
-	return slices.ContainsFunc(s.targets, func(x target) bool { return x.name == name }), slices.ContainsFunc(s.columns, func(c column) bool { return c.name == name })
+// spelledAs reports whether an item of the select list has a name in the same case, and returns the scope of a column that has. If only one
+// has, it wins in ORDER BY and in GROUP BY: for PostgreSQL, the alias "Day" and the column day are two names.
+func (t *translator) spelledAs(s *scope, name string) (isItem bool, owner *scope) {
+	t.spend(len(s.targets))
+	if slices.ContainsFunc(s.columns, func(c column) bool { return c.name == name }) {
+		owner = s
+	}
+	return slices.ContainsFunc(s.targets, func(x target) bool { return x.name == name }), cmp.Or(owner, t.innermost(s, spelled(name)))
 }
 
-// groupsByItem reports whether a name in GROUP BY may be that of an item. There, a column of FROM comes first.
+// groupsByItem reports whether a name in GROUP BY may be that of an item. There, a column of FROM comes first, and an outer one last.
 func (t *translator) groupsByItem(s *scope, name string) bool {
-	_, isColumn := t.spelledAs(s, name)
+	isItem, owner := t.spelledAs(s, name)
 	isAlias := slices.ContainsFunc(s.targets, func(x target) bool { return x.hasAlias && x.name == name })
-	return isAlias && !isColumn || t.find(s.columns, tableName{}, name) == nil
+	return isAlias && owner != s || t.find(s.columns, tableName{}, name) == nil && (isItem || owner == nil)
 }
 
 func (t *translator) resultColumn(s *scope, columns []column, n *ast.Node) (e expr, found bool) {
 	name := bareName(n)
-	isItem, isColumn := t.spelledAs(s, name)
-	if name == "" || isColumn && !isItem {
+	isItem, owner := t.spelledAs(s, name)
+	if name == "" || owner != nil && !isItem {
 		return e, false
 	}
 	t.spend(len(columns))

@@ -37,8 +37,8 @@ func columnsAs(alias string, columns []column) []column {
 	outer := make([]column, len(columns))
 	for i, c := range columns {
 		e := c.settled()
-		e.sql, e.constant = alias+"."+ColumnName(i), nil
-		outer[i] = column{expr: e, name: c.name, heading: c.heading}
+		e.sql, e.constant, e.tables = alias+"."+ColumnName(i), nil, []string{alias}
+		outer[i] = column{expr: e, name: c.name, heading: c.heading, isField: c.isField}
 	}
 	return outer
 }

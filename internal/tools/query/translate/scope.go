@@ -15,6 +15,7 @@ type column struct {
 	isHidden      bool // * leaves it out
 	needsTable    bool // USING has merged it, so its name alone means the merged one
 	isRecord      bool
+	isField       bool // its name is from a table, and not from the statement, so the user may not know its case
 	isExtra       bool // its name counts only where no other column has it: that of a function's table, or see [Table.Own]
 	isUnfinished  bool // it is of a recursive query that is reading itself
 
@@ -26,7 +27,7 @@ type column struct {
 // columnsAs returns the columns of an item of FROM.
 func (table *Table) columnsAs(alias string) (columns []column) {
 	stored := func(i int) expr {
-		return expr{sql: alias + "." + ColumnName(i), typ: table.Columns[i].Type, labels: table.Columns[i].Labels, isStored: true}
+		return expr{sql: alias + "." + ColumnName(i), typ: table.Columns[i].Type, labels: table.Columns[i].Labels, tables: []string{alias}, isStored: true}
 	}
 	order, key := slices.Clone(table.Own), mapped(table.Key, stored)
 	for i := range table.Columns {
@@ -38,7 +39,7 @@ func (table *Table) columnsAs(alias string) (columns []column) {
 		isExtra := table.Own != nil && position >= len(table.Own)
 		for _, name := range table.Columns[i].Names {
 			columns = append(columns, column{
-				expr: stored(i), name: name, heading: name, isHidden: isExtra, isExtra: isExtra,
+				expr: stored(i), name: name, heading: name, isHidden: isExtra, isExtra: isExtra, isField: true,
 				isRecord: table.Columns[i].IsRecord, source: table, index: i, key: key,
 			})
 		}
@@ -49,10 +50,13 @@ func (table *Table) columnsAs(alias string) (columns []column) {
 func (c column) isRecursive() bool { return c.isUnfinished }
 
 // tableName is the name of an item of FROM, or what precedes a column. Both parts may be "".
-type tableName struct{ schema, name string }
+type tableName struct {
+	schema, name string
+	isExact      bool // a table has the name in the same case, so it means no other
+}
 
 func (n tableName) means(table tableName) bool {
-	return sameName(n.name, table.name) && (n.schema == "" || sameName(n.schema, table.schema))
+	return (n.name == table.name || !n.isExact && sameName(n.name, table.name)) && (n.schema == "" || sameName(n.schema, table.schema))
 }
 
 // scope is what the expressions of one SELECT can name.
@@ -112,14 +116,50 @@ func (t *translator) findAmong(columns []column, extras bool, table tableName, n
 }
 
 // splitName returns the table and the column of a reference. The column of * is "".
-func splitName(ref *ast.ColumnRef) (table tableName, name string) {
+func (t *translator) splitName(s *scope, ref *ast.ColumnRef) (table tableName, name string) {
 	parts := append([]string{"", ""}, words(ref.GetFields())...)
 	parts = parts[len(parts)-3:]
-	return tableName{parts[0], parts[1]}, parts[2]
+	if table = (tableName{schema: parts[0], name: parts[1], isExact: true}); table.name != "" {
+		table.isExact = t.innermost(s, func(c column) bool { return table.means(c.table) }) != nil
+	}
+	return table, parts[2]
 }
 
-// resolve returns the innermost column with a name, and its scope.
-func (t *translator) resolve(inner *scope, table tableName, name string) (extra *column, owner *scope) {
+// innermost returns the first scope that has such a column, from one outward, or nil.
+func (t *translator) innermost(s *scope, test func(column) bool) *scope {
+	for ; s != nil; s = s.parent {
+		if t.spend(len(s.columns)); slices.ContainsFunc(s.columns, test) {
+			return s
+		}
+	}
+	return nil
+}
+
+// spelled returns the test for the column that PostgreSQL finds by a name alone.
+func spelled(name string) func(column) bool {
+	return func(c column) bool { return c.name == name && !c.needsTable && !c.isExtra }
+}
+
+// resolve returns the column that a name stands for, and its scope.
+//
+// Case is ignored only where PostgreSQL would find nothing, so an inner "A" does not hide an outer a. If the inner one is a field, the
+// user may well mean it, as in id IN (SELECT id FROM t) where t has ID. PostgreSQL's reading would pass every row, so that is refused.
+func (t *translator) resolve(s *scope, table tableName, name string) (*column, *scope) {
+	c, owner := t.nearest(s, table, name)
+	if c == nil || c.name == name || table.name != "" {
+		return c, owner
+	}
+	outer := t.innermost(owner.parent, spelled(name))
+	if outer == nil {
+		return c, owner
+	} else if c.isField {
+		t.refuse("%s may be %q, or a column of the outer query; write its table before it", name, c.name)
+	}
+	return t.nearest(outer, table, name)
+}
+
+// nearest returns the innermost column with a name in any case, and its scope.
+func (t *translator) nearest(inner *scope, table tableName, name string) (extra *column, owner *scope) {
 	for s := inner; s != nil; s = s.parent {
 		if c := t.find(s.columns, table, name); c != nil && extra != nil && extra.source != nil {
 			t.refuse("%s may be the record's, or a column of the outer query; write its table before it", name)
@@ -182,8 +222,8 @@ func (c column) read() expr {
 // use returns a column of a scope, or in a grouped query its key.
 func (t *translator) use(owner *scope, c *column) expr {
 	e := c.read()
-	t.spend(partBytes + len(e.sql))
-	owner.uses, e.at = owner.uses+1, t.at
+	t.spend(partBytes*len(e.tables) + len(e.sql))
+	owner.uses, e.at, t.reads = owner.uses+1, t.at, append(t.reads, e.tables...)
 	if g := owner.grouped(); g != nil {
 		if key, isKey := g.keyFor(e); isKey {
 			return key

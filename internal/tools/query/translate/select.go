@@ -100,7 +100,7 @@ func (t *translator) leavesOut(c *column) bool {
 }
 
 func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
-	table, _ := splitName(ref)
+	table, _ := t.splitName(s, ref)
 	t.spend(len(s.columns))
 	for i := range s.columns {
 		c := &s.columns[i]
@@ -120,13 +120,13 @@ func (t *translator) star(s *scope, ref *ast.ColumnRef) (all []target) {
 func (t *translator) target(s *scope, x target) column {
 	c := column{name: x.name, heading: x.heading}
 	if x.node == nil {
-		c.expr = t.use(s, x.column)
+		c.expr, c.isField = t.use(s, x.column), x.column.isField
 		return c
 	}
 	if c.expr = t.expr(s, x.node); !x.hasAlias && x.node.GetColumnRef() != nil {
-		table, name := splitName(x.node.GetColumnRef())
+		table, name := t.splitName(s, x.node.GetColumnRef())
 		if source, _ := t.resolve(s, table, name); source != nil {
-			c.name, c.heading = source.name, source.heading
+			c.name, c.heading, c.isField = source.name, source.heading, source.isField
 		}
 	}
 	return c

@@ -93,6 +93,7 @@ type translator struct {
 
 	constants map[value.Value]int
 	functions map[string]int
+	reads     []string // the tables of each use of a column so far; those of an expression are a part of it
 	aliases   int
 	depth     int
 	spent     int

@@ -19,6 +19,7 @@ type expr struct {
 	typ        value.Type
 	constant   *value.Value
 	labels     []string // see [Column.Labels]
+	tables     []string // the aliases of those that it reads, with repeats; set for a column, and by [translator.expr]
 	isStored   bool
 	isCollated bool // it has COLLATE "C"
 	at         int32

@@ -5,9 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
-	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -130,69 +127,4 @@ func UnitSpan(unit string) Span {
 		return Span{Months: 12000}
 	}
 	return Span{}
-}
-
-var (
-	spanClock = regexp.MustCompile(`^([-+]?)(\d+):([0-5]?\d)(?::([0-5]?\d(?:\.\d+)?))?(?:\s+|$)`)
-	spanField = regexp.MustCompile(`^([-+]?(?:\d+\.?\d*|\.\d+))\s*(?:([a-z]+)\s*|$)`)
-	spanISO   = regexp.MustCompile(`^p(?:([-\d.]+)y)?(?:([-\d.]+)m)?(?:([-\d.]+)w)?(?:([-\d.]+)d)?(?:t(?:([-\d.]+)h)?(?:([-\d.]+)m)?(?:([-\d.]+)s)?)?$`)
-)
-
-// spanFields returns each number in the text of an interval with its unit.
-func spanFields(text string) (fields [][2]string, ok bool) {
-	if m := spanISO.FindStringSubmatch(text); m != nil {
-		for i, unit := range strings.Fields("year month week day hour minute second") {
-			if m[i+1] != "" {
-				fields = append(fields, [2]string{m[i+1], unit})
-			}
-		}
-		return fields, len(fields) > 0
-	}
-	for text != "" {
-		m := spanClock.FindStringSubmatch(text)
-		if m != nil {
-			fields = append(fields, [2]string{m[1] + m[2], "hour"}, [2]string{m[1] + m[3], "minute"}, [2]string{m[1] + cmp.Or(m[4], "0"), "second"})
-		} else if m = spanField.FindStringSubmatch(text); m != nil {
-			fields = append(fields, [2]string{m[1], cmp.Or(Unit(m[2]), "second")})
-		} else {
-			return nil, false
-		}
-		text = text[len(m[0]):]
-	}
-	return fields, len(fields) > 0
-}
-
-func parseSpan(text string) (total Span, err error) {
-	text, isPast := strings.CutSuffix(text, " ago")
-	fields, ok := spanFields(text)
-	if !ok {
-		return total, errSyntax
-	}
-	seen := map[string]bool{"quarter": true} // it is no unit here
-	for _, field := range fields {
-		unit := UnitSpan(field[1])
-		count, err := strconv.ParseFloat(field[0], 64)
-		if err != nil || unit == (Span{}) || seen[field[1]] {
-			return total, errSyntax
-		}
-		seen[field[1]] = true
-		if total, ok = total.Add(unit.of(count)); !ok || math.Abs(count) > min(1<<53, 1<<63/float64(max(unit.Micros, 12000*unit.Months, unit.Days))) {
-			return total, strconv.ErrRange
-		}
-	}
-	if isPast {
-		return total.Negate(), nil
-	}
-	return total, nil
-}
-
-// of returns a number of a unit. The fraction of a year is rounded to months, and that of any other unit goes to the smaller fields.
-func (s Span) of(count float64) Span {
-	whole, fraction := math.Modf(count)
-	n := int64(whole)
-	if s.Months > 1 {
-		return Span{Months: n*s.Months + int64(math.RoundToEven(fraction*float64(s.Months)))}
-	}
-	days, rest := math.Modf(fraction * float64(s.Months*DaysPerMonth+s.Days))
-	return Span{n * s.Months, n*s.Days + int64(days), n*s.Micros + int64(math.RoundToEven(rest*float64(Day)+fraction*float64(s.Micros)))}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 )
 
+const whitespace = " \t\n\r\v\f"
+
 var (
 	errSyntax  = errors.New("invalid syntax")
 	uuidText   = regexp.MustCompile(`^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$`)
@@ -23,7 +25,7 @@ func (t Type) Parse(text string) (Value, error) {
 	if t.IsText() || t == Unknown {
 		return OfText(text), nil
 	}
-	v, err := t.parse(text, strings.Trim(text, " \t\n\r\v\f"))
+	v, err := t.parse(text, strings.Trim(text, whitespace))
 	switch {
 	case err == nil:
 		return v, nil
@@ -63,7 +65,7 @@ func (t Type) parse(text, trimmed string) (Value, error) {
 	case TimeTZ:
 		return parseZonedClock(trimmed)
 	case Interval:
-		span, err := parseSpan(strings.ToLower(trimmed))
+		span, err := parseSpan(text)
 		return OfSpan(span), err
 	case UUID:
 		if parts := uuidText.FindStringSubmatch(strings.ToLower(text)); parts != nil {
