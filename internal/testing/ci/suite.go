@@ -21,7 +21,7 @@ type suite struct {
 type part struct {
 	name, run                               string // run is a pattern for -run
 	components, needs, tests, builds, reads string
-	seeds, perUnit                          int  // if set, the tests take -seed and -seeds, and each range of seeds is a unit
+	seeds, perUnit                          int  // only in parts; if set, the tests take -seed and -seeds, and each range of seeds is a unit
 	fullOnly                                bool // the tests take too long for the gate, or would only skip themselves there
 	notNewer                                bool // the version of the database does not matter
 	alone                                   bool // at full size it runs several seeds at a time, which time out on a machine with other work

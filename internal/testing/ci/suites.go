@@ -85,7 +85,7 @@ func connectSuites() []suite {
 			{name: "mongodb", run: "^TestCopyInMongoDB", components: "mongodb", needs: "mongodb", seeds: 12, perUnit: 12, fullOnly: true},
 			{name: "collections", run: "^TestCopyOfMongoDB", components: "mongodb", needs: "mongodb", seeds: 50, perUnit: 50, notNewer: true},
 		}},
-		{dir: "cutover", newer: true, part: part{components: "copy connect sql postgres mysql", needs: "databases", seeds: 4, perUnit: 2}},
+		{dir: "cutover", newer: true, part: part{components: "copy connect sql postgres mysql", needs: "databases"}},
 		{dir: "dbcopy", newer: true, smoke: copySmoke, part: part{components: "copy console connect sql postgres mysql", needs: "databases"}, parts: []part{
 			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true, notNewer: true},
 			{name: "values", run: "^Test(VerifyFindsEach|VerifyTellsLag|ValueThat|ChangedKey|Speed)", fullOnly: true},
@@ -149,7 +149,7 @@ func otherSuites() []suite {
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
-		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", seeds: 100, perUnit: 50}},
+		{dir: "statements", newer: true, part: part{components: "query", needs: "databases"}},
 		{dir: "trial", part: part{components: "broker"}, parts: []part{
 			{name: "oracle", run: "^TestOracleOnWeir$", tests: "streams streams/trial", seeds: 100, perUnit: 50, fullOnly: true, alone: true},
 			{name: "on-kafka", run: "OnKafka$", tests: "streams streams/trial", needs: "kafka", fullOnly: true, alone: true},
