@@ -49,9 +49,8 @@ func TestIndexesOfFormerKeysGo(t *testing.T) {
 	eachPair(t, func(t *testing.T, from, to *rig.Server) {
 		source, target, c := pair(t, from, to)
 		source.run("CREATE TABLE orders (tenant int NOT NULL, id int, CONSTRAINT k PRIMARY KEY (id))")
+		source.run("INSERT INTO orders VALUES (1, 1)") // if it is loaded, no record shows the first key to the sink
 		run := c.Run()
-		says(t, c.Do("verify"), 0)
-		source.run("INSERT INTO orders VALUES (1, 1)") // shows the first key to the sink
 		says(t, c.Do("verify"), 0)
 		run.Stop()
 		target.run("CREATE INDEX own ON orders (id)")

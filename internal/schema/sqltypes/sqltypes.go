@@ -35,7 +35,8 @@ const (
 	Date
 	Time
 	TimeMillis
-	ZonedTime
+	ZonedTime  // in UTC, where the database has none
+	OffsetTime // as text, where the database has none
 	Timestamp
 	TimestampMillis
 	ZonedTimestamp
@@ -96,6 +97,7 @@ func (t Type) In(d Database) string {
 		Time:            {"time", "TIME(6)", "TIME"},
 		TimeMillis:      {"time", "TIME(3)", "TIME"},
 		ZonedTime:       {"timetz", "TIME(6)", "TIME"},
+		OffsetTime:      {"timetz", "VARCHAR(32)", "TEXT"},
 		Timestamp:       {"timestamp", "DATETIME(6)", "TIMESTAMP"},
 		TimestampMillis: {"timestamp", "DATETIME(3)", "TIMESTAMP"},
 		ZonedTimestamp:  {"timestamptz", "DATETIME(6)", "TIMESTAMP"},

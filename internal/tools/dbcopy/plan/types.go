@@ -68,8 +68,6 @@ func (d Databases) typeFor(c *sqldb.Column) ColumnType {
 		return d.sameMySQLType(c)
 	case hasNoCounterpart(c):
 		return ColumnType{Limit: fmt.Sprintf("%s has no type for %s", to, c.Declared+brackets(c))}
-	case c.Type == "timetz" && c.Dimensions == 0: // with its offset
-		return ColumnType{Declared: map[sqldb.Kind]string{sqldb.MySQL: "VARCHAR(32)", sqldb.SQLite: "TEXT"}[to]}
 	}
 	t := kindOf(c, to)
 	declared := t.In([...]sqltypes.Database{sqldb.PostgreSQL: sqltypes.PostgreSQL, sqldb.MySQL: sqltypes.MySQL, sqldb.SQLite: sqltypes.SQLite}[to])
@@ -150,6 +148,8 @@ func kindOf(c *sqldb.Column, to sqldb.Kind) sqltypes.Type {
 	switch fromMySQL := to == sqldb.PostgreSQL; {
 	case c.Dimensions > 0:
 		kind = sqltypes.Document
+	case c.Type == "timetz":
+		kind = sqltypes.OffsetTime
 	case c.Class == sqldb.Number:
 		return numberOf(c)
 	case c.Class == sqldb.Money:

@@ -75,6 +75,9 @@ func stateFill(m *change.Maker, shape *change.Shape, i int, f *continuity.Column
 		return ok
 	}
 	field := row.Schema.Fields[0]
+	if field.Schema.Name == change.ZonedTimeName && f.Fill != nil && change.ExactZonedClock(*f.Fill) != "" {
+		values[0] = change.ExactZonedClock(*f.Fill) // the older rows have no records whose headers could carry the offset
+	}
 	after, _ := recordOf(shape, nil).Value.Field("after")
 	zero, _ := after.Field(field.Name)
 	s := zero.Schema

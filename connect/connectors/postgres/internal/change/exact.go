@@ -19,7 +19,7 @@ func (f *Format) exact(t *Type, modifier int32) func(text string) string {
 	case t.Name == "interval" && f.Intervals != "string":
 		return exactInterval
 	case t.Name == "timetz":
-		return exactZonedClock
+		return ExactZonedClock
 	case t.Name == "time" && f.Times == "connect":
 		return exactClock
 	case t.Name == "timestamp" && f.Times == "connect":
@@ -61,7 +61,11 @@ func exactInterval(text string) string {
 	return text
 }
 
-func exactZonedClock(text string) string {
+// ZonedTimeName is the name of the schema of a timetz, whose values are in UTC.
+const ZonedTimeName = "io.debezium.time.ZonedTime"
+
+// ExactZonedClock returns a timetz with its offset, or "" if that is zero.
+func ExactZonedClock(text string) string {
 	switch at := strings.LastIndexAny(text, "+-"); {
 	case at < 0 || text[at:] == "+00":
 		return ""

@@ -55,7 +55,7 @@ func (f *Format) time(name string, modifier int32) (codec, bool) {
 		x.zero, x.read = "1970-01-01T00:00:00Z", func(text string) (any, error) { return zoned(text, int(digits)) }
 		return x, true
 	case "timetz":
-		x := f.text("io.debezium.time.ZonedTime")
+		x := f.text(ZonedTimeName)
 		x.zero, x.read = "00:00:00Z", zonedClock
 		return x, true
 	case "interval":

@@ -144,7 +144,7 @@ func (c *Column) holdsAllOf(narrow *Column) bool {
 // Covers reports whether the column takes the values of another family as they are, if need be once it is widened.
 func (c *Column) Covers(narrow *Column) bool {
 	switch [2]class{narrow.rule.class, c.rule.class} {
-	case [2]class{dates, timestamps}, [2]class{integers, decimals}, [2]class{integers, texts}:
+	case [2]class{dates, timestamps}, [2]class{integers, decimals}, [2]class{integers, texts}, [2]class{times, texts}:
 		return true
 	}
 	return c.holdsAllOf(narrow)

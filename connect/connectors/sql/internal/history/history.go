@@ -3,6 +3,7 @@
 package history
 
 import (
+	"math"
 	"slices"
 )
 
@@ -33,11 +34,22 @@ func (f Field) isRetyped(old Field) bool { return f.Type != old.Type && f.Family
 type Key struct {
 	Names  []string `json:"names"`
 	Schema string   `json:"schema,omitempty"` // differs whenever the bytes of a row's key do
+	// Assumed is set if no record has shown the key, so that only its names are known, and not their order.
+	Assumed bool `json:"assumed,omitempty"`
 }
 
 // Equal reports whether two keys are the same.
 func (k Key) Equal(other Key) bool {
 	return k.Schema == other.Schema && slices.Equal(k.Names, other.Names)
+}
+
+// repeats reports whether the key of a record is a former one.
+func (k Key) repeats(former Key) bool {
+	return k.Equal(former) || former.Assumed && k.hasNamesOf(former)
+}
+
+func (k Key) hasNamesOf(other Key) bool {
+	return slices.Equal(slices.Sorted(slices.Values(k.Names)), slices.Sorted(slices.Values(other.Names)))
 }
 
 // Shape is the definition of a source table, as a record shows it. Without a schema it has no fields.
@@ -101,11 +113,16 @@ type Source struct {
 	Cleared    []string  `json:"cleared,omitempty"` // some of Dropped
 }
 
+// Assume returns the history of a table whose key no record has shown. Every record is newer.
+func Assume(key []string, fields []Field) *Source {
+	return &Source{Shape: Shape{Key{Names: key, Assumed: true}, fields}, Since: Stamp{Time: math.MinInt64}}
+}
+
 // IsNewer reports whether a record with another shape shows a migration. Otherwise it is from before the last one.
 func (s *Source) IsNewer(at Stamp) bool { return at.after(s.Since) }
 
 // HadKey reports whether a key is one from before a migration.
-func (s *Source) HadKey(k Key) bool { return slices.ContainsFunc(s.FormerKeys, k.Equal) }
+func (s *Source) HadKey(k Key) bool { return slices.ContainsFunc(s.FormerKeys, k.repeats) }
 
 // IsOutdated reports whether an older record has a field that the source has dropped or converted since.
 func (s *Source) IsOutdated(f Field) bool {
@@ -117,9 +134,9 @@ func (s *Source) IsOutdated(f Field) bool {
 
 // Migrated returns the history after a newer record with another shape.
 func (s *Source) Migrated(to Shape, at Stamp) *Source {
-	next := &Source{Shape: to, Since: at, FormerKeys: slices.DeleteFunc(append(slices.Clone(s.FormerKeys), s.Key), to.Key.Equal)}
+	next := &Source{Shape: to, Since: at, FormerKeys: slices.DeleteFunc(append(slices.Clone(s.FormerKeys), s.Key), to.Key.repeats)}
 	m, added := &next.Last, false
-	m.Rekeyed = !slices.Equal(slices.Sorted(slices.Values(s.Key.Names)), slices.Sorted(slices.Values(to.Key.Names)))
+	m.Rekeyed = !s.Key.hasNamesOf(to.Key)
 	if len(to.Fields) == 0 { // the converter has changed
 		return next
 	}

@@ -19,6 +19,8 @@ type Chooser struct {
 	PostGIS  string // the schema of that extension, quoted
 	// Events is set for Debezium's class, whose columns also get the precision and the propagated type of the source's.
 	Events bool
+	// KeepsOffsets is set if a time with an offset is to keep it, rather than be a time in UTC.
+	KeepsOffsets bool
 }
 
 // Type returns the type of a new column for a value. s is nil if the record has no schema. keyed reports whether the column is a part of
@@ -35,6 +37,9 @@ func (c Chooser) Type(s *plugin.Schema, data any, keyed bool) (string, error) {
 	t, ok := c.typeOf(s)
 	if !ok {
 		return "", fmt.Errorf("no column is created for a %v; the transform Flatten gives each field a column, or add a JSON column", s.Kind)
+	}
+	if t.Kind == sqltypes.ZonedTime && c.KeepsOffsets {
+		t.Kind = sqltypes.OffsetTime
 	}
 	t.Key = keyed
 	return t.In(c.Database), nil

@@ -43,3 +43,13 @@ func TestColumnType(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeKeepsItsOffsetOnRequest(t *testing.T) {
+	t.Parallel()
+	for keeps, want := range map[bool]string{false: "TIME(6)", true: "VARCHAR(32)"} {
+		got, err := Chooser{Database: sqltypes.MySQL, KeepsOffsets: keeps}.Type(&plugin.Schema{Kind: plugin.String, Name: "io.debezium.time.ZonedTime"}, nil, false)
+		if got != want || err != nil {
+			t.Errorf("got %s and %v, want %s", got, err, want)
+		}
+	}
+}

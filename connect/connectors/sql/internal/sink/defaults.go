@@ -41,7 +41,8 @@ func (df *definer) defaultLiteral(r *record, i int) (string, error) {
 	if !stated {
 		data = schema.Default
 	}
-	if df.isLogical(schema) {
+	keepsOffset := stated && df.chooser.KeepsOffsets && strings.HasSuffix(schema.Name, ".ZonedTime") && !strings.HasSuffix(fmt.Sprint(data), "Z")
+	if df.isLogical(schema) && !keepsOffset {
 		if data, err = df.types.Convert(schema, data, kind); err != nil {
 			return "", err
 		}

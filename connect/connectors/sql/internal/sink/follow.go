@@ -49,15 +49,40 @@ func (fo *follower) follow(ctx context.Context, b *batch, name database.Table, f
 		return false, nil
 	}
 	seen := &sighting{record: r, table: name, source: string(fo.route), shape: fo.shapeOf(from, e, r), at: stampOf(from, e), replay: from.Origin.Replay}
+	if err := fo.assumeKey(ctx, h, seen, e.Row.Schema); err != nil {
+		return false, err
+	}
 	if r.kind == dbtable.Remove {
 		return fo.followDeletion(ctx, b, h, seen)
 	}
 	skips, err := fo.followRow(ctx, b, h, seen)
-	if known := h.Sources[seen.source]; err == nil && known != nil && known.Equal(seen.shape) {
-		h.source, h.row, h.key = append(h.source[:0], seen.source...), e.Row.Schema, from.Key.Schema
-		h.names, h.keyColumns = append(h.names[:0], r.names...), seen.shape.Key.Names
+	if err == nil {
+		h.noteAgreement(seen, from.Key.Schema, e.Row.Schema)
 	}
 	return skips, err
+}
+
+// assumeKey begins the history of a copy that another program has created or filled, if its first change has another key than the table.
+// The table's key is then the source's former one, so the change shows a migration. That does not hold for a key that the settings choose,
+// or for a primary key of columns that the source lacks. A snapshot's row is no change: it shows that the table never had the right key.
+func (fo *follower) assumeKey(ctx context.Context, h *tableHistory, seen *sighting, row *plugin.Schema) error {
+	if !h.isBlank() || !fo.ownsRows || seen.read || row == nil || len(fo.keys.fields) > 0 {
+		return nil
+	}
+	t, err := fo.catalog.LookUp(ctx, seen.table)
+	if t == nil || t.IsUnique(fo.catalog.KeyColumns(t, seen.key)) {
+		return err
+	}
+	var names []string
+	for _, f := range row.Fields {
+		if c := fo.catalog.Column(t, f.Name); c != nil && c.Key > 0 {
+			names = append(names, f.Name)
+		}
+	}
+	if len(names) > 0 && len(names) == len(t.PrimaryKey()) {
+		h.Sources[seen.source] = history.Assume(names, seen.shape.Fields)
+	}
+	return nil
 }
 
 func (fo *follower) followRow(ctx context.Context, b *batch, h *tableHistory, seen *sighting) (skips bool, err error) {

@@ -88,6 +88,34 @@ func TestCopyFollowsItsSource(t *testing.T) {
 	}
 }
 
+func TestFirstChangeOfALoadedTableMayHaveANewKey(t *testing.T) {
+	t.Parallel()
+	const loaded, owns = "id INT PRIMARY KEY, v TEXT", "stale.rows=delete"
+	for name, c := range map[string]struct {
+		columns, settings string
+		lines             []string
+		want              string // or "" if the task stops
+	}{
+		"and back":              {loaded, owns, []string{"c *id=2 *v=b", "u *id=1 v=c"}, "1 c; 2 b"},
+		"in a deletion":         {loaded, owns, []string{"d *id=1 *v=a", "c *id=2 v=b"}, "2 b"},
+		"former key follows":    {loaded, owns, []string{"c *id=2 *v=b", "d *id=1", "c *id=2 *v=c"}, "2 b; 2 c"},
+		"rows of others":        {loaded, "", []string{"c *id=2 *v=b"}, ""},
+		"snapshot":              {loaded, owns, []string{"r *id=2 *v=b"}, ""},
+		"chosen key":            {loaded, owns + " pk.fields=v", []string{"c *id=2 *v=b"}, ""},
+		"key of the table only": {"id INT, v TEXT, own INTEGER PRIMARY KEY", owns, []string{"c *id=2 v=b"}, ""},
+	} {
+		e := newEventSink(t, "CREATE TABLE db_t ("+c.columns+"); INSERT INTO db_t (id, v) VALUES (1, 'a')")
+		var err error
+		for _, r := range script(c.lines...) {
+			e.resume(newChangeLog(), strings.Fields(c.settings)...)
+			err = errors.Join(err, e.Write(t.Context(), []*plugin.Record{r}))
+		}
+		if (err != nil) != (c.want == "") || err == nil && e.dump() != "db_t(id,v): "+c.want {
+			t.Errorf("%s: got %s and %v, want %q", name, e.dump(), err, c.want)
+		}
+	}
+}
+
 func TestOnlyTheRowsOfAMigrationArePromised(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -21,6 +21,7 @@ const historyKey = "history of "
 // tableHistory is the history of a table, and the last record that has agreed with it.
 type tableHistory struct {
 	history.Table
+	isNew bool // none was stored
 
 	source     []byte
 	row, key   *plugin.Schema
@@ -39,6 +40,17 @@ func (h *tableHistory) agrees(source []byte, key, row *plugin.Schema, r *record)
 	return string(source) == string(h.source) && row == h.row && slices.Equal(r.names, h.names)
 }
 
+// noteAgreement remembers a row for [tableHistory.agrees], if it has the current shape.
+func (h *tableHistory) noteAgreement(seen *sighting, key, row *plugin.Schema) {
+	if known := h.Sources[seen.source]; known != nil && known.Equal(seen.shape) {
+		h.source, h.row, h.key = append(h.source[:0], seen.source...), row, key
+		h.names, h.keyColumns = append(h.names[:0], seen.names...), seen.shape.Key.Names
+	}
+}
+
+// isBlank reports whether the table has had no record, with these settings or others.
+func (h *tableHistory) isBlank() bool { return h.isNew && len(h.Sources) == 0 }
+
 // historian has the histories of the tables.
 type historian struct {
 	*setup
@@ -55,7 +67,7 @@ func (hi *historian) historyOf(ctx context.Context, name database.Table) (*table
 	if err := hi.loadState(ctx, historyKey+database.QuotedName(name), &h.Table); err != nil {
 		return nil, err
 	}
-	if h.Settings != hi.shaping {
+	if h.isNew = h.Settings == ""; h.Settings != hi.shaping {
 		h.Settings = hi.shaping
 		clear(h.Sources)
 	}

@@ -45,7 +45,9 @@ func newSetup(t plugin.Task, m mapping, db *dbtable.Conn) *setup {
 	c := t.Config
 	m.names.Fold = m.names.Fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
 	m.types = changeevent.Types{Database: db.Kind}
-	m.chooser = newcolumn.Chooser{Database: db.Types.Columns(), PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema")), Events: m.events != nil}
+	m.chooser = newcolumn.Chooser{
+		Database: db.Types.Columns(), PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema")), Events: m.events != nil, KeepsOffsets: !m.narrows,
+	}
 	basic := sinkkeys.Enum(c, "schema.evolution") == "basic"
 	s := &setup{
 		mapping: m, db: db, log: t.Log, report: report.New(t), connector: t.Connector, address: c.String("connection.url"),

@@ -153,7 +153,8 @@ func dataKeys() []plugin.Key {
 		{
 			Name: Narrow, Type: plugin.Flag, Default: "true", Importance: plugin.Low,
 			Doc: "Whether a copy converts a column to its source's new type if that may change or discard values. " +
-				"If not, a value that does not fit stops the task, and a dropped column keeps its values while the source has lost changes.",
+				"If not, a value that does not fit stops the task, a dropped column keeps its values while the source has lost changes, " +
+				"and outside PostgreSQL a new column for a ZonedTime is text, which keeps the offset.",
 		},
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
