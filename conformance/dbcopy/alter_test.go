@@ -13,6 +13,7 @@ func TestTableKeepsItsKeyWhileItIsAltered(t *testing.T) {
 	r := newTranslator(t, mysql, nil)
 	r.source.run("CREATE TABLE t (id int PRIMARY KEY)")
 	source, altered := r.open(r.sourceURL, sqldb.Read), make(chan error, 1)
+	source.Expect("t")
 	go func() {
 		var err error
 		for i := 0; i < 200 && err == nil; i++ {
@@ -23,13 +24,38 @@ func TestTableKeepsItsKeyWhileItIsAltered(t *testing.T) {
 	for len(altered) == 0 {
 		catalog, err := source.Catalog(t.Context())
 		r.must(err)
-		for _, table := range catalog.Tables {
-			if table.Key() == nil {
-				t.Fatalf("%s has %d columns and no key", table.Name, len(table.Columns))
-			}
+		if len(catalog.Tables) != 1 || catalog.Tables[0].Key() == nil {
+			t.Fatalf("got the tables %+v", catalog.Tables)
 		}
 	}
 	r.must(<-altered)
+}
+
+func TestTableIsGoneOnlyIfItsNameIsUnknown(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, nil)
+	r.source.run("CREATE TABLE a (id int)", "CREATE TABLE b (id int)")
+	source := r.open(r.sourceURL, sqldb.Read)
+	finds := func(want string) {
+		t.Helper()
+		rows, err := source.ListTables(t.Context(), "SHOW FULL TABLES LIKE 'a'") // hides the others
+		r.must(err)
+		var got string
+		for _, row := range rows {
+			got += row[0]
+		}
+		if got != want {
+			t.Errorf("got the tables %s, want %s", got, want)
+		}
+	}
+	finds("ab")
+	r.source.run("CREATE TABLE c (id int)")
+	for _, name := range []string{"c", "A", "never", "😀"} {
+		source.Expect(name)
+	}
+	finds("abc")
+	r.source.run("DROP TABLE b")
+	finds("ac")
 }
 
 // The sink fails on the text, so it never gets to the row with which it would add the column.

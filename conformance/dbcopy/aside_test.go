@@ -224,7 +224,7 @@ func TestUUIDsOfMySQLEqualThoseOfPostgreSQL(t *testing.T) {
 func TestThousandsOfTables(t *testing.T) {
 	t.Parallel()
 	tables := testkit.Size(700, 5000)
-	source, target, c := pair(t, postgres, nil)
+	source, target, c := pair(t, crowdedPostgres, nil)
 	for i := range tables {
 		source.run(fmt.Sprintf("CREATE TABLE account_invoice_line_%04d (id int PRIMARY KEY)", i))
 	}
@@ -233,4 +233,17 @@ func TestThousandsOfTables(t *testing.T) {
 	source.run(orders, "INSERT INTO orders (id) VALUES (1)")
 	target.await("SELECT count(*) FROM orders", "1")
 	says(t, c.Do("finish"), 0, fmt.Sprintf("2 rows in %d tables", tables+1))
+}
+
+func TestLastTableLeavesNoMissingTopic(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, mysql, nil)
+	source.run(plainOrders, "INSERT INTO orders VALUES (1)")
+	run := c.Run()
+	target.await("SELECT count(*) FROM orders", "1")
+	source.run("ALTER TABLE orders DROP PRIMARY KEY")
+	rig.Wait(t, "the table to be set aside", func() bool { return len(c.Status().Aside) == 1 })
+	if r := c.Do("finish", "--accept", "open-transactions"); r.Code != 0 || run.Printed(".none") > 0 {
+		t.Errorf("run has named the topic %d times; finish exits with %d:\n%s", run.Printed(".none"), r.Code, r.Err)
+	}
 }

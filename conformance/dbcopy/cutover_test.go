@@ -68,6 +68,22 @@ func TestCutoverSeesTheWritersOfPostgreSQL(t *testing.T) {
 	target.has("SELECT sum(id) FROM orders", "3")
 }
 
+// The creation of a slot waits for the transactions of all databases, so this has a server of its own.
+func TestCutoverNamesWhatHoldsUpTheSlot(t *testing.T) {
+	t.Parallel()
+	source, _, c := pair(t, blockedPostgres, nil)
+	source.run(plainOrders)
+	other := create(t, blockedPostgres)
+	other.run("BEGIN", plainOrders)
+	blocker := "process " + source.value("SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction' AND backend_xid IS NOT NULL")
+	run := c.Run()
+	says(t, c.Do("finish", "--timeout", "1s"), 1, "the source is not being read", blocker, "open since", "Commit or roll back")
+	rig.Wait(t, "run to name the transaction", func() bool { return run.Printed(blocker) > 0 })
+	other.run("ROLLBACK")
+	says(t, c.Do("verify"), 0)
+	says(t, c.Do("finish"), 0)
+}
+
 func TestCutoverOfAReadOnlySource(t *testing.T) {
 	t.Parallel()
 	source, target, c := pair(t, postgres, mysql)

@@ -19,11 +19,15 @@ var (
 	mysql    = rig.BinlogServer()
 	crowded  = rig.BinlogServer() // for thousands of tables, whose statements every copy of that server would have to read
 	servers  = map[string]*rig.Server{"postgres": postgres, "mysql": mysql, "sqlite": nil}
+
+	// An open transaction in any database holds up the creation of a slot. These are for tests with a long one, and with a slow start.
+	blockedPostgres, crowdedPostgres = rig.PostgreSQL("wal_level=logical"), rig.PostgreSQL("wal_level=logical")
 )
 
 func TestMain(m *testing.M) {
 	cleanUp := copycmd.Isolate()
-	code := rig.Main(m, postgres, oldPostgres, otherPostgres, mysql, crowded, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer)
+	code := rig.Main(m, postgres, oldPostgres, otherPostgres, mysql, crowded, speedPostgres[0], speedPostgres[1], speedMySQL[0], speedMySQL[1], releasedSource, cutoverServer,
+		blockedPostgres, crowdedPostgres)
 	cleanUp()
 	os.Exit(code)
 }

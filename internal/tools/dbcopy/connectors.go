@@ -62,6 +62,9 @@ func (c *Copy) Stored(ctx context.Context) (stored plan.Connectors, err error) {
 // of tables that they have been added.
 func (c *Copy) configure(ctx context.Context, stored, wanted plan.Connectors) error {
 	wanted, err := c.withoutLoading(ctx, wanted)
+	if err == nil && len(c.readTables(wanted)) == 0 { // the sink has a topic in their place
+		err = c.CreateTopics(ctx, nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,10 +109,28 @@ func (s *connectorStatus) stall() string {
 	var texts []string
 	for _, x := range s.Tasks {
 		for _, cause := range x.Stalls {
-			texts = append(texts, cause.Text)
+			texts = append(texts, describeStall(cause))
 		}
 	}
 	return strings.Join(texts, "\n")
+}
+
+// blocker returns what a task cannot get past until someone acts, and what to do, or "".
+func (s *connectorStatus) blocker() string {
+	for _, x := range s.Tasks {
+		if i := slices.IndexFunc(x.Stalls, func(c stall.Cause) bool { return c.Kind == stall.Blocked && !c.Partial }); i >= 0 {
+			return describeStall(x.Stalls[i])
+		}
+	}
+	return ""
+}
+
+// describeStall leaves out the advice about a connector's configuration, which is for those who run it by hand.
+func describeStall(c stall.Cause) string {
+	if c.Kind == stall.Blocked && c.Advice != "" {
+		return c.Text + ". " + c.Advice
+	}
+	return c.Text
 }
 
 // trouble returns why the connector does nothing, or "".

@@ -161,7 +161,7 @@ func (f *cutover) refuse(r *schemaResult) error {
 
 // reach brings the tables that the sink writes to one phase, and the others to another.
 func (f *cutover) reach(ctx context.Context, written, others ddl.Phase) (*schemaResult, error) {
-	t, err := f.awaitSent(ctx, f.MaxLag)
+	t, err := f.awaitSent(ctx, f.MaxLag, f.Timeout)
 	if err != nil {
 		return nil, err
 	}

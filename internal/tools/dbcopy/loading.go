@@ -44,8 +44,7 @@ func (c *Copy) withoutLoading(ctx context.Context, wanted plan.Connectors) (plan
 	if len(loading) == 0 {
 		return wanted, err
 	}
-	read := without(c.readTables(wanted), loading)
-	return wanted.Reading(c.Name, read), c.CreateTopics(ctx, nil) // the sink may be left without a table
+	return wanted.Reading(c.Name, without(c.readTables(wanted), loading)), nil
 }
 
 // readTables returns the tables of the source connector whose topics the sink reads.

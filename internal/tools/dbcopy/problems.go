@@ -30,8 +30,11 @@ func (t *tracker) hasGap(table string) bool {
 
 // passesByItself reports whether a connector's condition is about rows that are on their way, or about a table that is not followed.
 func (t *tracker) passesByItself(s *connectorStatus, x condition.Condition) bool {
-	if x.Code == "column_not_filled" { // the sink clears it at the first row that the source sends after a migration
+	switch x.Code {
+	case "column_not_filled": // the sink clears it at the first row that the source sends after a migration
 		return t.inSnapshot() || t.lagRecords() > 0
+	case "rows_promised": // the source has a gap for as long as it owes those; for a changed setting, see [Plan.planResend]
+		return true
 	}
 	return s == &t.source && isGap(x) && (t.isSending(x.Table) || !slices.Contains(t.tables, x.Table))
 }
@@ -64,7 +67,7 @@ func (c *Copy) problems(t *tracker) (problems []copystate.Problem) {
 		}
 		for _, x := range s.Conditions {
 			switch {
-			case isWarning(x), t.passesByItself(s, x), x.Code == "rows_promised": // the source has a gap for as long as it owes those
+			case isWarning(x), t.passesByItself(s, x):
 			case x.Code == "key_collation" && c.keepsCollations: // the source cannot have such keys either
 			case mayDiffer(x):
 				problems = append(problems, copystate.Problem{Text: x.Text, Table: x.Table, Advice: repairAdvice, NeedsRepair: true})

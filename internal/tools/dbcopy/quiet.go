@@ -108,7 +108,7 @@ func (f *cutover) checkStillQuiet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t, err := f.awaitSent(ctx, f.MaxLag)
+	t, err := f.awaitSent(ctx, f.MaxLag, f.Timeout)
 	if err != nil {
 		return err
 	}

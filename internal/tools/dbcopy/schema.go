@@ -339,7 +339,7 @@ func (c *Copy) recreate(ctx context.Context, table sqldb.Name, resolve func() er
 	// The rows are asked for before the copy is emptied, so that a crash cannot leave it empty for good.
 	topic := c.Name.Topic(table.String())
 	return c.whileStopped(ctx, c.Name.Sink(), func() error {
-		t, err := c.awaitSent(ctx, time.Minute)
+		t, err := c.awaitSent(ctx, time.Minute, time.Minute)
 		if err == nil {
 			err = c.resend(ctx, table.String(), "")
 		}

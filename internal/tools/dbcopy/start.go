@@ -47,6 +47,7 @@ type Plan struct {
 	// These are for a copy that continues.
 	left     []*sqldb.Table // of PostgreSQL, which are no longer selected
 	triggers []string
+	reshaped []string // the tables whose rows a changed setting may make different
 }
 
 // Check examines both databases, and changes nothing. The copy can start if the plan has no errors.
@@ -68,6 +69,7 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 	base := plan.Preset(c.Name, d.Source.Kind, d.Target.Kind)
 	if p.Continues {
 		p.left, p.triggers = c.deselected(d, stored), triggersToSuspend(d, tables, s.Consent)
+		p.planResend(tables, s.Overrides)
 		base = d.Upgrades(tables).Overlay(stored, plan.Connectors{Source: plan.Config{"errors.tolerance": ""}}) // a repair of an earlier release may have left it
 	} else if tables, err = c.planTables(ctx, d, s.Consent, p); err != nil {
 		return nil, err
@@ -92,6 +94,13 @@ func (c *Copy) Check(ctx context.Context, s Settings) (*Plan, error) {
 		return nil, err
 	}
 	return p, c.checkLeftovers(ctx, d, p)
+}
+
+// planResend has all rows sent again for a setting that may change them. No connector does that, since the tables have not changed.
+func (p *Plan) planResend(tables []string, overrides plan.Connectors) {
+	if key := overrides.Changes(p.stored).Reshaping(); key != "" {
+		p.reshaped, p.Warnings = tables, append(p.Warnings, "all rows are sent again, because the new value of "+key+" may change them")
+	}
 }
 
 const signalBrokersKey = "signal.kafka.bootstrap.servers"
@@ -325,16 +334,30 @@ func (c *Copy) Start(ctx context.Context, p *Plan) (err error) {
 	if err := c.arrangeFirstRows(ctx, p); err != nil {
 		return err
 	}
-	if len(p.left) == 0 {
-		err = c.configure(ctx, p.stored, p.Connectors)
-	} else { // a running task would take the loss of a table for a gap
-		err = c.whileStopped(ctx, c.Name.Source(), func() error {
-			return errors.Join(c.unpublish(ctx, p.left), c.configure(ctx, p.stored, p.Connectors))
-		})
-	}
-	if err != nil {
+	if err := c.reconfigure(ctx, p); err != nil {
 		return err
 	}
 	// A crash may have left one stopped.
 	return errors.Join(c.call(ctx, http.MethodPut, c.Name.Sink(), "/resume", nil, nil), c.call(ctx, http.MethodPut, c.Name.Source(), "/resume", nil, nil))
+}
+
+// reconfigure gives the connectors the configurations of a plan. A running task would take the loss of a table for a gap, and would
+// answer a request for rows with its old settings. That request comes first, so that a crash cannot lose it.
+func (c *Copy) reconfigure(ctx context.Context, p *Plan) error {
+	configure := func() error { return errors.Join(c.unpublish(ctx, p.left), c.configure(ctx, p.stored, p.Connectors)) }
+	if len(p.left)+len(p.reshaped) == 0 {
+		return configure()
+	}
+	return c.whileStopped(ctx, c.Name.Source(), func() error {
+		if len(p.reshaped) == 0 {
+			return configure()
+		}
+		for _, table := range p.reshaped {
+			// With a filter it is no repair, which would delete the rows that a restored source has lost.
+			if err := c.resend(ctx, table, "1 = 1"); err != nil {
+				return err
+			}
+		}
+		return c.whileStopped(ctx, c.Name.Sink(), configure)
+	})
 }

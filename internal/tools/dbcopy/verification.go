@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -52,6 +53,11 @@ func (c *Copy) verifyTables(ctx context.Context, limits Limits, only []string) (
 	var err error
 	if o.Pending, err = c.pendingTables(ctx); err != nil {
 		return nil, err
+	}
+	if c.tracker != nil {
+		for _, table := range c.tracker.tables {
+			c.Source.Expect(strings.TrimPrefix(table, c.Source.Database+"."))
+		}
 	}
 	if c.Host != nil {
 		o.Progress = func(ctx context.Context) verify.Progress {
@@ -155,8 +161,9 @@ func (c *Copy) awaitTending(ctx context.Context, patience time.Duration, migrate
 	})
 }
 
-// awaitSent waits until the topics have all changes that were committed before the call.
-func (c *Copy) awaitSent(ctx context.Context, patience time.Duration) (t *tracker, err error) {
+// awaitSent waits until the topics have all changes that were committed before the call. It has some patience with a source connector
+// that fails, and a timeout for one that waits for a transaction, as the creation of a slot does.
+func (c *Copy) awaitSent(ctx context.Context, patience, timeout time.Duration) (t *tracker, err error) {
 	say, start, r := c.rarely(), c.Clock.Now(), &review{}
 	err = c.poll(ctx, func() (_ bool, err error) {
 		if t, err = c.track(ctx); err == nil && t.source.failure() != "" {
@@ -166,7 +173,11 @@ func (c *Copy) awaitSent(ctx context.Context, patience time.Duration) (t *tracke
 				return false, err
 			}
 		}
-		if trouble := t.source.trouble(); err == nil && trouble != "" && c.Clock.Now().Sub(start) > patience {
+		trouble, limit := t.source.trouble(), patience
+		if trouble == "" {
+			trouble, limit = t.source.blocker(), timeout
+		}
+		if err == nil && trouble != "" && c.Clock.Now().Sub(start) > limit {
 			err = fmt.Errorf("the source is not being read: %s", trouble)
 		}
 		say("waiting for the source to be read up to now: %s", cmp.Or(t.source.stall(), "it has a backlog"))

@@ -16,7 +16,8 @@ func Blocker(ctx context.Context, conn *pgx.Conn, pids []int32, application stri
 	var details string
 	// The blocker's statement is left out: it may have data that the readers of a status must not see.
 	// The server replaces some characters of an application name, as set_config does, and shortens it, as the cast does.
-	err := conn.QueryRow(ctx, `SELECT blocker, concat_ws(', ', 'user ' || b.usename, nullif(b.application_name, ''), b.state)
+	err := conn.QueryRow(ctx, `SELECT blocker, concat_ws(', ', 'user ' || b.usename, nullif(b.application_name, ''), b.state,
+			'open since ' || to_char(b.xact_start AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS') || ' UTC')
 		FROM pg_stat_activity w CROSS JOIN unnest(pg_blocking_pids(w.pid)) blocker LEFT JOIN pg_stat_activity b ON b.pid = blocker
 		WHERE w.pid = ANY($1::int[]) OR w.application_name = nullif(set_config('application_name', $2, true), '')::name::text
 		ORDER BY b.xact_start, blocker LIMIT 1`, pgx.QueryExecModeExec, pids, application).Scan(&pid, &details)

@@ -42,6 +42,14 @@ func (c Connectors) Reshaping() string {
 	return ""
 }
 
+// Changes returns the keys whose values are not those of the stored configurations.
+func (c Connectors) Changes(stored Connectors) Connectors {
+	changed := Connectors{maps.Clone(c.Source), maps.Clone(c.Sink)}
+	maps.DeleteFunc(changed.Source, func(key, value string) bool { return stored.Source[key] == value })
+	maps.DeleteFunc(changed.Sink, func(key, value string) bool { return stored.Sink[key] == value })
+	return changed
+}
+
 // Overrides returns the keys that a user has added to the stored configurations. The values of the copy's own keys vary between releases,
 // so of those it returns only another list of excluded columns.
 func (d Databases) Overrides(stored Connectors) Connectors {

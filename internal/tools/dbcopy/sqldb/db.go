@@ -19,6 +19,10 @@ type DB struct {
 	Endpoint
 	access  Access
 	session session
+
+	// These are for [DB.ListTables].
+	known     map[string]bool
+	hasListed bool
 }
 
 // session runs statements. The rows of a query are text as the server prints it, with nil for NULL, and are valid only during the call.
@@ -40,7 +44,7 @@ const (
 // New returns a database that is connected to by its first statement. Its endpoint has the user and the password that PostgreSQL's variables
 // and files have supplied.
 func New(ctx context.Context, e Endpoint, access Access) (_ *DB, err error) {
-	db := &DB{Endpoint: e, access: access}
+	db := &DB{Endpoint: e, access: access, known: map[string]bool{}}
 	switch e.Kind {
 	case PostgreSQL:
 		db.session, err = newPostgresSession(&db.Endpoint)

@@ -92,7 +92,7 @@ func readMySQL(ctx context.Context, db *DB, c *Catalog) error {
 		return err
 	}
 	c.Namespace, c.Identity, c.MariaDB, c.FoldsCase = about[0][0], about[0][1], strings.Contains(about[0][2], "MariaDB"), about[0][3] != "0"
-	rows, err := db.Rows(ctx, mysqlTables)
+	rows, err := db.ListTables(ctx, mysqlTables)
 	if err != nil {
 		return err
 	}

@@ -117,14 +117,20 @@ func Run(ctx context.Context, from, to *sqldb.DB, o Options) (*Report, error) {
 }
 
 func (v *verifier) readCatalogs(ctx context.Context) error {
-	for i, db := range v.databases {
-		catalog, err := db.Catalog(ctx)
-		if err != nil {
-			return err
-		}
-		v.catalogs[i] = catalog
+	to, err := v.databases[target].Catalog(ctx)
+	if err != nil {
+		return err
 	}
-	return nil
+	for _, t := range to.Tables {
+		if v.catalogs[source] == nil { // a table that the source hides would pass for one that only the target has
+			v.databases[source].Expect(t.Name.Table)
+		}
+	}
+	from, err := v.databases[source].Catalog(ctx)
+	if err == nil {
+		v.catalogs[source], v.catalogs[target] = from, to
+	}
+	return err
 }
 
 func (v *verifier) addNotes(r *Report) {

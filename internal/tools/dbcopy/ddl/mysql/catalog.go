@@ -145,7 +145,7 @@ func keys(m map[string]string) map[string]bool {
 }
 
 func (c *catalog) readTables(ctx context.Context, isWanted func(sqldb.Name) bool) error {
-	rows, err := c.db.Rows(ctx, "SHOW FULL TABLES")
+	rows, err := c.db.ListTables(ctx, "SHOW FULL TABLES")
 	for _, row := range rows {
 		switch name := row[0]; {
 		case sqldb.IsInternal(name), strings.HasPrefix(name, probePrefix), strings.Contains(row[1], "TEMPORARY"):
