@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/cdc"
 	"github.com/weirstream/weir/conformance/rig/copycmd"
 )
 
@@ -167,7 +168,7 @@ func (u *commandUser) whileWriting(command string, flags ...string) copycmd.Resu
 }
 
 // finish accepts only the expressions, which another kind of server does not get, the settings of a MySQL server that was started
-// with others, and in SQLite a key that ignores case.
+// with others, in SQLite a key that ignores case, and the limits of MySQL.
 func (u *commandUser) finish() {
 	u.t.Helper()
 	var flags []string
@@ -184,6 +185,9 @@ func (u *commandUser) finish() {
 			}
 		}
 	}
+	if u.isPostgres() && u.target.IsMySQL() {
+		flags = append(flags, u.checkRefusalOfLimits()...)
+	}
 	u.command.Must("finish", flags...)
 	if differences := u.differences(); len(differences) > 0 {
 		u.t.Fatal(differences)
@@ -191,6 +195,31 @@ func (u *commandUser) finish() {
 	if !u.otherTarget {
 		copycmd.CheckSchemasEqual(u.t, u.command.Source, u.command.Target, u.asStored)
 	}
+}
+
+// limitsQuery names what MySQL cannot do as PostgreSQL does: keep a value of any length in a key of several columns, and convert an
+// instant for a session. No server of these tests is in UTC.
+const limitsQuery = `WITH columns AS (SELECT attrelid, attnum, atttypid, concat_ws('.', nspname, relname, attname) AS name
+		FROM pg_attribute JOIN pg_class c ON c.oid = attrelid JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE c.oid >= 16384 AND relkind IN ('r', 'p') AND NOT relispartition AND NOT attisdropped)
+	SELECT 'key length ' || name FROM columns JOIN pg_index ON indrelid = attrelid AND attnum = ANY (indkey)
+	WHERE indisunique AND atttypid IN ('bytea'::regtype, 'text'::regtype)
+	UNION SELECT 'time zone of ' || current_database() FROM columns WHERE atttypid = 'timestamptz'::regtype`
+
+// checkRefusalOfLimits requires that finish names each of those, and returns the flags that accept them.
+func (u *commandUser) checkRefusalOfLimits() (flags []string) {
+	u.t.Helper()
+	limits := cdc.Column(u.t, cdc.Connect(u.t, u.server, u.name), limitsQuery)
+	if len(limits) == 0 {
+		return nil
+	}
+	refusal := u.command.Do("finish")
+	for _, limit := range limits {
+		if flags = append(flags, "--accept", limit); refusal.Code != 1 || !strings.Contains(refusal.Err, limit+": ") {
+			u.t.Fatalf("finish has not refused for the %s: %+v", limit, refusal)
+		}
+	}
+	return flags
 }
 
 var tableInDump = regexp.MustCompile("(EXISTS|TABLE|REFERENCES) `\\w+`")

@@ -81,7 +81,7 @@ func TestAddedColumnsGetTheTypesOfTheFirst(t *testing.T) {
 		run := c.Run()
 		target.await("SELECT count(*) FROM late", "1")
 		source.run("BEGIN", "ALTER TABLE late ADD "+strings.Join(columns, ", ADD "), "INSERT INTO late VALUES (1, "+strings.Join(values, ", ")+")", "COMMIT")
-		result := c.Do("finish")
+		result := c.Do("finish", acceptZone(source, target)...)
 		if says(t, result, 0); run.Printed("creating its copy again") > 0 || strings.Contains(result.Err, "creating its copy again") {
 			t.Error("the rows were copied again")
 		}

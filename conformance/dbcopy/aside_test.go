@@ -120,6 +120,24 @@ func TestTableWithoutAReplicaIdentityIsNeverPublished(t *testing.T) {
 	says(t, c.Do("verify"), 0, "16 rows in 6 tables")
 }
 
+// While a table is published, PostgreSQL refuses SET UNLOGGED, and updates without a replica identity. The manual has this way out.
+func TestTableLeavesThePublicationByHand(t *testing.T) {
+	t.Parallel()
+	source, target, c := pair(t, postgres, postgres)
+	source.run(orders, "CREATE TABLE cache (id int PRIMARY KEY)", "CREATE TABLE lost (id int PRIMARY KEY)", "INSERT INTO cache VALUES (1)", "INSERT INTO lost VALUES (1)")
+	run := c.Run()
+	says(t, c.Do("verify"), 0)
+	leave := "ALTER PUBLICATION " + source.value("SELECT pubname FROM pg_publication") + " DROP TABLE "
+	source.run("BEGIN", leave+"cache", "ALTER TABLE cache SET UNLOGGED", "COMMIT", "UPDATE cache SET id = 2")
+	awaitAside(t, c, "cache")
+	run.Stop()
+	source.run("ALTER TABLE lost DROP CONSTRAINT lost_pkey", leave+"lost", "UPDATE lost SET id = 3")
+	c.Run()
+	awaitAside(t, c, "cache", "lost")
+	says(t, c.Do("finish"), 0)
+	target.has("SELECT id FROM cache UNION ALL SELECT id FROM lost", "2,3")
+}
+
 func TestTableThatLosesItsKeyInMySQL(t *testing.T) {
 	t.Parallel()
 	source, target, c := pair(t, mysql, mysql)
@@ -195,11 +213,11 @@ func TestEachTypeIsCopiedWithoutAKey(t *testing.T) {
 		types := slices.DeleteFunc(slices.Clone(map[*rig.Server][]typeCase{postgres: postgresTypes, mysql: mysqlTypes}[from]), func(c typeCase) bool {
 			return c.only == "same" && from != to || c.only == "not mysql" && to == mysql
 		})
-		source, _, c := pair(t, from, to)
+		source, target, c := pair(t, from, to)
 		plant(source, create(t, from), types)
 		source.run("CREATE TABLE keyless AS SELECT * FROM kinds", "DROP TABLE kinds")
 		c.Run()
-		says(t, c.Do("finish"), 0, "keyless: copied")
+		says(t, c.Do("finish", acceptZone(source, target)...), 0, "keyless: copied")
 	})
 }
 

@@ -36,7 +36,7 @@ func TestCurrentTimeOfMySQLIsCutInPostgres(t *testing.T) {
 	agree(r.source, r.target, "INSERT INTO stamps VALUES (DEFAULT)", "SELECT at FROM stamps")
 }
 
-// otherZone is listed for a column with the local time: the servers are in New York and at -05:00, and SQLite has UTC.
+// otherZone is listed for a column with the local time, and for an instant in a DATETIME: the servers are in New York and at -05:00, and SQLite has UTC.
 const otherZone = "time zone of db"
 
 func TestLocalTimeNeedsTheZoneOfTheSource(t *testing.T) {
@@ -46,6 +46,9 @@ func TestLocalTimeNeedsTheZoneOfTheSource(t *testing.T) {
 		r.source.run("CREATE TABLE instants (id int PRIMARY KEY, " + r.source.either(
 			"at timestamptz DEFAULT now(), utc timestamp DEFAULT (now() AT TIME ZONE 'utc'), plain date)",
 			"at timestamp NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, utc datetime DEFAULT (utc_timestamp()), plain date)"))
+		if to == mysql { // see TestInstantsInMySQLNeedSessionsInUTC
+			r.source.run("ALTER TABLE instants DROP at")
+		}
 		r.lacks()
 		for _, column := range []string{
 			"date DEFAULT (CURRENT_DATE)", r.source.either("time DEFAULT LOCALTIME", "datetime ON UPDATE CURRENT_TIMESTAMP"),
@@ -67,4 +70,37 @@ func TestLocalTimeNeedsTheZoneOfTheSource(t *testing.T) {
 		}
 		r.lacks()
 	})
+}
+
+func TestInstantsInMySQLNeedSessionsInUTC(t *testing.T) {
+	t.Parallel()
+	inUTC := rig.BinlogServer("--default-time-zone=+00:00")
+	t.Cleanup(func() { _ = inUTC.Stop() })
+	for to, fromUTC := range map[*rig.Server][]string{mysql: {otherZone}, inUTC: nil} {
+		r := newTranslator(t, postgres, to)
+		r.source.run("CREATE TABLE t (id int PRIMARY KEY, at timestamptz)")
+		r.lacks(otherZone)
+		r.source.run("ALTER DATABASE " + r.source.name() + " SET timezone = UTC")
+		r.lacks(fromUTC...)
+	}
+}
+
+// A DATETIME and a timestamp are both without a zone, so no session converts them.
+func TestDatetimeOfMySQLNeedsNoZone(t *testing.T) {
+	t.Parallel()
+	r := newTranslator(t, mysql, postgres)
+	r.source.run("CREATE TABLE t (id int PRIMARY KEY, at datetime)")
+	r.lacks()
+	agree(r.source, r.target, "INSERT INTO t VALUES (1, '2026-03-08 02:30:00')")
+	r.source.run("SET time_zone = '+09:00'")
+	r.target.run("SET timezone = 'Europe/Berlin'")
+	agree(r.source, r.target, "SELECT concat(at) FROM t WHERE at = '2026-03-08 02:30:00'")
+}
+
+// acceptZone returns the flags for a source with a timestamptz.
+func acceptZone(source, target database) []string {
+	if source.IsPostgres() && target.IsMySQL() {
+		return accept("time zone of " + source.name())
+	}
+	return nil
 }

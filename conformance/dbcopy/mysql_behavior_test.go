@@ -144,7 +144,6 @@ func TestMySQLNameOfTheDatabaseInAStringIsListed(t *testing.T) {
 		"CREATE PROCEDURE wipe_any(name text) BEGIN SET @s = concat('DELETE FROM ', '$db', '.', name); PREPARE s FROM @s; EXECUTE s; END",
 		"CREATE FUNCTION wiping() RETURNS text DETERMINISTIC RETURN 'DELETE FROM $db.t'",
 		"CREATE VIEW names AS SELECT table_name FROM information_schema.tables WHERE table_schema = '$db'",
-		"CREATE FUNCTION greeting() RETURNS text DETERMINISTIC RETURN 'write to $db at help@$db.example'",
 		"CREATE PROCEDURE other() BEGIN PREPARE s FROM 'SELECT 1 AS $db_id, 2 AS my$db'; EXECUTE s; END",
 	} {
 		source.run(strings.ReplaceAll(statement, "$db", source.name()))
@@ -155,7 +154,35 @@ func TestMySQLNameOfTheDatabaseInAStringIsListed(t *testing.T) {
 	target.run("CREATE PROCEDURE wipe() DELETE FROM t")
 	says(t, c.Do("finish", "--accept", "wip*", "--accept", "names"), 0)
 	target.run("CALL wipe()", "CALL other()")
+}
+
+func TestMySQLAssembledNameOfTheDatabaseIsListed(t *testing.T) {
+	t.Parallel()
+	target := create(t, mysql)
+	source := createNamed(t, mysql, target.name()+"_7")
+	named := strings.NewReplacer("$db", source.name(), "$stem", target.name()).Replace
+	source.run("CREATE TABLE t (id int PRIMARY KEY)", named("CREATE FUNCTION home() RETURNS text DETERMINISTIC RETURN '$db'"),
+		named("CREATE FUNCTION greeting() RETURNS text DETERMINISTIC RETURN 'write to $db at help@$db.example'"))
+	c := compareMySQL(t, source.URL, target.URL, sqldb.Selection{})
+	c.complete() // nothing takes a string for a name
 	haveAlike(source, target, "SELECT greeting()")
+
+	source.run("CREATE PROCEDURE run(q text) BEGIN SET @q = q; PREPARE s FROM @q; EXECUTE s; END",
+		named("CREATE PROCEDURE wipe_tenant(n int) CALL run(concat('DELETE FROM $stem_', n, '.t'))"),
+		named("CREATE EVENT wipe ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO CALL run(concat('DELETE FROM $db.', 't'))"))
+	comparison, err := c.Compare(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listed []string
+	for _, d := range comparison.Differences {
+		if strings.Contains(d.Obstacle, "a string in it has the name of the database") {
+			listed = append(listed, strings.TrimPrefix(d.Name, source.name()+"."))
+		}
+	}
+	if got := strings.Join(slices.Sorted(slices.Values(listed)), " "); got != "greeting home wipe wipe_tenant" {
+		t.Errorf("these are listed: %s", got)
+	}
 }
 
 // The connector reads the rows of a repair with a query, where a document is only text.

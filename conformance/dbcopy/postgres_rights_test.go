@@ -295,7 +295,88 @@ func TestPostgresPrivilegesOnTheDatabase(t *testing.T) {
 	s := newPGSchemas(t, source, target)
 	s.finish()
 	s.same(named(`SELECT concat(has_database_privilege(r, current_database(), p)) FROM unnest('{migrator@,app@,staff@}'::name[]) r,
-		unnest('{CREATE,TEMP}'::text[]) p`))
+		unnest('{CREATE,TEMP,CONNECT}'::text[]) p`))
+}
+
+const mayConnect = "SELECT concat(has_database_privilege(r, current_database(), 'CONNECT')) FROM unnest('{app@,staff@}'::name[]) r"
+
+func TestPostgresDatabaseAdmitsTheRolesOfTheSource(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres).ownedByUser()
+	named, database := roles(source, target), "DATABASE "+source.name()
+	source.run(named("ALTER " + database + " OWNER TO migrator@; REVOKE ALL ON " + database + " FROM PUBLIC, migrator@; GRANT CONNECT ON " + database + " TO app@"))
+	s := newPGSchemas(t, source, target)
+	s.cutOver()
+	s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+	target.has(named(mayConnect), "t,t")
+	s.finish()
+	target.has(named(mayConnect), "t,f")
+	if got := target.freshValue("owner_of_"+target.name(), "SELECT 1"); got != "1" {
+		t.Error("the copy's user is locked out: ", got)
+	}
+}
+
+func TestPostgresClosedDatabaseStaysClosedToStrangers(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres).ownedByUser()
+	named := roles(source, target)
+	source.run(named("ALTER ROLE app@ LOGIN; DROP ROLE staff@"))
+	target.run("REVOKE CONNECT ON DATABASE " + target.name() + " FROM PUBLIC")
+	newPGSchemas(t, source, target).finish()
+	target.has(named(mayConnect), "t,f")
+}
+
+func TestPostgresPrivilegesThatCannotBeGivenAreListed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ source, want, query string }{
+		"connect": {"REVOKE CONNECT ON DATABASE $db FROM PUBLIC; GRANT CONNECT ON DATABASE $db TO app@", "privileges on $db: ", mayConnect},
+		"schema": {
+			"REVOKE USAGE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO app@", "privileges on public: ",
+			"SELECT concat(has_schema_privilege('app@', 'public', 'CREATE'), has_schema_privilege('staff@', 'public', 'USAGE'))",
+		},
+		"owner":        {"ALTER TABLE t OWNER TO migrator@; GRANT CREATE ON SCHEMA public TO PUBLIC", "owner migrator@: ", "SELECT tableowner FROM pg_tables WHERE tablename = 't'"},
+		"nothing":      {source: "SELECT 1"},
+		"held already": {source: "GRANT USAGE ON SCHEMA public TO app@; GRANT CONNECT ON DATABASE $db TO app@"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := create(t, postgres), create(t, otherPostgres)
+			withRoles, guest := roles(source, target), "guest"+target.name()
+			named := func(text string) string { return withRoles(strings.ReplaceAll(text, "$db", source.name())) }
+			source.run("CREATE TABLE t (id int PRIMARY KEY)", named(c.source))
+			target.run("CREATE USER "+guest, "GRANT USAGE, CREATE ON SCHEMA public TO "+guest)
+			if name == "owner" {
+				target.run("GRANT CREATE ON SCHEMA public TO PUBLIC")
+			}
+			s := newPGSchemas(t, source, target.asUser(guest))
+			s.accepted = "database setting"
+			if c.want != "" {
+				obstacles := s.cutOver()
+				_, statement, _ := strings.Cut(obstacles, named(c.want))
+				if _, statement, _ = strings.Cut(statement, "Run there: "); statement == "" {
+					t.Fatalf("got %q, want %s", obstacles, c.want)
+				}
+				s.must((&ddl.Resolver{Ledger: s.ledger()}).TakeBack(t.Context(), s.facts(), s.comparer))
+				target.run(strings.Split(statement, "\n")[0])
+			}
+			if obstacles := s.cutOver(); strings.Contains(obstacles, "privileges on") || strings.Contains(obstacles, "owner ") {
+				t.Fatal(obstacles)
+			} else if c.query != "" {
+				s.same(named(c.query))
+			}
+		})
+	}
+}
+
+func TestPostgresOwnerNeedsNoPrivilegeToCreate(t *testing.T) {
+	t.Parallel()
+	source, target := create(t, postgres), create(t, otherPostgres).ownedByUser()
+	named := roles(source, target)
+	source.run(named("CREATE TABLE t (id serial PRIMARY KEY); ALTER TABLE t OWNER TO app@"))
+	target.run(named("GRANT app@ TO owner_of_" + target.name()))
+	s := newPGSchemas(t, source, target)
+	s.finish()
+	s.same(named("SELECT concat(tableowner, has_schema_privilege('app@', 'public', 'CREATE')) FROM pg_tables WHERE tablename = 't'"))
 }
 
 func TestPostgresRoleThatALoginBecomesIsListed(t *testing.T) {

@@ -51,6 +51,9 @@ func TestLibraryOfPostgres(t *testing.T) {
 			if server != postgres {
 				accepted = accept("titles", "book.touch", "book.note", "book.worth", "branch.branch_manager_fkey", "receipts", "loan.id")
 			}
+			if server == mysql {
+				accepted = append(accepted, accept("key length Empty Shelf.Place", "time zone of "+source.name())...)
+			}
 			run := c.Run()
 			says(t, c.Do("verify"), 0, "2,605 rows in 6 tables")
 			if warned := run.Printed("generated column public.book.worth is not copied") > 0; warned != (server != postgres) {

@@ -231,7 +231,7 @@ func TestTranslatedTablesBehaveAsTheirSource(t *testing.T) {
 			mysql:    "SELECT count(DISTINCT index_name) FROM information_schema.statistics WHERE table_schema = database() AND table_name = 'users'",
 			nil:      "SELECT count(*) + 1 FROM pragma_index_list('users')",
 		}
-		r.target.has(indexes[to], "4")
+		r.target.has(indexes[to], map[bool]string{false: "4", true: "5"}[to == mysql]) // there, email has one for its hash and one for its prefix
 
 		// The cutover can be taken back with the rows, and repeated.
 		r.takeBack()

@@ -29,14 +29,17 @@ func TestARowFitsIntoMySQL(t *testing.T) {
 	for i, length := range append([]int{0, 20}, slices.Repeat([]int{60, 5000}, 40)...) {
 		table.Columns = append(table.Columns, &sqldb.Column{Name: fmt.Sprint("c", i), Type: "varchar", Length: length})
 	}
-	types, warnings := fmt.Sprint(toMySQL(table).ColumnTypes(table)), toMySQL(table).typeWarnings(table)
+	byColumn, types := toMySQL(table).ColumnTypes(table), ""
+	for _, typ := range byColumn {
+		types += typ.Declared + "\n"
+	}
 	for text, want := range map[string]int{"VARCHAR(680) COLLATE": 1, "VARCHAR(20) COLLATE": 1, "VARCHAR(60)": 17, "VARCHAR(5000)": 2, "LONGTEXT": 61} {
 		if got := strings.Count(types, text); got != want {
 			t.Errorf("%d columns are %s, want %d", got, text, want)
 		}
 	}
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "wide.c0: a key of more than 680") {
-		t.Error(warnings)
+	if cut, whole := byColumn[table.Columns[0]], byColumn[table.Columns[1]]; cut.Uncut != longText || whole.Uncut != "" {
+		t.Errorf("the key has %+v and %+v", cut, whole)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 type ColumnType struct {
 	Declared string // it may end with a collation
 	Limit    string // which values it cannot keep, or ""
+	Uncut    string // the type that would keep them, if only a unique index of MySQL is in the way; or ""
 }
 
 // ColumnTypes returns the types of the columns that a new copy of a table has. Only PostgreSQL can have one that is not sent, since
@@ -27,7 +28,9 @@ func (d Databases) ColumnTypes(t *sqldb.Table) map[*sqldb.Column]ColumnType {
 	for i, c := range columns {
 		switch types[i] = d.typeFor(c); {
 		case d.lacksCollation(c) && slices.Contains(t.Key(), c.Name):
-			types[i] = ColumnType{c.Declared + " COLLATE " + d.ExactCollation(), "the target lacks its collation " + c.Collation + ", so the key becomes case-sensitive"}
+			types[i] = ColumnType{
+				Declared: c.Declared + " COLLATE " + d.ExactCollation(), Limit: "the target lacks its collation " + c.Collation + ", so the key becomes case-sensitive",
+			}
 		case to == sqldb.SQLite && c.Sequence.OfTable && c.Type == "bigint" && slices.Equal(t.Key(), []string{c.Name}):
 			types[i].Declared = "INTEGER" // also if it is unsigned, since no other type counts
 		}
@@ -42,14 +45,14 @@ func (d Databases) ColumnTypes(t *sqldb.Table) map[*sqldb.Column]ColumnType {
 	return byColumn
 }
 
-// typeWarnings says which values a new copy of a table cannot keep.
+// typeWarnings says which values a new copy of a table cannot keep. The comparison of the schemas lists a key that is cut.
 func (d Databases) typeWarnings(t *sqldb.Table) (warnings []string) {
 	if d.Selection.ClonesPostgres(d.Source.Kind, d.Target.Kind) {
 		return nil
 	}
 	types := d.ColumnTypes(t)
 	for _, c := range t.Columns {
-		if limit := types[c].Limit; limit != "" {
+		if limit := types[c].Limit; limit != "" && types[c].Uncut == "" {
 			warnings = append(warnings, fmt.Sprintf("%s.%s: %s", t.Name, c.Name, limit))
 		}
 	}
@@ -74,7 +77,7 @@ func (d Databases) typeFor(c *sqldb.Column) ColumnType {
 	if to == sqldb.PostgreSQL && (c.Type == "char" || c.Type == "varchar") && c.Length > 0 {
 		declared = fmt.Sprintf("varchar(%d)", c.Length)
 	}
-	return ColumnType{declared, limitOf(t, to, declared)}
+	return ColumnType{Declared: declared, Limit: limitOf(t, to, declared)}
 }
 
 // hasNoCounterpart reports whether only PostgreSQL can read a column's values as change events have them.
@@ -111,7 +114,10 @@ func (d Databases) samePostgresType(c *sqldb.Column) ColumnType {
 	if c.Class == sqldb.JSON || c.Class == sqldb.Hstore {
 		substitute = "jsonb"
 	}
-	return ColumnType{substitute, fmt.Sprintf("the target lacks the type %s, so it becomes %s; to keep it, create that type or its extension first", c.TypeName, substitute)}
+	return ColumnType{
+		Declared: substitute,
+		Limit:    fmt.Sprintf("the target lacks the type %s, so it becomes %s; to keep it, create that type or its extension first", c.TypeName, substitute),
+	}
 }
 
 func (d Databases) sameMySQLType(c *sqldb.Column) ColumnType {
@@ -232,7 +238,7 @@ func (d Databases) fitMySQL(t *sqldb.Table, columns []*sqldb.Column, types []Col
 		}
 		switch {
 		case rooms[i] > 0:
-			types[i] = d.mysqlKeyType(types[i], length, rooms[i])
+			types[i] = d.mysqlKeyType(c, types[i], length, rooms[i])
 			rowBytes -= bytesPerChar * min(cmp.Or(length, rooms[i]), rooms[i])
 		case length > 0 && size <= rowBytes && (size > 255 || size <= pageBytes):
 			types[i].Declared, rowBytes = fmt.Sprintf("VARCHAR(%d)", length), rowBytes-size
@@ -296,9 +302,19 @@ func maxKeyPartBytes(declared string) int {
 	return 8
 }
 
-func (d Databases) mysqlKeyType(long ColumnType, length, room int) (t ColumnType) {
+// hasShortValues reports whether a type without a declared length has no value beyond some number of characters.
+func hasShortValues(c *sqldb.Column, room int) bool {
+	const longest = 80 // a range of timestamps
+	short := []string{"enum", "name", "char", "inet", "cidr", "macaddr", "macaddr8", "int4range", "int8range", "daterange", "tsrange", "tstzrange"}
+	return c.Dimensions == 0 && (room >= longest && slices.Contains(short, c.Type) || isDecimal(c) && room >= c.Length+len("-0."))
+}
+
+func (d Databases) mysqlKeyType(c *sqldb.Column, long ColumnType, length, room int) (t ColumnType) {
 	if length == 0 || length > room {
 		length, t.Limit = room, fmt.Sprintf("a key of more than %d characters would stop the copy", room)
+		if !hasShortValues(c, room) {
+			t.Uncut = long.Declared
+		}
 	}
 	if t.Declared = fmt.Sprintf("VARCHAR(%d) COLLATE %s", length, d.ExactCollation()); long.Declared == longBlob {
 		t.Declared = fmt.Sprintf("VARBINARY(%d)", length)

@@ -27,7 +27,7 @@ type Host interface {
 	SendRow(ctx context.Context, t *sqldb.Table) error
 }
 
-// Comparer is the [ddl.Comparer] for any pair of databases. It is not safe for concurrent use.
+// Comparer is the [ddl.Comparer] and the [ddl.Finisher] for any pair of databases. It is not safe for concurrent use.
 type Comparer struct {
 	source, target *sqldb.DB
 	selection      sqldb.Selection
@@ -64,17 +64,9 @@ type comparison struct {
 
 // Compare implements [ddl.Comparer].
 func (cm *Comparer) Compare(ctx context.Context) (*ddl.Comparison, error) {
-	c := &comparison{Comparer: cm, from: cm.source.Kind, to: cm.target.Kind, prepared: map[ddl.Object]bool{}, tables: map[sqldb.Name]*table{}}
-	if err := c.readCatalogs(ctx); err != nil {
+	c, tables, err := cm.pairTables(ctx)
+	if err != nil {
 		return nil, err
-	}
-	if err := c.readHistory(ctx); err != nil {
-		return nil, err
-	}
-	var tables []*table
-	for _, source := range c.Selection.Of(c.Source) {
-		t := c.pairTable(source, c.Target.Find(c.TargetName(source)))
-		c.tables[source.Name], tables = t, append(tables, t)
 	}
 	if err := c.resolveAliases(ctx, tables); err != nil {
 		return nil, err
@@ -84,6 +76,7 @@ func (cm *Comparer) Compare(ctx context.Context) (*ddl.Comparison, error) {
 	for _, t := range tables {
 		c.matchParents(t)
 	}
+	c.hashLongKeys(tables)
 	var middle []ddl.Difference
 	for _, t := range tables {
 		middle = append(middle, c.compareTable(t)...)
@@ -95,6 +88,22 @@ func (cm *Comparer) Compare(ctx context.Context) (*ddl.Comparison, error) {
 		return nil, err
 	}
 	return &ddl.Comparison{Objects: c.objects, Differences: slices.Concat(c.first, middle, c.last)}, nil
+}
+
+// pairTables begins a comparison, and returns the selected tables in their order.
+func (cm *Comparer) pairTables(ctx context.Context) (c *comparison, tables []*table, err error) {
+	c = &comparison{Comparer: cm, from: cm.source.Kind, to: cm.target.Kind, prepared: map[ddl.Object]bool{}, tables: map[sqldb.Name]*table{}}
+	if err := c.readCatalogs(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err := c.readHistory(ctx); err != nil {
+		return nil, nil, err
+	}
+	for _, source := range c.Selection.Of(c.Source) {
+		t := c.pairTable(source, c.Target.Find(c.TargetName(source)))
+		c.tables[source.Name], tables = t, append(tables, t)
+	}
+	return c, tables, nil
 }
 
 func (c *comparison) readCatalogs(ctx context.Context) (err error) {

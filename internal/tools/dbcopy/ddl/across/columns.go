@@ -24,6 +24,8 @@ type column struct {
 
 	given bool // the user has made the copy, and the source's type is still the one that it was made for
 	late  bool // it was added to a table that the target already had
+	// hashed reports that it is too long for an index of MySQL, and is unique by its hash.
+	hashed bool
 	// waits reports that the sink is about to add it, so its definition is not known.
 	waits bool
 	// phase is that of its last difference. MySQL repeats the whole definition in each statement, so a later one must not come earlier.

@@ -20,6 +20,7 @@ func (c *comparison) matchParents(t *table) {
 		for _, name := range k.Columns {
 			if col, root := t.byName[name], c.rootOf(t, name); col != nil && root != col && root.Class == col.Class {
 				col.want = root.want
+				col.want.Uncut = "" // it has only its parent's values
 			}
 		}
 	}

@@ -247,6 +247,9 @@ func (c *comparison) compareIndex(t *table, index sqlcatalog.Index, parts []sqlc
 		}
 	case index.Partial:
 		c.comparePartialIndex(t, index, parts)
+	case len(parts) == 1 && t.byName[index.Parts[0].Column].hashed:
+		c.compareHashedIndex(t, index, parts)
+		c.compareUniqueness(t, index, parts)
 	case hasPrefixes(parts) && c.to != sqldb.MySQL:
 		c.comparePrefixIndex(t, index, parts)
 		c.compareUniqueness(t, index, parts)

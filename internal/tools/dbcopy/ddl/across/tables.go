@@ -141,6 +141,7 @@ func (c *comparison) compareTable(t *table) []ddl.Difference {
 	c.compareTouches(t)
 	c.compareTableOthers(t)
 	c.compareAttributes(t)
+	c.compareKeyLengths(t)
 	c.dropSurplusColumns(t)
 	return append(create, t.differences...)
 }
@@ -193,7 +194,8 @@ func (c *comparison) recreate(t *table) []ddl.Difference {
 	fresh := c.pairTable(t.Table, nil)
 	fresh.name = t.name
 	for _, col := range fresh.columns {
-		col.Column, col.want = t.byName[col.Name].Column, t.byName[col.Name].want
+		old := t.byName[col.Name]
+		col.Column, col.want, col.hashed = old.Column, old.want, old.hashed
 	}
 	last := len(c.last)
 	d := c.compareTable(fresh)[0]

@@ -29,6 +29,7 @@ const (
 	bytes    = "bytes"
 
 	unlimited = math.MaxInt32
+	plenty    = 1<<24 - 1 // as in MEDIUMTEXT
 )
 
 func (s shape) isNumber() bool {
@@ -203,7 +204,6 @@ func (c *comparison) compareSizes(t *table, col *column, have, want shape) {
 
 // widenGiven leaves the choice to the user if the source has no limit, or if the column would lose something.
 func (c *comparison) widenGiven(t *table, col *column, have, needed shape, isWider bool) {
-	const plenty = 1<<24 - 1 // as in MEDIUMTEXT
 	switch {
 	case needed.size == unlimited && have.size >= plenty:
 	case needed.size == unlimited, isWider, col.want.Limit != "":

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 	"github.com/weirstream/weir/internal/tools/dbcopy/sqldb"
@@ -12,30 +13,54 @@ import (
 
 // A column without a zone gets the current time as the session's clock shows it. If the target's sessions begin in another zone, its new
 // rows are hours apart from the copied ones. No translation can name the source's zone instead, since an application may set its own.
+//
+// The copy of a timestamptz is a DATETIME in UTC, since MySQL's TIMESTAMP ends in 2038. No session converts it. So a literal means another
+// instant unless the source's sessions are in UTC, and now() is hours apart from the copied values unless the target's are.
+
+const noonsInUTC = "12:00 in January and 12:00 in July"
 
 // compareZones lists the zone if a column depends on it.
 func (c *comparison) compareZones(ctx context.Context, tables []*table) error {
-	for _, t := range tables {
-		i := slices.IndexFunc(t.columns, c.takesLocalTime)
-		if i < 0 {
-			continue
-		}
-		ours, sourceErr := localNoons(ctx, c.source)
-		theirs, targetErr := localNoons(ctx, c.target)
-		if err := errors.Join(sourceErr, targetErr); err != nil || ours == theirs {
-			return err
-		}
-		remedy := [...]string{
+	local, inUTC := findColumn(tables, c.takesLocalTime), findColumn(tables, c.losesZone)
+	if local == "" && inUTC == "" {
+		return nil
+	}
+	ours, sourceErr := localNoons(ctx, c.source)
+	theirs, targetErr := localNoons(ctx, c.target)
+	if err := errors.Join(sourceErr, targetErr); err != nil {
+		return err
+	}
+	var reasons []string
+	if local != "" && ours != theirs {
+		reasons = append(reasons, "Columns such as "+local+" get the local time. Unless the application sets its own zone, "+[...]string{
 			sqldb.PostgreSQL: "run there: ALTER DATABASE " + c.to.Quote(c.target.Database) + " SET timezone = 'the source''s zone'",
 			sqldb.MySQL:      "give the target's server the source's time_zone",
 			sqldb.SQLite:     "let the application write such columns",
-		}[c.to]
-		c.lack(ddl.Object{Kind: "time zone of", Name: c.source.Database}, fmt.Sprintf(
-			"columns such as %s.%s get the local time, and noon in UTC is %s in the source, but %s in the target. Unless the application sets its own zone, %s",
-			t.Name, t.columns[i].Name, ours, theirs, remedy))
-		break
+		}[c.to])
+	}
+	if inUTC != "" && (ours != noonsInUTC || theirs != noonsInUTC) {
+		reasons = append(reasons, "Columns such as "+inUTC+" are a DATETIME in UTC there, which no session converts. "+
+			"Accept that once the application's sessions and its times are in UTC")
+	}
+	if len(reasons) > 0 {
+		c.lack(ddl.Object{Kind: "time zone of", Name: c.source.Database},
+			fmt.Sprintf("noon in UTC is %s in the source, and %s in the target. %s", ours, theirs, strings.Join(reasons, ". ")))
 	}
 	return nil
+}
+
+// findColumn returns the name of the first column that passes a test, or "".
+func findColumn(tables []*table, test func(*column) bool) string {
+	for _, t := range tables {
+		if i := slices.IndexFunc(t.columns, test); i >= 0 {
+			return t.Name.String() + "." + t.columns[i].Name
+		}
+	}
+	return ""
+}
+
+func (c *comparison) losesZone(col *column) bool {
+	return c.to == sqldb.MySQL && col.Type == "timestamptz" && strings.HasPrefix(strings.ToLower(col.def.declared), "datetime")
 }
 
 func (c *comparison) takesLocalTime(col *column) bool {

@@ -91,22 +91,44 @@ func (x *comparison) missingDatabase(p *program) string {
 }
 
 // quotesDatabase reports whether a program has a string that may stand for the source's database, although the target's has another name.
-// Only the user knows whether it does. Any mention counts in a program that runs strings or reads the catalog, and elsewhere one that
-// qualifies a table.
+// Only the user knows whether it does. A string can reach any other program, as an argument, a result or a variable. So once one of them
+// takes strings for names, each mention counts, and so does a string that ends as the name begins, like 'shop_' for shop_7. Otherwise only
+// a mention that qualifies a table counts.
 func (x *comparison) quotesDatabase(p *program) bool {
 	if x.from.name == x.to.name {
 		return false
 	}
+	name := x.from.fold(x.from.name)
+	forms := regexp.QuoteMeta(name) + "(?:[`\"]?\\.[`\"]?([\\w$]*)|[^\\w$])"
+	for i, c := range name {
+		if i > 0 && (c == '_' || c == '-') {
+			forms += "|" + regexp.QuoteMeta(name[:i+1]) + `['"]$`
+		}
+	}
+	mention, isMentioned := regexp.MustCompile(`(?:^|[^\w$]|\\[nrt])(?:`+forms+")"), false
+	for _, t := range lex(p.text, p.mode) {
+		if t.kind != literal {
+			continue
+		}
+		for _, found := range mention.FindAllStringSubmatch(x.from.fold(t.text), -1) {
+			if isMentioned = true; x.from.table(found[1]) != nil {
+				return true
+			}
+		}
+	}
+	return isMentioned && slices.ContainsFunc(x.from.programs, (*program).takesStringsForNames)
+}
+
+// takesStringsForNames reports whether a program runs strings, reads the catalog, or asks for the name of its database.
+func (p *program) takesStringsForNames() bool {
 	ts := lex(p.text, p.mode)
-	isDynamic := slices.ContainsFunc(ts, func(t token) bool {
-		return t.is("PREPARE", "EXECUTE") || t.isName() && slices.Contains([]string{"information_schema", "performance_schema"}, strings.ToLower(t.text))
-	})
-	mention := regexp.MustCompile(`(?:^|[^\w$]|\\[nrt])` + regexp.QuoteMeta(x.from.fold(x.from.name)) + "(?:[`\"]?\\.[`\"]?([\\w$]*)|[^\\w$])")
-	return slices.ContainsFunc(ts, func(t token) bool {
-		return t.kind == literal && slices.ContainsFunc(mention.FindAllStringSubmatch(x.from.fold(t.text), -1), func(found []string) bool {
-			return isDynamic || x.from.table(found[1]) != nil
-		})
-	})
+	for i, t := range ts {
+		if t.is("PREPARE", "EXECUTE") || t.is("DATABASE", "SCHEMA") && ts.at(i+1).is("(") ||
+			t.isName() && slices.Contains([]string{"information_schema", "performance_schema"}, strings.ToLower(t.text)) {
+			return true
+		}
+	}
+	return false
 }
 
 // databaseObstacle says why a program would not find its databases in the target, or returns "".

@@ -28,7 +28,8 @@ func (h *handover) giveDefaults(twins map[[2]string]*owned) (differences []ddl.D
 		if o.Schema != "" {
 			prefix += "IN " + o.Schema + " "
 		}
-		statements, undo := h.align(prefix, o, o.twin)
+		surplus, lacking := h.align(o, o.twin)
+		statements, undo := o.changes(prefix, surplus, lacking)
 		if h.theirs.acts(user, creator) {
 			h.statements, h.revocations = append(h.statements, statements...), append(h.revocations, undo...)
 		} else if len(statements) > 0 {

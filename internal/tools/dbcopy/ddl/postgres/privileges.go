@@ -4,24 +4,62 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weirstream/weir/internal/tools/dbcopy/ddl"
 )
 
 // After the cutover, each role holds on an object what it holds in the source, and no more. The target's owner also stands for the source's.
 // Only the user's own grants stay besides: see [handover.isUsers].
 
-const withMaintain = 17 // the version that has this privilege
+const (
+	withMaintain = 17 // the version that has this privilege
+	connect      = "CONNECT"
+)
 
-// grant gives an object its privileges, if the copy's user may.
-func (h *handover) grant(o, theirs *owned) {
+// grantDatabase gives the database its privileges. The copy's user needs further sessions, so it keeps CONNECT. A database that is closed
+// to PUBLIC stays closed to the strangers on its server, and admits the source's logins by name.
+func (h *handover) grantDatabase(name string) {
+	ours, theirs, everyone := h.ours.Database, h.theirs.Database, grant{Privilege: connect}
+	ours.What, ours.twin = theirs.What, theirs
+	ours.Grants = append(ours.Grants, grant{Role: h.theirs.User, Privilege: connect})
+	if slices.Contains(ours.Grants, everyone) && !slices.Contains(theirs.Grants, everyone) {
+		ours.Grants = slices.DeleteFunc(ours.Grants, func(g grant) bool { return g == everyone })
+		for _, login := range slices.Sorted(maps.Keys(h.ours.Roles)) {
+			if h.ours.Roles[login].Login {
+				ours.Grants = append(ours.Grants, grant{Role: login, Privilege: connect})
+			}
+		}
+	}
+	h.grant(name, ours, theirs)
+}
+
+// grant gives an object its privileges. If the copy's user may not, it lists those that change what a role can do.
+func (h *handover) grant(name string, o, theirs *owned) {
+	surplus, lacking := h.align(o, theirs)
 	if h.theirs.acts(h.theirs.User, o.twin.Owner) {
-		statements, undo := h.align("", o, theirs)
+		statements, undo := o.changes("", surplus, lacking)
 		h.statements, h.revocations = append(h.statements, statements...), append(h.revocations, undo...)
+		return
+	}
+	held := slices.Concat(theirs.Grants[:len(theirs.Grants)-len(lacking)], o.impliedGrants())
+	if o.Column != "" {
+		held = append(held, o.twin.Grants...)
+	}
+	lacking = slices.DeleteFunc(lacking, func(g grant) bool {
+		isOfSuperuser := g.Role == o.Owner && h.ours.Roles[o.Owner].Super && g.Role != h.theirs.User // the target's owner stands for it
+		return isOfSuperuser || g.Role != "" && h.theirs.acts(g.Role, o.twin.Owner) || h.theirs.isGranted(held, g)
+	})
+	surplus = slices.DeleteFunc(slices.Clone(surplus), func(g grant) bool { return g.Role != "" && h.theirs.Roles[g.Role].Super })
+	if statements, _ := o.changes("", surplus, lacking); len(statements) > 0 {
+		h.obstacles = append(h.obstacles, ddl.Difference{
+			Object: ddl.Object{Kind: "privileges on", Name: name}, Phase: ddl.Cutover,
+			Obstacle: "only its owner, " + o.twin.Owner + ", may change them. Run there: " + strings.Join(statements, "; "),
+		})
 	}
 }
 
-// align returns the statements that give the target's object the privileges of the source's, and those that take them back.
-func (h *handover) align(prefix string, o, theirs *owned) (statements, undo []string) {
-	var surplus, lacking []grant
+// align gives the grants of the target's object those of the source's. It returns the ones that it has removed and appended.
+func (h *handover) align(o, theirs *owned) (surplus, lacking []grant) {
 	theirs.Grants = slices.DeleteFunc(theirs.Grants, func(g grant) bool {
 		isSurplus := !h.isEntitled(o, g) && !h.isUsers(o, g)
 		if isSurplus {
@@ -39,6 +77,11 @@ func (h *handover) align(prefix string, o, theirs *owned) (statements, undo []st
 	if o.object != nil && o.Column == "" {
 		theirs.revoked = surplus
 	}
+	return surplus, lacking
+}
+
+// changes returns the statements that revoke and give some grants, and those that take them back.
+func (o *owned) changes(prefix string, surplus, lacking []grant) (statements, undo []string) {
 	restore, revoke := o.statements(prefix, surplus)
 	give, takeBack := o.statements(prefix, lacking)
 	return append(revoke, give...), append(takeBack, restore...)
@@ -89,7 +132,7 @@ func (h *handover) isEntitled(o *owned, g grant) bool {
 func (h *handover) isUsers(o *owned, g grant) bool {
 	switch {
 	case g.Role == o.twin.Owner:
-		return false
+		return g.Privilege == connect // the copy's user may have it only as that role's member
 	case !o.isBrought:
 		return g.Role != "" || !o.startsOpen(g.Privilege)
 	}
@@ -101,7 +144,7 @@ func (h *handover) isUsers(o *owned, g grant) bool {
 func (o *owned) startsOpen(privilege string) bool {
 	kind, name, _ := strings.Cut(o.What, " ")
 	return kind == "ROUTINE" || kind == "TYPE" || kind == "SCHEMA" && strings.Trim(name, `"`) == "public" || privilege == "TEMPORARY" ||
-		o.Schema == "" && (kind == "FUNCTIONS" || kind == "TYPES")
+		privilege == connect || o.Schema == "" && (kind == "FUNCTIONS" || kind == "TYPES")
 }
 
 // withHeirs returns a role and the owners that have its privileges only in the source. Memberships belong to the server, so those get the

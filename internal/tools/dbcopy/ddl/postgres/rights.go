@@ -17,7 +17,7 @@ import (
 
 // A SECURITY DEFINER routine and a view, also a materialized one, lend their owner's rights, and a foreign key is checked with those of its
 // table's owner. Giving only such an object to its owner would break it, since the owner could not read the tables. So the cutover gives
-// every object its owner and its privileges, as far as the target has the roles and the copy's user may. The rest stays that user's.
+// every object its owner and its privileges, as far as the target has the roles. It lists what the copy's user may not give to those.
 
 //go:embed rights.sql
 var rightsQuery string
@@ -28,11 +28,12 @@ type rights struct {
 	Roles    map[string]*role
 	Objects  []*owned
 	Defaults []*owned // see [handover.giveDefaults]
-	Database *owned   // with the privileges to create something in it
+	Database *owned
 }
 
 type role struct {
 	Super, Bypasses bool
+	Login           bool
 	Givable         bool     // the copy's user can make it an owner, and still acts as the owner then
 	Groups          []string // whose privileges it inherits
 	Becomes         []string // by SET ROLE
@@ -88,6 +89,13 @@ func (r *rights) acts(name, as string) bool {
 	return name == as || r.Roles[name].Super || slices.Contains(r.Roles[name].Groups, as)
 }
 
+// isGranted reports whether some grants give a role a privilege, directly, through a group or through PUBLIC.
+func (r *rights) isGranted(grants []grant, g grant) bool {
+	return slices.ContainsFunc(grants, func(held grant) bool {
+		return held.Privilege == g.Privilege && held.Passes == g.Passes && (held.Role == "" || g.Role != "" && r.acts(g.Role, held.Role))
+	})
+}
+
 // isRestricted reports whether the policies of a table apply to a role.
 func (r *rights) isRestricted(name, owner string, forced bool) bool {
 	return !r.Roles[name].Bypasses && (forced || !r.acts(name, owner))
@@ -102,6 +110,8 @@ type handover struct {
 	statements    []string
 
 	revocations, returns []string // take them back
+
+	obstacles []ddl.Difference // what the copy's user may not give or revoke
 }
 
 // ownersAndPrivileges lists how the target's privileges differ, and the objects that will show other rows because they run as another role.
@@ -131,17 +141,16 @@ func (x *comparison) ownersAndPrivileges(ctx context.Context) ([]ddl.Difference,
 	for _, o := range ours.Objects {
 		if o.Column == "" {
 			h.give(o, twins[[2]string{o.Schema, ""}])
-			h.grant(o, o.twin)
+			h.grant(o.object.Name, o, o.twin)
 		} else {
 			o.twinColumn = cmp.Or(twins[[2]string{o.What, o.Column}], &owned{})
-			h.grant(o, o.twinColumn)
+			h.grant(o.object.Name, o, o.twinColumn)
 		}
 	}
-	ours.Database.What, ours.Database.twin = theirs.Database.What, theirs.Database
-	h.grant(ours.Database, theirs.Database)
+	h.grantDatabase(x.from.Database)
 	x.targetRights = theirs
 	unchangeable := h.giveDefaults(twins)
-	return slices.Concat(h.difference(x.from.Database), unchangeable, h.missingMemberships(), h.missingStarts(x.to.Database), h.otherRows()), nil
+	return slices.Concat(h.difference(x.from.Database), h.obstacles, unchangeable, h.missingMemberships(), h.missingStarts(x.to.Database), h.otherRows()), nil
 }
 
 // supplyOwner creates a missing role, without a login, rather than let its routine or its view on a secured table run as a superuser.
@@ -168,22 +177,49 @@ func (o *owned) mayRead(table *owned) bool {
 	return o.object.isRoutine() || slices.ContainsFunc(o.object.needs, func(other *object) bool { return other.top() == table.object })
 }
 
-// give changes the owner of an object, unless the user has chosen one. Only a superuser can give it to a role that may not create it.
+// give changes the owner of an object, unless the user has chosen one. Only a superuser can give it to a role that may not create it, so
+// that role gets the privilege for the time of the statement.
 func (h *handover) give(o, schema *owned) {
 	user, owner := h.theirs.User, h.theirs.Roles[o.Owner]
-	if o.twin.Owner != user || o.Owner == user || owner == nil || !owner.Givable {
+	if o.twin.Owner != user || o.Owner == user || owner == nil {
+		return
+	} else if !owner.Givable {
+		h.listOwner(o, "GRANT "+quote(o.Owner)+" TO "+quote(user))
 		return
 	}
-	mayCreate := func(g grant) bool { return g.Privilege == "CREATE" && (g.Role == "" || h.theirs.acts(o.Owner, g.Role)) }
-	if schema != nil && !h.theirs.Roles[user].Super && !h.theirs.acts(o.Owner, schema.Owner) && !slices.ContainsFunc(schema.Grants, mayCreate) {
-		return
+	statement := "ALTER " + o.What + " OWNER TO " + quote(o.Owner)
+	if schema != nil && !h.mayCreateIn(schema, o.Owner) {
+		lend := "GRANT CREATE ON " + schema.What + " TO " + quote(o.Owner)
+		if !h.theirs.acts(user, schema.Owner) {
+			h.listOwner(o, lend)
+			return
+		}
+		statement = lend + "; " + statement + "; REVOKE CREATE ON " + schema.What + " FROM " + quote(o.Owner)
 	}
-	h.statements, h.returns = append(h.statements, "ALTER "+o.What+" OWNER TO "+quote(o.Owner)), append(h.returns, "ALTER "+o.What+" OWNER TO "+quote(user))
+	h.statements, h.returns = append(h.statements, statement), append(h.returns, "ALTER "+o.What+" OWNER TO "+quote(user))
 	o.twin.Owner = o.Owner
 	for i, g := range o.twin.Grants {
 		if g.Role == user {
 			o.twin.Grants[i].Role = o.Owner
 		}
+	}
+}
+
+// mayCreateIn reports whether the copy's user can make a role the owner of something in a schema of the target.
+func (h *handover) mayCreateIn(schema *owned, name string) bool {
+	return h.theirs.Roles[h.theirs.User].Super || h.theirs.acts(name, schema.Owner) || h.theirs.isGranted(schema.Grants, grant{Role: name, Privilege: "CREATE"})
+}
+
+// listOwner lists a role that could alter and drop an object only in the source. The user of the target's URL stands for that of the
+// source's, and for a superuser, which a hosted server does not offer.
+func (h *handover) listOwner(o *owned, remedy string) {
+	if o.Owner == h.ours.User || o.Owner == databaseOwner || h.ours.Roles[o.Owner].Super || h.theirs.acts(o.Owner, o.twin.Owner) {
+		return
+	}
+	object := ddl.Object{Kind: "owner", Name: o.Owner}
+	if !slices.ContainsFunc(h.obstacles, func(d ddl.Difference) bool { return d.Object == object }) {
+		h.obstacles = append(h.obstacles, ddl.Difference{Object: object, Phase: ddl.Cutover, Obstacle: fmt.Sprintf(
+			"%s may not give it objects such as %s, so it could not alter them. Run there: %s", h.theirs.User, o.object.Object, remedy)})
 	}
 }
 

@@ -29,8 +29,8 @@ defaults AS (
 SELECT json_build_object('user', current_user,
 	'database', (SELECT json_build_object('what', 'DATABASE ' || quote_ident(datname), 'owner', pg_get_userbyid(datdba), 'grants', (
 			SELECT json_agg(json_build_object('role', CASE grantee WHEN 0 THEN '' ELSE pg_get_userbyid(grantee) END, 'privilege', privilege_type,
-				'passes', is_grantable)) FROM aclexplode(nullif(coalesce(datacl, acldefault('d', datdba)), '{}')) WHERE privilege_type <> 'CONNECT')) FROM db),
-	'roles', (SELECT json_object_agg(rolname, json_build_object('super', rolsuper, 'bypasses', rolsuper OR rolbypassrls,
+				'passes', is_grantable)) FROM aclexplode(nullif(coalesce(datacl, acldefault('d', datdba)), '{}')))) FROM db),
+	'roles', (SELECT json_object_agg(rolname, json_build_object('super', rolsuper, 'login', rolcanlogin, 'bypasses', rolsuper OR rolbypassrls,
 		'givable', pg_has_role(r.oid, 'USAGE') AND pg_has_role(r.oid, may_set),
 		'starts', (SELECT option_value FROM db, pg_db_role_setting, pg_options_to_table(setconfig)
 			WHERE setrole = r.oid AND setdatabase IN (0, db.oid) AND option_name = 'role' ORDER BY setdatabase DESC LIMIT 1),
