@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http/httptest"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,6 +108,66 @@ func TestLatestTypesThatAreSentAsText(t *testing.T) {
 	l.refuses("x::text", "select mail = 'a@b' from @", "select mail like 'a%' from @", "select count(distinct nick) from @", "select max(ip) from @",
 		"select id from @ order by span", "select net from @ group by net", "select to_jsonb(p) from @", "select span || 'x' from @")
 	l.refuses("cannot be compared", "select count(distinct mails) from @", "select id from @ where ns = '{}'")
+}
+
+// TestLatestTypesInEveryMode expects PostgreSQL's answer or a refusal for each type, and an answer for the usual ones if they have a schema.
+func TestLatestTypesInEveryMode(t *testing.T) {
+	usual := []string{
+		"bool true", "int2 7", "int4 7", "int8 7", "float4 0.1", "float8 0.1", "text 2026-01-02T10:00+02", "varchar(9) a", "char(3) a", "name a",
+		"uuid a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "mood ok", `jsonb {"b":1,"a":[1.50]}`, "jsonb 7", `jsonb "a"`, `json {"b":1,"a":2}`, "date 2026-01-02",
+		"time 10:00:00.5", "timetz 10:00+02", "timestamp 2026-01-02 10:00:00.5", "timestamptz 2026-01-02 10:00:00.5+02", "interval 1 mon 2 days 03:00:00.5",
+		"inet 10.0.0.1", "cidr 10.0.0.0/8", "macaddr 08:00:2b:01:02:03", "macaddr8 08:00:2b:01:02:03:04:05", "xml <a/>", "tsvector a b", "int4range [1,3)",
+		"tstzrange [2026-01-02,)", "daterange [2026-01-02,)",
+	}
+	all := append(slices.Clip(usual), "numeric 1.50", "numeric(5,2) 1.5", "bytea ab", "money 1.5", "oid 7", "bit 1", "bit(4) 0101", "varbit 0101", `"char" 1`, "point (1,2)",
+		"line {1,2,3}", "lseg [(0,0),(1,1)]", "box (1,1),(0,0)", "path [(0,0),(1,1)]", "polygon ((0,0),(1,1),(1,0))", "circle <(0,0),1>", "int4[] {1,2}",
+		"text[] {a}", "date[] {2026-01-02}", "money[] {1}", "hstore a=>1", "tsquery a", "jsonpath $.a", "pg_lsn 0/1", "xid8 7", "tid (1,2)",
+		"regclass pg_class", "int4multirange {[1,3)}")
+	var columns, values []string
+	for i, text := range all {
+		typ, literal, _ := strings.Cut(text, " ")
+		columns, values = append(columns, fmt.Sprintf("c%d %s", i, typ)), append(values, "'"+literal+"'")
+	}
+	for name, mode := range map[string]config{
+		"default":    nil,
+		"schemaless": {"value.converter.schemas.enable": false},
+		"strings":    {"decimal.handling.mode": "string", "binary.handling.mode": "hex", "time.precision.mode": "isostring", "interval.handling.mode": "string"},
+		"connect":    {"decimal.handling.mode": "double", "time.precision.mode": "connect", "hstore.handling.mode": "map", "include.unknown.datatypes": true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := open(t)
+			db.run("ALTER DATABASE " + db.name + " SET timezone = 'UTC'") // that of weir sql
+			db = connect(t, db.name)
+			db.run("CREATE EXTENSION hstore; CREATE TYPE mood AS ENUM ('sad', 'ok'); CREATE TABLE a (id int PRIMARY KEY, "+strings.Join(columns, ", ")+")",
+				"INSERT INTO a VALUES (1, "+strings.Join(values, ", ")+")")
+			l, _ := captureLatest(db, "org.apache.kafka.connect.json.JsonConverter", mode)
+			l.await("select id from @")
+			for i, text := range all {
+				for j, form := range []string{"select c%d::text from @", "select to_jsonb(c%d) from @"} {
+					statement := fmt.Sprintf(form, i)
+					got, want := l.ask(statement), l.want(statement)
+					mayRefuse := j > 0 || i >= len(usual) || name == "schemaless"
+					isRefused := strings.Contains(got, "so write ") || strings.Contains(got, "capture the table with a schema")
+					if got != want && (!isRefused || !mayRefuse) {
+						t.Errorf("%s: %s\n got %s\nwant %s", text, statement, got, want)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestLatestTypesOfASharedTopic(t *testing.T) {
+	db := open(t)
+	db.run(`CREATE TABLE a (id int PRIMARY KEY, code char(4)); CREATE TABLE b (id int PRIMARY KEY, code char(4));
+		INSERT INTO a VALUES (1, 'ab'); INSERT INTO b VALUES (2, 'ab')`)
+	l, _ := captureLatest(db, "org.apache.kafka.connect.json.JsonConverter", config{
+		"table.include.list": "public.a,public.b", "transforms": "one", "transforms.one.type": "org.apache.kafka.connect.transforms.RegexRouter",
+		"transforms.one.regex": `(.*)\.b`, "transforms.one.replacement": "$1.a",
+	})
+	rig.Wait(t, "both rows", func() bool { return l.ask("select count(*) from @ where code = 'ab'") == "[[<2>]]" })
+	db.run("INSERT INTO b VALUES (1, 'cd')")
+	rig.Wait(t, "the refusal", func() bool { return strings.Contains(l.ask("select count(*) from @"), "cannot tell two tables") })
 }
 
 // TestLatestTypes has the types whose fields say too little.

@@ -431,41 +431,25 @@ func TestQueryReadsBinaryKeys(t *testing.T) {
 	}
 }
 
-func TestLatestRowsKnowPaddedText(t *testing.T) {
+func TestLatestRowsHaveCharOnlyIfTheTopicSaysSo(t *testing.T) {
 	q := newQuerier(t)
 	const declared = `,"parameters":{"__debezium.source.column.type":%q}`
-	const unknown = "error: …may be char(n)…rtrim(x)…"
-	for topic, c := range map[string]struct{ origin, more, second, want string }{
-		"char":     {`,"types":{"c":"bpchar"}`, "", "abcd", "1"},
-		"text":     {`,"types":{}`, "", "abcd", "0"},
-		"renamed":  {`,"types":{"b":"bpchar"}`, "", "abcd", unknown},
-		"earlier":  {`,"first":true`, "", "abcé", unknown},
-		"foreign":  {"", "", "abcd", unknown},
-		"resized":  {"", "", "abcdef", unknown},
-		"bpchar":   {"", fmt.Sprintf(declared, "BPCHAR"), "abcd", "1"},
-		"declared": {"", fmt.Sprintf(declared, "TEXT"), "abcd", "0"},
+	for topic, c := range map[string]struct{ origin, more, want string }{
+		"char":     {`,"types":{"c":"bpchar"}`, "", "1"},
+		"text":     {`,"types":{"c":"text"}`, "", "0"},
+		"shared":   {`,"shared":true,"types":{"c":"bpchar"}`, "", "1"},
+		"both":     {`,"shared":true,"types":{"c":"bpchar|text"}`, "", "error: …x::text…"},
+		"foreign":  {"", "", "0"},
+		"bpchar":   {"", fmt.Sprintf(declared, "BPCHAR"), "1"},
+		"declared": {"", fmt.Sprintf(declared, "TEXT"), "0"},
 	} {
 		table := capturedTable{"t", []string{column("c", "string", c.more)}}
-		q.fill(topic, pairs(table.event(0, `,"c":"ab  "`), table.event(2, `,"c":"`+c.second+`"`))...)
+		q.fill(topic, pairs(table.event(0, `,"c":"ab  "`), table.event(2, `,"c":"abcd"`))...)
 		if c.origin != "" {
 			q.origin(topic, c.origin)
 		}
 		q.expect("select count(*) from latest."+topic+" where c = 'ab'", c.want)
 	}
-	q.fill("plain", pairs(`a={"c":"ab  "}`)...)
-	free := capturedTable{"t", []string{column("c", "string", "")}}
-	q.fill("uneven", pairs(free.event(0, `,"c":"a "`), free.event(1, `,"c":"abc"`), free.event(2, `,"c":"a"`), free.event(3, `,"c":""`))...)
-	q.fill("few", pairs(free.event(0, `,"c":"a "`), free.event(2, `,"c":"a"`))...)
-	q.expect(
-		"select id from latest.uneven where c = 'a'", "2",
-		"select id from latest.few where c = 'a'", "2",
-		"select c, length(rtrim(c)), length(concat(c)) from latest.foreign where id = 0", "ab   2 4",
-		"select c::text from latest.foreign", unknown,
-		"select length(c) from latest.foreign", unknown,
-		"select c from latest.foreign group by c", unknown,
-		"select c like 'ab' from latest.foreign", unknown,
-		"select length(c) from latest.plain", "4",
-	)
 }
 
 // withExact gives the first record a header with exact values.

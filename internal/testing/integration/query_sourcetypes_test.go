@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-func TestLatestRowsKeepTheKeysOfARenamedTable(t *testing.T) {
+func TestLatestRowsMergeTheKeysOfOneTableOnly(t *testing.T) {
 	q := newQuerier(t)
 	key := func(table string, id int) string {
 		return fmt.Sprintf(`{"schema":{"type":"struct","name":"db.public.%s.Key","fields":[%s]},"payload":{"id":%d}}`, table, column("id", "int32", ""), id)
@@ -21,8 +21,57 @@ func TestLatestRowsKeepTheKeysOfARenamedTable(t *testing.T) {
 	event := func(table string, id int) string {
 		return key(table, id) + fmt.Sprintf(`={"op":"u","source":{"table":%q},"after":{"id":%d,"c":%[1]q}}`, table, id)
 	}
-	q.fill("t", append(pairs(event("old", 1), event("old", 2), event("new", 1)), &kgo.Record{Key: []byte(key("new", 2))})...)
-	q.expect("select id, c from latest.t", "1 new")
+	tombstone := func(table string, id int) []*kgo.Record { return []*kgo.Record{{Key: []byte(key(table, id))}} }
+	for _, topic := range []string{"renamed", "shared", "foreign"} {
+		q.fill(topic, slices.Concat(pairs(event("old", 1), event("old", 2), event("new", 1)), tombstone("new", 2))...)
+	}
+	q.origin("renamed", "")
+	q.origin("shared", `,"shared":true`)
+	q.fill("moved", slices.Concat(pairs(event("a", 1), event("a", 2)), tombstone("a", 1), pairs(event("b", 1), event("b", 3)))...)
+	q.fill("deleted", slices.Concat(pairs(event("a", 1)), tombstone("b", 1))...)
+	const refused, byTable = `error: …has the schema "db.public.…two tables…DISTINCT ON…`, "_key, _value -> 'source' ->> 'table'"
+	q.expect(
+		"select id, c from latest.renamed", "1 new",
+		"select count(*) from latest.shared", refused,
+		"select count(*) from latest.foreign", refused,
+		"select count(*) from latest.deleted", refused,
+		"select id, c from latest.moved order by id", "1 b; 2 a; 3 b",
+		"select c from (select distinct on ("+byTable+") * from shared order by "+byTable+", _offset desc) t where id = 1 order by c", "new; old",
+	)
+}
+
+func TestLatestRowsRefuseTheTextOfEncodedTypes(t *testing.T) {
+	q := newQuerier(t)
+	const declared = `,"parameters":{"__debezium.source.column.type":%q}`
+	const decimal, items = `,"name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}`, `,"items":{"type":"int32"}`
+	for topic, c := range map[string]struct{ name, kind, more, sent, shown string }{
+		"money":   {"binary money", "bytes", decimal, `"AJY="`, "1.50"},
+		"hex":     {"binary bytea", "string", "", `"0a"`, "0a"},
+		"flag":    {"bit", "boolean", "", "true", "true"},
+		"rounded": {"rounded numeric", "double", "", "1.5", "1.5"},
+		"days":    {"date", "int32", "", "7", "7"},
+		"array":   {"int4[]", "array", items, "[1,2]", "1,2"},
+		"several": {"int4|date", "int32", "", "7", "7"},
+		"bits":    {"", "bytes", `,"name":"io.debezium.data.Bits"`, `"BQ=="`, "…05"},
+		"dhex":    {"", "string", fmt.Sprintf(declared, "VARBINARY"), `"0a"`, "0a"},
+		"dmoney":  {"", "double", fmt.Sprintf(declared, "MONEY"), "1.5", "1.5"},
+		"darray":  {"", "array", items + fmt.Sprintf(declared, "_INT4"), "[1,2]", "1,2"},
+	} {
+		q.fill(topic, pairs(capturedTable{"t", []string{column("c", c.kind, c.more)}}.event(0, `,"c":`+c.sent))...)
+		if c.name != "" {
+			q.origin(topic, fmt.Sprintf(`,"types":{"c":%q}`, c.name))
+		}
+		q.expect("select c from latest."+topic, c.shown, "select count(c), count(distinct c::jsonb) from latest."+topic, "1 1")
+		for _, e := range []string{"c::text", "c || ''", "concat(c)", "c = c", "max(c)", "length(c)"} {
+			q.expect("select "+e+" from latest."+topic, "error: …the topic…jsonb…")
+		}
+	}
+	q.expect(
+		"select c::numeric * 2 from latest.money", "3",
+		"select to_jsonb(c) from latest.money", "error: …x::numeric…",
+		"select length(decode(c::jsonb #>> '{}', 'hex')) from latest.hex", "1",
+		"select to_jsonb(c) ->> 0 from latest.array", "1",
+	)
 }
 
 func TestLatestRowsRefuseTypesThatDoNotCompareAsText(t *testing.T) {
@@ -35,6 +84,7 @@ func TestLatestRowsRefuseTypesThatDoNotCompareAsText(t *testing.T) {
 		"declared": {"", `,"parameters":{"__debezium.source.column.type":"CITEXT"}`, refused},
 		"ranged":   {"", `,"parameters":{"__debezium.source.column.type":"INT4RANGE"}`, refused},
 		"mysql":    {"", `,"parameters":{"__debezium.source.column.type":"MEDIUMTEXT"}`, "0"},
+		"domain":   {"", `,"parameters":{"__debezium.source.column.type":"SEMVER"}`, refused},
 		"name":     {`,"types":{"c":"name"}`, "", "0"},
 	} {
 		q.fill(topic, pairs(capturedTable{"t", []string{column("c", "string", c.more)}}.event(0, `,"c":"Ab"`))...)

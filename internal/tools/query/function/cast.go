@@ -25,7 +25,7 @@ func KeepsForm(from, to value.Type) bool {
 	case to == value.Text:
 		return from == value.UUID || from == value.Enum || from == value.JSON
 	}
-	return from == value.Bool && to.IsInteger() || to == value.JSONB && (from == value.JSON || from == value.Mixed)
+	return from == value.Bool && to.IsInteger() || to == value.JSONB && from.IsHeldAsJSON()
 }
 
 // Cast returns the function for a cast that changes the form, or nil if there is no such cast.
@@ -45,8 +45,8 @@ func (c *Catalog) format(t value.Type, v value.Value) string {
 
 func (c *Catalog) conversion(from, to value.Type) conversion {
 	switch {
-	case from == value.Padded:
-		return nil
+	case from.IsEncoded():
+		return c.scalarConversion(to)
 	case from == value.Char && to == value.Text:
 		return func(v value.Value) value.Value { return value.OfText(strings.TrimRight(v.Text, " ")) }
 	case from == value.Inet && to == value.Text:
@@ -57,7 +57,7 @@ func (c *Catalog) conversion(from, to value.Type) conversion {
 		return c.numberConversion(from, to)
 	case from.IsInteger() && to == value.Bool:
 		return func(v value.Value) value.Value { return value.OfBool(v.Int != 0) }
-	case from == value.JSONB && (to.IsNumber() || to == value.Bool):
+	case from == value.JSONB:
 		return c.scalarConversion(to)
 	}
 	return c.timeConversion(from, to)
@@ -111,11 +111,13 @@ func (c *Catalog) nearestInteger(from, to value.Type, v value.Value) int64 {
 	return n
 }
 
-// scalarConversion takes a number or a boolean out of a jsonb.
+// scalarConversion takes a number or a boolean out of a jsonb. It returns nil for another type.
 func (c *Catalog) scalarConversion(to value.Type) conversion {
 	wanted, via := "number", value.Numeric
 	if to == value.Bool {
 		wanted, via = "boolean", to
+	} else if !to.IsNumber() {
+		return nil
 	}
 	convert := c.numberConversion(via, to)
 	return func(v value.Value) value.Value {

@@ -158,7 +158,7 @@ func (c *Catalog) appendJSON(dst []byte, t value.Type, v value.Value) []byte {
 		return value.AppendJSONString(dst, value.FormatInstant(v, local))
 	case t == value.TimestampTZ:
 		return value.AppendJSONString(dst, value.FormatInstant(v, local+"-07:00"))
-	case t == value.Mixed:
+	case t == value.Mixed, t == value.Collection:
 		return append(dst, v.Text...)
 	case t == value.Bool, t == value.JSON, t == value.JSONB, t.IsNumber() && isFinite(v.Float) && v.Text != "NaN":
 		return append(dst, c.format(t, v)...)

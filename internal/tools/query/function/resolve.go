@@ -29,8 +29,7 @@ func (c *Catalog) Find(name string, types []value.Type) (best *Function) {
 
 // takesPadding reports whether a function gets its first argument with the spaces at its end, which a cast to text would remove.
 func takesPadding(name string, types []value.Type) bool {
-	return types[0] == value.Char && slices.Contains([]string{"~~", "~~*", "~", "~*", "octet_length"}, name) ||
-		types[0] == value.Padded && len(types) == 1 && (name == "rtrim" || name == "btrim")
+	return types[0] == value.Char && slices.Contains([]string{"~~", "~~*", "~", "~*", "octet_length"}, name)
 }
 
 func (c *Catalog) withPadding(name string, types []value.Type) *Function {
@@ -78,8 +77,14 @@ func (c *Catalog) generic(name string, types []value.Type) *Function {
 			types[i] = value.Text
 		}
 	}
-	if f := c.genericText(name, types); f != nil || slices.Contains(types, value.Opaque) { // its JSON need not be a string
+	if slices.Contains(types, value.Encoded) && name != "decimal" {
+		return nil
+	}
+	if f := c.genericText(name, types); f != nil && !slices.Contains(types, value.Collection) {
 		return f
+	}
+	if slices.Contains(types, value.Opaque) { // its JSON need not be a string
+		return nil
 	}
 	return c.genericJSON(name, types)
 }

@@ -20,13 +20,13 @@ type Definition struct {
 
 // Definition returns nil unless the table has the latest rows of a captured one.
 func (t *Table) Definition() *Definition {
-	current, past := t.history.fields()
+	current := slices.Clip(t.fields.current)
 	hasEvents := t.shape.columns[Operation].Kinds&^cell.Set(cell.Null) != 0
 	if !t.IsLatest || t.store != nil || !hasEvents && current == nil || t.IsOfUse(Value) {
 		return nil
 	}
 	for _, c := range t.shape.columns[FirstField:] {
-		if !past[c.Name] { // it is of rows without a schema
+		if _, found := t.fields.isCurrent[c.Name]; !found { // it is of rows without a schema
 			current = append(current, data.Field{Name: c.Name})
 		}
 	}
@@ -44,21 +44,22 @@ func (t *Table) Definition() *Definition {
 
 // Dropped returns the columns that the captured table no longer has.
 func (t *Table) Dropped() (columns []int) {
-	current, all := t.history.fields()
-	for _, f := range current {
-		delete(all, f.Name)
-	}
-	for name := range all {
-		if column, found := t.shape.byName[name]; found {
+	for name, isCurrent := range t.fields.isCurrent {
+		if column, found := t.shape.byName[name]; found && !isCurrent {
 			columns = append(columns, column)
 		}
 	}
 	return columns
 }
 
-// fields returns those of the captured layouts that no other is known to follow, and those of all.
-func (h history) fields() (current []data.Field, all map[string]bool) {
-	all = map[string]bool{}
+// capturedFields are the fields of the captured layouts.
+type capturedFields struct {
+	current   []data.Field    // of the layouts that no other is known to follow
+	isCurrent map[string]bool // for those of all layouts
+}
+
+func (h history) fields() capturedFields {
+	all := capturedFields{isCurrent: map[string]bool{}}
 	for _, l := range slices.SortedFunc(maps.Keys(h), func(a, b lineage) int { return cmp.Compare(a.name, b.name) }) {
 		if !l.isCaptured {
 			continue
@@ -66,13 +67,13 @@ func (h history) fields() (current []data.Field, all map[string]bool) {
 		for _, own := range slices.Backward(h[l]) {
 			isCurrent := !slices.ContainsFunc(h[l], func(other layout) bool { return other.last.compare(&own.last) > 0 })
 			for _, f := range own.row.Schema.Fields {
-				if all[f.Name] = true; isCurrent {
-					current = append(current, f)
+				if all.isCurrent[f.Name] = all.isCurrent[f.Name] || isCurrent; isCurrent {
+					all.current = append(all.current, f)
 				}
 			}
 		}
 	}
-	return current, all
+	return all
 }
 
 // labelsOf returns nil if a part is there twice, since a label may have a comma. Any other such label is merely not found.

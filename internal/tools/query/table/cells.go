@@ -108,6 +108,8 @@ func stringCell(quoted []byte, s *data.Schema) cell.Cell {
 		if decoded, err := base64.StdEncoding.AppendDecode([]byte{}, text); err == nil { // a UUID is not Base64
 			return cell.Cell{Kind: cell.Bytes, Text: decoded}
 		}
+	case s.Name == "io.debezium.time.IsoDate": // a date has no zone
+		return textCell(bytes.TrimSuffix(text, []byte("Z")))
 	case isTimeOfDay(text, s): // without its last zeros it compares as text with any literal
 		return cell.Cell{Kind: cell.Text, Text: bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))}
 	case s.Name != "" && (string(text) == cell.Infinity || string(text) == cell.NegativeInfinity):

@@ -264,6 +264,8 @@ func (d *decoder) addField(position int, name, text []byte, schema *data.Schema)
 		d.add(column, cell.Cell{Kind: cell.Unknown}, schema)
 	case d.exact[string(name)] != "":
 		d.addExact(column, jsonCell(text, schema), schema, d.exact[string(name)])
+	case d.table.capture.isDocument(name, schema):
+		d.add(column, documentCell(jsonCell(text, schema)), schema)
 	default:
 		d.add(column, jsonCell(text, schema), schema)
 	}

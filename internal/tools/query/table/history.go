@@ -65,7 +65,9 @@ func (t *Table) absorb(d *decoder) (hasChanged bool) {
 			}
 		}
 	}
-	t.history, hasChanged = t.history.with(d.seen)
+	if t.history, hasChanged = t.history.with(d.seen); hasChanged {
+		t.fields = t.history.fields()
+	}
 	return hasChanged
 }
 

@@ -46,10 +46,11 @@ func (a *moment) compare(b *moment) int {
 	return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.eventTime, b.eventTime))
 }
 
-// version is the last record of a key in one partition.
+// version is the last record of a key in one partition, and with one name of its schema.
 type version struct {
 	moment
 	source    int32 // see [source.id]
+	keySchema int32 // see [outcome.keySchemas]
 	isDeleted bool
 	isSwept   bool // a mark shows that the row is gone, unless it has a later record, which may need its long values
 	row       []byte
@@ -70,6 +71,7 @@ type latest struct {
 type outcome struct {
 	rows        *scratch.Spool
 	truncations map[truncation]moment // the last ones
+	keySchemas  map[string]int32      // numbers the names that [decoder.appendIdentity] leaves out
 	keyless     int64
 	spread      int64 // the keys that are in several partitions
 }
@@ -79,7 +81,7 @@ type truncation struct{ source, partition int32 }
 
 // The memory of a key beside its bytes, and the number of files.
 const (
-	keyBytes    = 176
+	keyBytes    = 184
 	bucketCount = 32
 )
 
@@ -93,7 +95,7 @@ func (t *Table) readLatest(ctx context.Context, used []bool) (*scratch.Spool, er
 	if err != nil {
 		return nil, err
 	}
-	o := &outcome{rows: t.catalog.Disk.NewSpool()}
+	o := &outcome{rows: t.catalog.Disk.NewSpool(), keySchemas: map[string]int32{}}
 	l := t.newLatest(o)
 	defer func() { l.close() }()
 	err = t.settle(used, func(d *decoder) error {
@@ -139,7 +141,9 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 			l.keyless++
 		default:
 			v.isSwept = sweeps.sweep(d, r)
-			key, v.row = d.appendIdentity(key[:0], r), d.row
+			var name string
+			key, name = d.appendIdentity(key[:0], r)
+			v.keySchema, v.row = l.numberOf(name), d.row
 			return l.add(key, v)
 		}
 		return nil
@@ -150,26 +154,64 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 	return cmp.Or(err, l.table.checkAccess(d))
 }
 
-// appendIdentity appends what makes two keys the same. Of their schema, which may have a new id or version, that is only the name. Not even
-// that counts for a captured table, which may be renamed, as in a sink. Debezium names the schema of its keys TABLE.Key.
-func (d *decoder) appendIdentity(dst []byte, r *kgo.Record) []byte {
+// appendIdentity appends what makes two keys the same. Of their schema, which may have a new id or version, that is only the name.
+//
+// The keys of a captured table have the schema TABLE.Key, and it may be renamed. So that name is no part of the identity. It is returned
+// instead, unless the topic is known to have one table: see [latest.checkTables].
+func (d *decoder) appendIdentity(dst []byte, r *kgo.Record) (_ []byte, schemaName string) {
 	switch {
 	case d.table.store != nil: // each task has a store of its own
-		return append(binary.BigEndian.AppendUint32(dst, uint32(r.Partition)), r.Key...)
+		return append(binary.BigEndian.AppendUint32(dst, uint32(r.Partition)), r.Key...), ""
 	case d.key.Window == nil && (d.key.Origin == "schema" || d.key.Origin == "envelope"):
 		dst = append(dst, 1)
-		if s := d.key.Schema(); s != nil && !d.table.capture.isCaptured && !strings.HasSuffix(s.Name, ".Key") {
+		switch s := d.key.Schema(); {
+		case s == nil, d.table.capture.isOfOneTable:
+		case d.table.capture.isCaptured, strings.HasSuffix(s.Name, ".Key"):
+			schemaName = s.Name
+		default:
 			dst = append(dst, s.Name...)
 		}
-		return append(append(dst, 0), d.key.Text...)
+		return append(append(dst, 0), d.key.Text...), schemaName
 	}
-	return append(append(dst, 0), r.Key...)
+	return append(append(dst, 0), r.Key...), ""
 }
+
+func (o *outcome) numberOf(keySchema string) int32 {
+	n, found := o.keySchemas[keySchema]
+	if !found {
+		n = int32(len(o.keySchemas))
+		o.keySchemas[keySchema] = n
+	}
+	return n
+}
+
+// checkTables takes the versions of a key in their order. If they have two names of a schema, they are of two tables, or of one that was
+// renamed. Nothing tells which, and both give the same rows only if the row under the earlier name is gone.
+func (l *latest) checkTables(versions []version) error {
+	last := &versions[len(versions)-1]
+	for i := range versions {
+		v := &versions[i]
+		if v == last || !l.isLive(v) || slices.ContainsFunc(versions[i+1:], func(later version) bool { return later.keySchema == v.keySchema }) {
+			continue
+		}
+		names := make([]string, len(l.keySchemas))
+		for name, n := range l.keySchemas {
+			names[n] = name
+		}
+		return fmt.Errorf("%s-%d, offset %d: the key has the schema %q, and later %q, so %s cannot tell two tables from one that was renamed; "+
+			"give each table its own topic, or choose the rows with SELECT DISTINCT ON (_key, _value -> 'source' ->> 'table') * FROM %[1]q "+
+			"ORDER BY _key, _value -> 'source' ->> 'table', _offset DESC",
+			l.table.topic.Name, v.partition, v.offset, names[v.keySchema], names[last.keySchema], l.table)
+	}
+	return nil
+}
+
+func (l *latest) isLive(v *version) bool { return !v.isDeleted && !v.isSwept && !l.isTruncated(v) }
 
 // add takes the versions of a partition in their order.
 func (l *latest) add(key []byte, v version) error {
 	versions := l.byKey[string(key)]
-	i := slices.IndexFunc(versions, func(old version) bool { return old.partition == v.partition })
+	i := slices.IndexFunc(versions, func(old version) bool { return old.partition == v.partition && old.keySchema == v.keySchema })
 	if i < 0 {
 		i, versions = len(versions), append(versions, version{isDeleted: true, moment: moment{offset: -1}})
 		l.byKey[string(key)], l.bytes = versions, l.bytes+keyBytes+int64(len(key))
@@ -230,7 +272,7 @@ func (l *latest) spill() error {
 			encoded = kbin.AppendInt32(kbin.AppendBool(cell.AppendRow(encoded[:0], []byte(key)), v.isDeleted), v.partition)
 			encoded = kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(encoded, v.offset), v.time), v.eventTime)
 			encoded = kbin.AppendVarint(kbin.AppendInt16(kbin.AppendVarlong(encoded, v.producer), v.epoch), v.source)
-			encoded = append(kbin.AppendBool(encoded, v.isSwept), v.row...)
+			encoded = append(kbin.AppendBool(kbin.AppendVarint(encoded, v.keySchema), v.isSwept), v.row...)
 			if err := l.buckets[maphash.String(l.seed, key)%bucketCount].Add(encoded); err != nil {
 				return err
 			}
@@ -246,7 +288,7 @@ func (l *latest) addSpilled(encoded []byte) error {
 	in := kbin.Reader{Src: rest}
 	v := version{isDeleted: in.Bool()}
 	v.moment = moment{partition: in.Int32(), offset: in.Int64(), time: in.Int64(), eventTime: in.Int64(), producer: in.Varlong(), epoch: in.Int16()}
-	v.source, v.isSwept = in.Varint(), in.Bool()
+	v.source, v.keySchema, v.isSwept = in.Varint(), in.Varint(), in.Bool()
 	v.row = in.Src
 	return l.add(key, v)
 }
@@ -278,19 +320,28 @@ func (l *latest) close() {
 	}
 }
 
+// merge sorts the versions of a key, and completes the last.
+func (l *latest) merge(versions []version) error {
+	if len(versions) == 1 {
+		return nil
+	}
+	if slices.ContainsFunc(versions, func(v version) bool { return v.partition != versions[0].partition }) {
+		l.spread++
+	}
+	slices.SortFunc(versions, func(a, b version) int { return cmp.Or(a.compare(&b.moment), cmp.Compare(a.partition, b.partition)) })
+	for i := 1; i < len(versions); i++ {
+		versions[i].row = fillUnknown(versions[i].row, versions[i-1].row)
+	}
+	return l.checkTables(versions)
+}
+
 func (l *latest) writeRows() error {
 	current := make([]*version, 0, len(l.byKey))
 	for _, versions := range l.byKey {
-		if len(versions) > 1 {
-			l.spread++
-			slices.SortFunc(versions, func(a, b version) int {
-				return cmp.Or(a.compare(&b.moment), cmp.Compare(a.partition, b.partition))
-			})
-			for i := 1; i < len(versions); i++ {
-				versions[i].row = fillUnknown(versions[i].row, versions[i-1].row)
-			}
+		if err := l.merge(versions); err != nil {
+			return err
 		}
-		if v := &versions[len(versions)-1]; !v.isDeleted && !v.isSwept && !l.isTruncated(v) {
+		if v := &versions[len(versions)-1]; l.isLive(v) {
 			current = append(current, v)
 		}
 	}

@@ -37,6 +37,7 @@ type Table struct {
 	shape        shape
 	sampled      int // how many columns the sample has
 	history      history
+	fields       capturedFields // of the history
 	isRevised    bool
 	capture      capture
 	spans        []span // by partition

@@ -53,15 +53,11 @@ type typing struct {
 	isMixed     bool
 	instant     value.Type // the widest
 	hasDuration bool       // a text ends like one
-	padding     padding
 	proven      value.Type // by a value of [exactValues], where the field has another
 }
 
 func (t *typing) observe(c cell.Cell) {
 	t.counts[familyOfKind(c.Kind)]++
-	if c.Kind == cell.Text || c.Kind == cell.Time {
-		t.padding.observe(c.Text)
-	}
 	if c.Kind == cell.Text && len(c.Text) > 0 && c.Text[len(c.Text)-1] == 's' {
 		t.hasDuration = true
 	} else if c.Kind == cell.Time && t.instant != value.TimestampTZ {
@@ -82,7 +78,6 @@ func instantType(text []byte) value.Type {
 func (t *typing) merge(other typing) {
 	t.instant, t.hasDuration = max(t.instant, other.instant), t.hasDuration || other.hasDuration
 	t.proven = max(t.proven, other.proven)
-	t.padding.merge(other.padding)
 	counts, total := other.counts[numbers:], 0
 	for _, n := range counts {
 		total += n
@@ -98,9 +93,11 @@ func (t *Table) Type(column int) value.Type {
 	if column < FirstField {
 		return t.ownType(column, c)
 	}
-	if typ := t.capturedType(c); typ != value.Unknown {
-		return typ
-	}
+	return t.capturedType(c, t.sentType(c))
+}
+
+// sentType returns the type that the schemas and the values of a field give it.
+func (t *Table) sentType(c *Column) value.Type {
 	// A string that looks like a time is text if others do not, or if a table has declared it so.
 	isDeclared := c.Schema != nil && c.Schema.Name == "" && t.isOfChanges()
 	switch f := c.typing.family; {
@@ -204,7 +201,7 @@ type strictColumn struct {
 func (s *Scanner) Strict() {
 	for i := FirstField; i < len(s.used); i++ {
 		c, typ := s.table.shape.columns[i], s.table.Type(i)
-		if s.used[i] && c.typing.family != noFamily && c.typing.family < documents && typ != value.Mixed && !typ.IsText() {
+		if s.used[i] && c.typing.family != noFamily && c.typing.family < documents && !typ.IsHeldAsJSON() && !typ.IsText() {
 			s.strict = append(s.strict, strictColumn{i, c.Name, typ, c.typing.family})
 		}
 	}

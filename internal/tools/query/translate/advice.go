@@ -36,8 +36,11 @@ func adviceForOne(has func(value.Type) bool) string {
 	switch {
 	case has(value.Mixed):
 		return "; the column has values of several types, so cast it, as in x::text, or leave out the rarer ones with --on-error"
-	case has(value.Padded):
-		return "; the column may be char(n), and its topic does not say, so write rtrim(x) for it without the spaces at its end, or concat(x) with them"
+	case has(value.Encoded):
+		return "; the topic does not have the column in the form of its type, so write x::numeric for a number, " +
+			"x::jsonb for the value that was sent, or x::jsonb #>> '{}' for the text of that"
+	case has(value.Collection):
+		return "; the topic has the column as JSON, so write to_jsonb(x)"
 	case has(value.Opaque):
 		return "; the column's source does not treat it as plain text, so write x::text for its text, or lower(x::text) to ignore case as citext does"
 	case has(value.Char), has(value.TimeTZ), has(value.Inet):
@@ -75,7 +78,7 @@ func (t *translator) refuseCall(name string, arguments []expr) {
 	}
 	signatures := mapped(t.catalog.Named(name), func(f *function.Function) string { return "(" + list(f.Params, value.Type.String) + ")" })
 	advice := ""
-	needsCast := func(typ value.Type) bool { return typ == value.Mixed || typ == value.Padded || typ.IsOpaque() }
+	needsCast := func(typ value.Type) bool { return typ == value.Mixed || typ.IsEncoded() || typ.IsOpaque() }
 	if slices.ContainsFunc(types, needsCast) || len(signatures) == 0 {
 		advice = adviceFor(types...)
 	} else {

@@ -19,7 +19,7 @@ func (t Type) FromCell(c cell.Cell) (Value, error) {
 		return OfBytes(string(c.Text)), nil
 	case t.IsText():
 		return OfText(c.String()), nil
-	case t == JSONB || t == Mixed:
+	case t.IsHeldAsJSON():
 		if c.Kind == cell.JSON || c.Kind == cell.Bool || c.Kind.IsNumber() && c.Text[len(c.Text)-1] <= '9' {
 			return OfText(string(c.Text)), nil
 		}
@@ -57,7 +57,7 @@ func (t Type) Cell(v Value) cell.Cell {
 		return of(cell.Bytes, v.Text)
 	case JSON, JSONB:
 		return of(cell.JSON, v.Text)
-	case Mixed:
+	case Mixed, Encoded, Collection:
 		if v.Text[0] != '"' {
 			return of(cell.JSON, v.Text)
 		}

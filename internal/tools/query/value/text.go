@@ -162,7 +162,7 @@ func (t Type) Format(v Value) (string, error) {
 	case JSONB:
 		text, err := AppendJSONB(nil, []byte(v.Text))
 		return string(text), err
-	case Mixed:
+	case Mixed, Encoded, Collection:
 		return JSONText(JSON, []byte(v.Text))
 	default:
 		return v.Text, nil

@@ -47,15 +47,18 @@ const (
 	Opaque // of a captured column that is sent as text, but does not compare so; it can only be shown or cast
 	Inet   // likewise; its cast to text adds a mask
 	Char   // char(n), whose spaces at the end count only where it is shown or matched
-	Padded // of a column that is either char(n) or text; only what is the same for both is allowed
 	Mixed  // of a column whose values have several types; they are held as JSON, and can only be shown or cast
+	// Encoded is of a captured column that is not sent in a form of its own type, such as money or a point. It is held as JSON, and since its
+	// text in the database is unknown, it can only be shown, or cast to jsonb or a number.
+	Encoded
+	Collection // likewise, but its JSON is what to_json gives, as for an array of integers
 )
 
 // String returns PostgreSQL's name.
 func (t Type) String() string {
 	return [...]string{
 		"unknown", "boolean", "smallint", "integer", "bigint", "numeric", "real", "double precision", "date", "timestamp", "timestamptz", "time",
-		"interval", "text", "uuid", "enum", "bytea", "json", "jsonb", "timetz", "opaque", "inet", "character", "padded text", "mixed",
+		"interval", "text", "uuid", "enum", "bytea", "json", "jsonb", "timetz", "opaque", "inet", "character", "mixed", "encoded", "collection",
 	}[t]
 }
 
@@ -73,15 +76,21 @@ func (t Type) IsInstant() bool { return Date <= t && t <= TimestampTZ }
 
 // IsText reports whether the type holds any text.
 func (t Type) IsText() bool {
-	return t == Text || t == Enum || t == Char || t == Padded || t.IsOpaque()
+	return t == Text || t == Enum || t == Char || t.IsOpaque()
 }
 
 // IsOpaque reports whether the text of a value is all that is known of the type.
 func (t Type) IsOpaque() bool { return t == Opaque || t == Inet }
 
+// IsEncoded reports whether not even the text of a value is known.
+func (t Type) IsEncoded() bool { return t == Encoded || t == Collection }
+
+// IsHeldAsJSON reports whether the form of a value is JSON, which holds any value.
+func (t Type) IsHeldAsJSON() bool { return t == JSON || t == JSONB || t == Mixed || t.IsEncoded() }
+
 // IsOrdered reports whether values of the type can be compared.
 func (t Type) IsOrdered() bool {
-	return t != JSON && t != TimeTZ && t != Padded && t != Mixed && !t.IsOpaque()
+	return t != JSON && t != TimeTZ && t != Mixed && !t.IsOpaque() && !t.IsEncoded()
 }
 
 // Widens reports whether values of the type convert implicitly to another.
