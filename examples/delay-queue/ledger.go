@@ -25,20 +25,21 @@ type outcome struct {
 
 // ledger consumes all of the shop's topics and tracks each order from those records alone.
 type ledger struct {
-	cl   *kgo.Client
-	done chan struct{}
+	cl    *kgo.Client
+	story *story
+	done  chan struct{}
 
 	mu      sync.Mutex
 	all     map[string]*outcome
 	changed chan struct{} // closed and replaced after each poll
 }
 
-func openLedger(ctx context.Context, brokers []string) (*ledger, error) {
+func openLedger(ctx context.Context, brokers []string, story *story) (*ledger, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(placed, paid, unpaid), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return nil, err
 	}
-	l := &ledger{cl: cl, done: make(chan struct{}), all: map[string]*outcome{}, changed: make(chan struct{})}
+	l := &ledger{cl: cl, story: story, done: make(chan struct{}), all: map[string]*outcome{}, changed: make(chan struct{})}
 	go func() {
 		defer close(l.done)
 		for {
@@ -46,7 +47,7 @@ func openLedger(ctx context.Context, brokers []string) (*ledger, error) {
 			if fetches.IsClientClosed() || ctx.Err() != nil {
 				return
 			}
-			now := time.Now().UnixMilli()
+			now := time.Now()
 			l.mu.Lock()
 			fetches.EachRecord(func(r *kgo.Record) { l.apply(r, now) })
 			close(l.changed)
@@ -62,7 +63,7 @@ func (l *ledger) close() {
 	<-l.done
 }
 
-func (l *ledger) apply(r *kgo.Record, now int64) {
+func (l *ledger) apply(r *kgo.Record, now time.Time) {
 	var o order
 	if json.Unmarshal(r.Value, &o) != nil {
 		return
@@ -72,13 +73,18 @@ func (l *ledger) apply(r *kgo.Record, now int64) {
 		entry = &outcome{order: o}
 		l.all[o.ID] = entry
 	}
-	switch r.Topic {
-	case placed:
-		entry.Placed = true
-	case paid:
+	if r.Timestamp.UnixMilli() < l.story.start.UnixMilli() { // it arrived in an earlier run
+		now = r.Timestamp
+	}
+	switch {
+	case r.Topic == placed:
+		entry.order, entry.Placed = o, true // a payment from the page has only the ID
+	case r.Topic == unpaid:
+		entry.Arrived, entry.Deliveries = now.UnixMilli(), entry.Deliveries+1
+		l.story.canceled(entry.order, now)
+	case !entry.Paid:
 		entry.Paid = true
-	default:
-		entry.Arrived, entry.Deliveries = now, entry.Deliveries+1
+		l.story.paid(entry.order, now)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Command delay-queue is a shop that cancels orders that are not paid in time. Each order schedules a reminder in
-// the delay queue, and a payment cancels it, so a delivered reminder means that the order is overdue. A web page
-// shows when each order was due and when its reminder arrived.
+// the delay queue, and a payment cancels it, so a delivered reminder means that the order is overdue. The terminal
+// and a web page show what becomes of each order.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -139,6 +140,10 @@ func pingBrokers(ctx context.Context, brokers []string) error {
 
 // runShop runs the shop together with an embedded delay service.
 func runShop(ctx context.Context, o options, brokers []string, stdout, stderr io.Writer) error {
+	story := newStory(stderr, math.MaxInt)
+	if o.once {
+		story.limit = 2
+	}
 	delays, err := service.New(service.Config{ //nolint:contextcheck // it listens until Run ends
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")},
 		Dir:        filepath.Join(o.data, "index"), Listen: "127.0.0.1:0",
@@ -158,7 +163,7 @@ func runShop(ctx context.Context, o options, brokers []string, stdout, stderr io
 		case <-shopCtx.Done():
 			return nil
 		}
-		s, err := openShop(shopCtx, brokers, delays.URL())
+		s, err := openShop(shopCtx, brokers, delays.URL(), story)
 		if err != nil {
 			return err
 		}
@@ -173,19 +178,20 @@ func runShop(ctx context.Context, o options, brokers []string, stdout, stderr io
 
 // once places orders, waits for the outcome of each, and prints the counts. It fails if it is interrupted before that.
 func (s *shop) once(ctx context.Context, o options, stdout, stderr io.Writer) error {
-	printf(stderr, "%d orders have about %s to be paid\n", o.orders, o.wait)
+	printf(stderr, "Placing %d orders, each with %s to %s to be paid. The first outcomes of each kind:\n", o.orders, o.wait/2, o.wait*3/2)
 	if err := s.place(ctx, o.orders, o.wait); err != nil {
 		return fmt.Errorf("place orders: %w", err)
 	}
-	c, err := s.ledger.awaitOutcomes(ctx, s.run, o.orders)
+	c, err := s.ledger.awaitOutcomes(ctx, s.story.run, o.orders)
 	if err != nil {
 		return fmt.Errorf("some orders have no outcome: %w", err)
 	}
+	s.pay.Wait() // the last payments may still be refused
 	if o.json {
 		err = c.writeJSON(stdout)
 	} else {
-		printf(stdout, "%d orders: %d not paid in time, %d paid; %d reminders were early; lateness p50 %d ms, p99 %d ms\n",
-			c.Scheduled, c.Fired, c.Cancelled, c.Early, c.P50, c.P99)
+		printf(stdout, "%d orders: %d paid, %d canceled; %d reminders were early; lateness p50 %d ms, p99 %d ms\n",
+			c.Scheduled, c.Cancelled, c.Fired, c.Early, c.P50, c.P99)
 	}
 	if err == nil && (c.Scheduled != c.Fired+c.Cancelled || c.Early > 0) {
 		err = errors.New("the counts are inconsistent")
@@ -193,12 +199,13 @@ func (s *shop) once(ctx context.Context, o options, stdout, stderr io.Writer) er
 	return err
 }
 
-// live places an order every second and shows all orders on a web page.
+// live places an order every second and serves the web page.
 func (s *shop) live(ctx context.Context, o options, stderr io.Writer) error {
+	printf(stderr, "Placing an order every second, each with %s to %s to be paid. Press Ctrl-C to exit.\n", o.wait/2, o.wait*3/2)
 	g, ctx := errgroup.WithContext(ctx)
 	if o.http != "off" {
 		g.Go(func() error {
-			return s.serveWeb(ctx, o.http, func(url string) { printf(stderr, "the orders are at %s\n", url) })
+			return s.serveWeb(ctx, o.http, func(url string) { printf(stderr, "Watch and pay the orders at %s\n", url) })
 		})
 	}
 	g.Go(func() error {

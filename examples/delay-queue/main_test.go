@@ -19,7 +19,8 @@ import (
 
 func TestOnce(t *testing.T) {
 	var out bytes.Buffer
-	if err := run(t.Context(), []string{"-once", "-json", "-orders", "100", "-wait", "500ms"}, &out, t.Output()); err != nil {
+	stderr := make(lines, 100)
+	if err := run(t.Context(), []string{"-once", "-json", "-orders", "100", "-wait", "2s"}, &out, stderr); err != nil {
 		t.Fatal(err)
 	}
 	var c map[string]int64
@@ -28,6 +29,15 @@ func TestOnce(t *testing.T) {
 	}
 	if c["scheduled"] != 100 || c["fired"]+c["cancelled"] != 100 || c["early"] != 0 || c["fired"] == 0 || c["cancelled"] == 0 || len(c) != 6 {
 		t.Errorf("the counts are %s", out.String())
+	}
+	var story string
+	for len(stderr) > 0 {
+		story += <-stderr
+	}
+	for line, orders := range map[string]int64{" paid      in time": c["cancelled"], " canceled  not paid by ": c["fired"]} {
+		if want := min(2, int(orders)); strings.Count(story, line) != want {
+			t.Errorf("want %d lines with %q:\n%s", want, line, story)
+		}
 	}
 }
 
@@ -57,7 +67,7 @@ func TestPaymentsAreRetried(t *testing.T) {
 		statuses = statuses[1:]
 	}))
 	defer delays.Close()
-	s, err := openShop(t.Context(), brokers, delays.URL)
+	s, err := openShop(t.Context(), brokers, delays.URL, newStory(io.Discard, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,11 +122,13 @@ func TestPage(t *testing.T) {
 		}
 	}()
 	var page string
-	select {
-	case line := <-stderr:
-		page = strings.TrimSpace(strings.TrimPrefix(line, "the orders are at "))
-	case <-time.After(time.Minute):
-		t.Fatal("there is no page")
+	for found := false; !found; {
+		select {
+		case line := <-stderr:
+			page, found = strings.CutPrefix(strings.TrimSpace(line), "Watch and pay the orders at ")
+		case <-time.After(time.Minute):
+			t.Fatal("there is no page")
+		}
 	}
 	if text := request(t, http.MethodGet, page+"/", http.StatusOK); !strings.Contains(text, "app.js") {
 		t.Errorf("the page is %s", text)
@@ -153,13 +165,46 @@ func request(t *testing.T, method, url string, want int) string {
 
 // TestAnOrderWithTwoOutcomes checks that such an order does not make up for one with no outcome.
 func TestAnOrderWithTwoOutcomes(t *testing.T) {
-	l := &ledger{all: map[string]*outcome{}, changed: make(chan struct{})}
+	l := &ledger{story: newStory(io.Discard, 0), all: map[string]*outcome{}, changed: make(chan struct{})}
 	for _, r := range []struct{ topic, id string }{{placed, "a"}, {placed, "b"}, {paid, "a"}, {unpaid, "a"}} {
-		l.apply(record(r.topic, order{ID: r.id}), 1)
+		l.apply(record(r.topic, order{ID: r.id}), time.Now())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if c, err := l.awaitOutcomes(ctx, "", 2); err == nil {
 		t.Errorf("the counts are %+v, and b has no outcome", c)
+	}
+}
+
+// TestStory checks that each outcome is printed once, and that those of an earlier run are not printed again.
+func TestStory(t *testing.T) {
+	var out strings.Builder
+	start := time.Date(2027, 1, 2, 12, 0, 0, 0, time.Local)
+	l := &ledger{story: newStory(&out, 10), all: map[string]*outcome{}}
+	l.story.start, l.story.run = start, "new-"
+	due := start.Add(5 * time.Second).UnixMilli()
+	for _, e := range []struct {
+		topic string
+		order order
+		at    time.Duration
+	}{
+		{unpaid, order{"old-1", "salt", start.Add(-time.Hour).UnixMilli()}, 3*time.Millisecond - time.Hour},
+		{placed, order{"new-1", "tea", due}, 0},
+		{paid, order{ID: "new-1"}, time.Second},
+		{paid, order{"new-1", "tea", due}, 2 * time.Second},
+		{unpaid, order{"old-2", "a kite", due}, 5004 * time.Millisecond},
+	} {
+		r := record(e.topic, e.order)
+		r.Timestamp = start.Add(e.at)
+		l.apply(r, start.Add(max(0, e.at)))
+	}
+	const want = `  12:00:01  order 1 (tea)           paid      in time, so its reminder is never sent
+  12:00:05  order old-2 (a kite)    canceled  not paid by 12:00:05; its reminder arrived 4 ms later
+`
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+	if c := l.count("old-1"); c.P50 != 3 {
+		t.Errorf("the reminder of the earlier run was %d ms late, want 3", c.P50)
 	}
 }

@@ -38,14 +38,14 @@ type order struct {
 type shop struct {
 	cl     *kgo.Client
 	delays string // URL of the delay service
-	run    string // prefix of this run's order IDs
 	orders int
+	story  *story
 	ledger *ledger
 	pay    sync.WaitGroup // pending payments
 	paying chan struct{}  // semaphore that limits concurrent payments
 }
 
-func openShop(ctx context.Context, brokers []string, delays string) (*shop, error) {
+func openShop(ctx context.Context, brokers []string, delays string, story *story) (*shop, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ProducerLinger(0))
 	if err != nil {
 		return nil, err
@@ -60,8 +60,8 @@ func openShop(ctx context.Context, brokers []string, delays string) (*shop, erro
 		cl.Close()
 		return nil, err
 	}
-	s := &shop{cl: cl, delays: delays, run: strconv.FormatInt(time.Now().UnixMilli(), 36) + "-", paying: make(chan struct{}, 16)}
-	s.ledger, err = openLedger(ctx, brokers)
+	s := &shop{cl: cl, delays: delays, story: story, paying: make(chan struct{}, 16)}
+	s.ledger, err = openLedger(ctx, brokers, story)
 	return s, err
 }
 
@@ -84,16 +84,23 @@ func upTo[N int | time.Duration](n N) N { return rand.N(n) } //nolint:gosec // n
 func (s *shop) place(ctx context.Context, n int, wait time.Duration) error {
 	items := []string{"tea", "salt", "a lamp", "two chairs", "a kite"}
 	var records []*kgo.Record
+	var toPay []order
 	for range n {
 		s.orders++
 		due := time.Now().Add(wait/2 + upTo(wait))
-		o := order{ID: s.run + strconv.Itoa(s.orders), Item: items[upTo(len(items))], Due: due.UnixMilli()}
+		o := order{ID: s.story.run + strconv.Itoa(s.orders), Item: items[upTo(len(items))], Due: due.UnixMilli()}
 		records = append(records, record(placed, o), delay.WithID(delay.Until(record(unpaid, o), due), o.ID))
 		if upTo(2) == 0 {
-			s.payLater(ctx, o, upTo(max(1, wait/2+time.Until(due)*9/8)))
+			toPay = append(toPay, o)
 		}
 	}
-	return s.cl.ProduceSync(ctx, records...).FirstErr()
+	if err := s.cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
+	}
+	for _, o := range toPay { // only a reminder that is written can be canceled
+		s.payLater(ctx, o, upTo(max(1, time.Until(time.UnixMilli(o.Due))*5/4)))
+	}
+	return nil
 }
 
 func (s *shop) payLater(ctx context.Context, o order, after time.Duration) {
@@ -111,7 +118,9 @@ func (s *shop) payLater(ctx context.Context, o order, after time.Duration) {
 		case s.paying <- struct{}{}:
 		}
 		defer func() { <-s.paying }()
-		_, _ = s.payNow(ctx, o) // if the payment is too late, the reminder is delivered instead
+		if inTime, err := s.payNow(ctx, o); err == nil && !inTime { // after an error, the reminder is delivered instead
+			s.story.refused(o, time.Now())
+		}
 	})
 }
 

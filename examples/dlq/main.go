@@ -26,10 +26,12 @@ func main() {
 	case errors.Is(err, errUsage):
 		os.Exit(2)
 	default:
-		fmt.Fprintf(os.Stderr, "dlq: %v\n", err)
+		printf(os.Stderr, "dlq: %v\n", err)
 		os.Exit(1)
 	}
 }
+
+func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
 
 // errUsage reports an invalid command line. The details have already been printed.
 var errUsage = errors.New("invalid flags")
@@ -46,7 +48,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
 	f.StringVar(&o.data, "data", "", "data directory of the embedded broker, reused by the next run (default: a temporary one)")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the dead letter web page")
-	f.IntVar(&o.orders, "orders", 1000, "number of orders")
+	f.IntVar(&o.orders, "orders", 1000, "number of orders; use the same in every run on the same data")
 	f.BoolVar(&o.once, "once", false, "exit when done instead of continuing to serve the page")
 	f.BoolVar(&o.json, "json", false, "print the counts as JSON")
 	if err := f.Parse(args); err != nil {
@@ -62,7 +64,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		err = fmt.Errorf("-orders %d: want at least 1", o.orders)
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "dlq: %v\n", err)
+		printf(stderr, "dlq: %v\n", err)
 		err = fmt.Errorf("%w: %w", errUsage, err)
 	}
 	return o, err
@@ -87,25 +89,22 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		}
 		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
-	logf := func(format string, args ...any) { _, _ = fmt.Fprintf(stderr, format+"\n", args...) }
-	s, err := open(ctx, brokers, &o, logf)
+	s, err := openShop(ctx, brokers, o, stderr)
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	l, err := s.chargeAll(ctx)
-	if err != nil {
+	defer func() { err = errors.Join(err, s.close()) }()
+	if err := s.chargeAll(ctx); err != nil {
 		return err
 	}
-	if o.json {
-		err = json.NewEncoder(stdout).Encode(l)
+	if c := s.ledger.counts; o.json {
+		err = json.NewEncoder(stdout).Encode(c)
 	} else {
-		_, err = fmt.Fprintf(stdout, "%d orders: %d charged, %d dead-lettered; %d replayed, %d quarantined\n", l.In, l.Done, l.Dead, l.Replayed, l.Quarantined)
+		printf(stdout, "%d orders: %d charged, %d dead-lettered; %d replayed, %d quarantined\n", c.In, c.Done, c.Dead, c.Replayed, c.Quarantined)
 	}
 	if err != nil || o.once {
 		return err
 	}
-	logf("the dead letters are at %s; press Ctrl-C to exit", s.dlq.URL())
-	<-ctx.Done()
-	return nil
+	printf(stderr, "Edit and replay dead letters at %s, or press Ctrl-C to exit.\n", s.dlq)
+	return s.consume(ctx, parsePriceFixed, s.watch)
 }

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/weirstream/weir/consumer"
 )
 
@@ -17,19 +15,6 @@ import (
 type order struct {
 	ID    int    `json:"id"`
 	Price string `json:"price"`
-}
-
-// newOrder returns order number i. Every 17th order has a decimal comma in its price, and order 0 is truncated.
-func newOrder(i int) *kgo.Record {
-	price := fmt.Sprintf("%d.%02d", i%50, i%100)
-	if i%17 == 3 {
-		price = strings.Replace(price, ".", ",", 1)
-	}
-	text := fmt.Appendf(nil, `{"id":%d,"price":%q}`, i, price)
-	if i == 0 {
-		text = text[:len(text)/2]
-	}
-	return &kgo.Record{Topic: ordersTopic, Key: fmt.Append(nil, "order-", i), Value: text}
 }
 
 // priceParser parses a price.
@@ -54,10 +39,10 @@ func charge(price priceParser) consumer.Handler {
 		}
 		amount, err := price(o.Price)
 		if err != nil {
-			return consumer.Dead(err)
+			return consumer.Dead(fmt.Errorf("the price %q is not a number", o.Price))
 		}
 		if o.ID%10 == 5 && consumer.Attempt(ctx) == 1 {
-			return errBank
+			return errBank // any other error is retried
 		}
 		out.Send(&consumer.Record{Topic: chargedTopic, Key: r.Key, Value: strconv.AppendFloat(nil, amount, 'f', 2, 64)})
 		return nil

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func orderKey(i int) string { return fmt.Sprint("order-", i) }
+
+// newOrder returns order number i. Every 17th order has a decimal comma in its price, and order 0 is truncated.
+func newOrder(i int) *kgo.Record {
+	price := fmt.Sprintf("%d.%02d", i%50, i%100)
+	if i%17 == 3 {
+		price = strings.Replace(price, ".", ",", 1)
+	}
+	text := fmt.Appendf(nil, `{"id":%d,"price":%q}`, i, price)
+	if i == 0 {
+		text = text[:len(text)/2]
+	}
+	return &kgo.Record{Topic: ordersTopic, Key: []byte(orderKey(i)), Value: text}
+}
+
+// produceOrders writes all orders in one transaction, unless an earlier run has done so.
+func produceOrders(ctx context.Context, brokers []string, orders int) error {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.TransactionalID(group+"-orders"), kgo.RequestRetries(5))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if _, _, err := cl.ProducerID(ctx); err != nil { // fences an earlier run and ends its open transaction
+		return fmt.Errorf("cannot reach a broker at %v: %w", brokers, err)
+	}
+	adm := kadm.NewClient(cl)
+	created, err := adm.CreateTopics(ctx, 4, -1, nil, ordersTopic, chargedTopic, dlqTopic)
+	if err != nil {
+		return err
+	}
+	for topic, c := range created {
+		if c.Err != nil && !errors.Is(c.Err, kerr.TopicAlreadyExists) {
+			return fmt.Errorf("create %s: %w", topic, c.Err)
+		}
+	}
+	ends, err := adm.ListCommittedOffsets(ctx, ordersTopic)
+	if err != nil {
+		return err
+	}
+	existing := int64(0)
+	ends.Each(func(o kadm.ListedOffset) { existing += o.Offset })
+	if existing > 0 {
+		return nil
+	}
+	if err := cl.BeginTransaction(); err != nil {
+		return err
+	}
+	for i := range orders {
+		cl.Produce(ctx, newOrder(i), nil)
+	}
+	if err := cl.Flush(ctx); err != nil {
+		return err
+	}
+	// Nothing is buffered, but this waits until franz-go knows the topic's partitions. Before that, it would abort instead.
+	if err := cl.AbortBufferedRecords(ctx); err != nil {
+		return err
+	}
+	return cl.EndTransaction(ctx, kgo.TryCommit)
+}
