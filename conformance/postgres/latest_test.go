@@ -114,8 +114,8 @@ func TestLatestTypesThatAreSentAsText(t *testing.T) {
 func TestLatestTypesInEveryMode(t *testing.T) {
 	usual := []string{
 		"bool true", "int2 7", "int4 7", "int8 7", "float4 0.1", "float8 0.1", "text 2026-01-02T10:00+02", "varchar(9) a", "char(3) a", "name a",
-		"uuid a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "mood ok", `jsonb {"b":1,"a":[1.50]}`, "jsonb 7", `jsonb "a"`, `json {"b":1,"a":2}`, "date 2026-01-02",
-		"time 10:00:00.5", "timetz 10:00+02", "timestamp 2026-01-02 10:00:00.5", "timestamptz 2026-01-02 10:00:00.5+02", "interval 1 mon 2 days 03:00:00.5",
+		"uuid a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "mood ok", `jsonb {"b":1,"a":[1.50]}`, "jsonb 7", `jsonb "a"`, `json {"b": 1,  "a":2}`, "json null", "jsonb null",
+		"date 2026-01-02", "time 10:00:00.5", "timetz 10:00+02", "timestamp 2026-01-02 10:00:00.5", "timestamptz 2026-01-02 10:00:00.5+02", "interval 1 mon 2 days 03:00:00.5",
 		"inet 10.0.0.1", "cidr 10.0.0.0/8", "macaddr 08:00:2b:01:02:03", "macaddr8 08:00:2b:01:02:03:04:05", "xml <a/>", "tsvector a b", "int4range [1,3)",
 		"tstzrange [2026-01-02,)", "daterange [2026-01-02,)",
 	}

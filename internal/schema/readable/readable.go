@@ -43,6 +43,8 @@ type Value struct {
 	Window *Window // of a windowed key; the other fields then describe the key within it
 
 	schema  *data.Schema // of Text, or nil
+	payload []byte       // the data of that schema as it was sent, if that was JSON
+	decoded data.Value   // or else as it was decoded
 	key     *Value       // see [Value.SetKey]
 	wasJSON bool         // its schema is one of JSON Schema
 }
@@ -120,12 +122,13 @@ func (r *Reader) read(ctx context.Context, p schemajson.Part) (Value, error) {
 	if err != nil {
 		return r.plain(p.Data), err
 	}
-	_, wasJSON := v.Data.(json.RawMessage)
+	payload, wasJSON := v.Data.(json.RawMessage)
 	text := AppendData(make([]byte, 0, 4*len(p.Data)), v.Schema, v.Data)
+	decoded := v
 	if i := branchOf(v.Schema, v.Data); i >= 0 && v.Schema.Fields[i].Schema.Kind == data.Object {
 		v.Schema = v.Schema.Fields[i].Schema // its fields are those of the row
 	}
-	return Value{Kind: JSON, Text: text, Origin: "schema", schema: v.Schema, wasJSON: wasJSON}, nil
+	return Value{Kind: JSON, Text: text, Origin: "schema", schema: v.Schema, payload: payload, decoded: decoded, wasJSON: wasJSON}, nil
 }
 
 // plain reads data that names no schema of a registry.
@@ -135,7 +138,7 @@ func (r *Reader) plain(b []byte) Value {
 	}
 	text := textfile.TrimBOM(b) // not Decode: a binary record may begin like UTF-16
 	if schema, payload, ok := r.envelopes.split(text); ok {
-		return Value{Kind: JSON, Text: appendJSON(make([]byte, 0, 2*len(payload)), schema, payload), Origin: "envelope", schema: schema}
+		return Value{Kind: JSON, Text: appendJSON(make([]byte, 0, 2*len(payload)), schema, payload), Origin: "envelope", schema: schema, payload: payload}
 	}
 	switch {
 	case isJSON(text):

@@ -48,3 +48,26 @@ func (v *Value) Row() Row {
 	row, unknown := v.row(&e)
 	return Row{e.operation, row, unknown, e.source, fieldSchema(v.schema, "after"), v.wasJSON}
 }
+
+// Document returns a field of a new row that was sent as a string of JSON, or nil if it was not. The readable form has the document in place
+// of the string, which loses its spaces, and does not tell the document null from no value.
+func (v *Value) Document(row *Row, name string) (text []byte) {
+	path := []string{name}
+	if row.Operation != "" {
+		path = []string{"after", name}
+	}
+	payload, decoded := v.payload, v.decoded
+	for _, step := range path {
+		payload = Member(payload, step)
+		decoded, _ = decoded.Field(step)
+	}
+	if s, isString := decoded.Data.(string); isString {
+		text = []byte(s)
+	} else if len(payload) > 0 && payload[0] == '"' {
+		text, _ = Unquote(payload)
+	}
+	if !isJSON(text) {
+		return nil
+	}
+	return text
+}

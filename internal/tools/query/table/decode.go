@@ -189,7 +189,7 @@ func (d *decoder) addRow(r *kgo.Record, v *readable.Value) error {
 	}
 	d.fields, d.inexact = row.Text, nil
 	stale := d.applyRules(&row)
-	switch d.addFields(&row); {
+	switch d.addFields(v, &row); {
 	case d.table.IsLatest && row.Operation == "update" && row.Text == nil:
 		return d.fail(r, "value", errors.New("the update has only the changes of its document"))
 	case stale != "":
@@ -230,11 +230,16 @@ func (d *decoder) isPlainObject(part schemajson.Part) bool {
 		d.table.catalog.Reader.Scan(&d.object, part.Data) && d.object.Member("op") == nil
 }
 
-func (d *decoder) addFields(row *readable.Row) {
+func (d *decoder) addFields(v *readable.Value, row *readable.Row) {
 	position := 0
 	for name, text := range readable.Members(row.Text) {
 		if len(d.replaced) == 0 || !slices.Contains(d.replaced, string(name)) {
-			d.addField(position, name, text, row.FieldSchema(position, name))
+			schema := row.FieldSchema(position, name)
+			if document := d.sentDocument(v, row, name, text, schema); document != nil {
+				d.add(d.columnOf(name), cell.Cell{Kind: cell.JSON, Text: document}, schema)
+			} else {
+				d.addField(position, name, text, schema)
+			}
 		}
 		position++
 	}
@@ -247,6 +252,18 @@ func (d *decoder) addFields(row *readable.Row) {
 			d.add(column, cell.Cell{Kind: cell.Unknown}, row.FieldSchema(0, []byte(name)))
 		}
 	}
+}
+
+// sentDocument returns a captured column of JSON as it was sent, if its readable form may not be that: a json keeps its spaces, and the
+// document null is a value. Otherwise it returns nil.
+func (d *decoder) sentDocument(v *readable.Value, row *readable.Row, name, text []byte, s *data.Schema) []byte {
+	if !d.table.IsLatest || s == nil || s.Name != jsonName || !d.observes(d.columnOf(name)) {
+		return nil
+	}
+	if string(text) != null && cmp.Or(d.table.capture.types[string(name)], typeInSchema(s)) == "jsonb" {
+		return nil
+	}
+	return v.Document(row, string(name))
 }
 
 func (d *decoder) addField(position int, name, text []byte, schema *data.Schema) {

@@ -174,7 +174,7 @@ func familyOf(s *data.Schema) string {
 		return counts
 	case retype.IsDecimal(s), s.Kind <= data.Float64:
 		return "number"
-	case s.Name == "io.debezium.data.Json":
+	case s.Name == jsonName:
 		return "json"
 	case s.Name == zonedTime:
 		return "timetz"

@@ -18,6 +18,8 @@ import (
 // schema. A named type is one of Weir's only if it is listed here, and was sent in a form that keeps its values. Any other needs a cast.
 // A field without a named type is like that of any topic: nothing is guessed from how its strings look.
 
+const jsonName = "io.debezium.data.Json"
+
 // capturedType returns the type of a field, given the one that its schemas and values have.
 func (t *Table) capturedType(c *Column, sent value.Type) value.Type {
 	if !t.IsLatest {
