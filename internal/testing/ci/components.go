@@ -29,6 +29,7 @@ func components() map[string]string {
 		"registry":   commands + "registry",
 		"streams":    commands + "streams",
 		"http":       connectors + "internal/httpsink",
+		"ingest":     connectors + "httpsource",
 		"mongodb":    connectors + "mongodb",
 		"mysql":      connectors + "mysql",
 		"postgres":   connectors + "postgres",

@@ -104,6 +104,11 @@ func connectSuites() []suite {
 		{dir: "mongodb/judge", part: part{components: "connect mongodb", needs: "mongodb kafka mongodb_connector"}},
 		{dir: "mongodb/sink", smoke: mongoSinkSmoke, part: part{components: "connect mongodb", needs: "mongodb"}},
 		{dir: "mongodb/source", part: part{components: "connect mongodb sql", needs: "mongodb kafka"}},
+		{dir: "ingest", part: part{components: "connect ingest"}, parts: []part{
+			{name: "oracle", run: "^TestAcknowledgedEventsAreStoredOnce$", seeds: 10, perUnit: 5},
+			{name: "browser", run: "^TestABrowser", needs: "browser"},
+			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
+		}},
 		{dir: "sinks/http", part: part{components: "connect http deadletter"}},
 		{dir: "sinks/redis", part: part{components: "connect redis", needs: "databases kafka"}},
 		{dir: "sinks/s3", part: part{components: "connect s3 deadletter", needs: "minio kafka pip", fullOnly: true}},

@@ -1,0 +1,94 @@
+package ingest
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+func TestInAWorker(t *testing.T) {
+	w := startWorker(t, rig.StartWeir(t), "exactly.once.source.support=disabled")
+	for name, test := range map[string]func(*testing.T, *rig.Worker){
+		"failing events": testFailingEvents, "TLS and a token": testTLSAndAToken, "reset": testReset,
+	} {
+		t.Run(name, func(t *testing.T) { test(t, w) })
+	}
+}
+
+// Good requests share their batches with those that a transform, the producer or the broker rejects.
+func testFailingEvents(t *testing.T, w *rig.Worker) {
+	e := create(t, w, "picky", "tasks.max=3", "time.field=at", "http.max.body.bytes=4000000",
+		"transforms=cast,drop", "transforms.cast.type=Cast$Value", "transforms.cast.spec=n:int32", "http.headers=Drop",
+		"transforms.drop.type=Filter", "transforms.drop.predicate=marked", "predicates=marked",
+		"predicates.marked.type=HasHeaderKey", "predicates.marked.name=http.header.drop")
+	var good []string
+	var group sync.WaitGroup
+	for n := range 40 {
+		good = append(good, fmt.Sprintf(`{"n":%d,"price":0.1000000000000000000010}`, n))
+		body, key := good[n], fmt.Sprint(n)
+		group.Go(func() {
+			switch n % 4 {
+			case 0:
+				e.want(422, "event 2 cannot be stored", `{"n":-1} {"n":"many"}`, "Idempotency-Key", key)
+			case 1:
+				e.want(422, "INVALID_TIMESTAMP", fmt.Sprintf(`{"n":-1} {"at":%d}`, time.Now().Add(48*time.Hour).UnixMilli()), "Idempotency-Key", key)
+			case 2:
+				e.want(200, "", `{"n":-1}`, "Drop", "yes")
+			}
+			e.want(200, `{"events":1}`, body, "Idempotency-Key", key)
+		})
+	}
+	group.Wait()
+	e.want(422, "max.message.bytes", `{"noise":"`+base64.StdEncoding.EncodeToString(testkit.Noise(2<<20))+`"}`)
+	e.want(200, "", `{"n":-1}`, "Drop", "yes")
+	e.wantOnce(good)
+	if status := e.request(http.MethodGet, "/status", nil); strings.Count(status, "RUNNING") != 2 || w.Printed("task failed")+w.Printed("reads its records again") > 0 {
+		t.Errorf("want one task that has never failed, got %s", status)
+	}
+}
+
+func testTLSAndAToken(t *testing.T, w *rig.Worker) {
+	const token = "token-of-the-senders"
+	ca, addr := rig.NewCA(t), rig.FreeAddr(t)
+	e := create(t, w, "secured")
+	e.request(http.MethodPatch, "/config", map[string]string{
+		"http.listen": "https://" + addr, "ssl.keystore.location": ca.Issue(t, "events"), "http.auth": "bearer", "http.auth.secret": token,
+	})
+	e.awaitListener(false)
+	e.url, e.client.Transport = "https://"+addr, &http.Transport{TLSClientConfig: ca.TLS()}
+	e.awaitListener(true)
+	e.want(401, "token", `{"n":1}`, "Authorization", "Bearer "+token+"-2")
+	e.want(200, "", `{"n":2}`, "Authorization", "Bearer "+token)
+	e.wantOnce([]string{`{"n":2}`})
+	for _, path := range []string{"", "/config", "/status", "/tasks"} {
+		if text := e.request(http.MethodGet, path, nil); strings.Contains(text, token) || w.Printed(token) > 0 {
+			t.Errorf("the token is in the log, or in %s", text)
+		}
+	}
+}
+
+func testReset(t *testing.T, w *rig.Worker) {
+	e := create(t, w, "reset")
+	e.want(200, `{"events":1}`, `{}`, "Idempotency-Key", "k")
+	if offsets := e.request(http.MethodGet, "/offsets", nil); !strings.Contains(offsets, `"offsets":[]`) {
+		t.Errorf("the keys are listed: %s", offsets)
+	}
+	e.request(http.MethodPut, "/stop", nil)
+	e.awaitListener(false)
+	rig.Wait(t, "the reset", func() bool {
+		status, _ := w.Request(http.MethodDelete, "/connectors/reset/offsets", nil)
+		return status == http.StatusOK
+	})
+	e.request(http.MethodPut, "/resume", nil)
+	e.awaitListener(true)
+	e.want(200, `{"events":1}`, `{}`, "Idempotency-Key", "k")
+	e.wantOnce([]string{`{}`, `{}`})
+}
