@@ -46,7 +46,7 @@ func (o *Offsets) Apply(key, value []byte) error {
 	if o.connectors[name] == nil {
 		o.connectors[name] = map[string]offsetEntry{}
 	}
-	o.connectors[name][id] = offsetEntry{key: key, position: plugin.Position{Partition: partition, Offset: offset}}
+	o.connectors[name][id] = offsetEntry{key: bytes.Clone(key), position: plugin.Position{Partition: partition, Offset: offset}} // key is part of a whole fetch response
 	return nil
 }
 

@@ -166,7 +166,7 @@ func (s *Sink) flush(taskCtx context.Context, all bool) (err error) {
 		return nil
 	}
 	defer func() { b.abandoned = err != nil }()
-	defer recoverAs(&err) // this may be the client's goroutine
+	defer RecoverAs(&err) // this may be the client's goroutine
 	ctx, cancel := WithGracePeriod(taskCtx)
 	defer cancel()
 	pending, err := b.flushTarget(ctx, all)

@@ -104,7 +104,7 @@ func (s *Sink) startAhead(ctx context.Context) {
 	s.ahead, b.done = b, make(chan struct{})
 	go func() {
 		defer close(b.done)
-		defer recoverAs(&b.panicked)
+		defer RecoverAs(&b.panicked)
 		if b.merged { // only records of earlier polls, which have been verified
 			s.take(b)
 		}

@@ -141,7 +141,7 @@ func (s *Sink) loadUnanchored(ctx context.Context, lister sinkstate.DocumentList
 
 // scanDocuments reports for each partition that it has checked whether its log has lost records.
 func (s *Sink) scanDocuments(ctx context.Context, lister sinkstate.DocumentLister, partitions []*unanchored) (lost map[plugin.Place]bool, err error) {
-	defer recoverAs(&err) // of a transform
+	defer RecoverAs(&err) // of a transform
 	defer stall.Watch(ctx, "the scan of the target's versions, which is needed once,")()
 	c := documentCheck{task: s, lister: lister}
 	if c.client, err = s.anchors.client(); err != nil {

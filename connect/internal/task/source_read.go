@@ -60,7 +60,7 @@ func (s *Source) startAhead(ctx context.Context) {
 	s.ahead = ahead
 	go func() {
 		defer close(ahead.done)
-		defer recoverAs(&ahead.result.Err)
+		defer RecoverAs(&ahead.result.Err)
 		batch, err := s.source.Read(ctx)
 		ahead.result = s.encodeBatch(ctx, batch, err)
 	}()

@@ -190,7 +190,7 @@ func (f *failure) cause(kind stall.Kind, who, records, advice string) stall.Caus
 
 // Try decodes a sample of a sink's input, and reports the causes that a task would.
 func (p *Pipeline) Try(ctx context.Context, sample []*kgo.Record) (err error) {
-	defer recoverAs(&err)
+	defer RecoverAs(&err)
 	defer p.stopRechecks()
 	for _, from := range sample {
 		switch r, failed := p.decode(ctx, from, new(plugin.Record)); {

@@ -136,7 +136,7 @@ func TestSpansOfAFailedWrite(t *testing.T) {
 		s.Tolerate, s.Redactor = false, catalog.New(nil).Redactor(config, config, nil)
 		b := &sinkBatch{records: make([]plugin.Record, 1), items: []item{{from: &kgo.Record{}}}}
 		err := func() (err error) {
-			defer recoverAs(&err)
+			defer RecoverAs(&err)
 			return s.process(t.Context(), t.Context(), b, &pace{})
 		}()
 		if got := fmt.Sprint(tracer.ended); err == nil || got != c.want {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/state"
-	"github.com/weirstream/weir/connect/internal/task"
+	"github.com/weirstream/weir/connect/internal/supervise"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka/condition"
 )
@@ -75,7 +75,7 @@ func (w *Worker) supervise(ctx context.Context, spec workSpec) {
 		err = redactor.Error(run(ctx, spec, started))
 		return err
 	}
-	task.Supervise(ctx, &stats.Counts, once, func(s task.State) {
+	supervise.Run(ctx, &stats.Counts, once, func(s supervise.State) {
 		switch {
 		case ctx.Err() != nil, errors.Is(s.Err, errReplaced): // not a failure
 			return

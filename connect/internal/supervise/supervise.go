@@ -1,14 +1,14 @@
-package task
+// Package supervise restarts a connector or task that fails, and decides when it has recovered.
+package supervise
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
+	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -66,13 +66,13 @@ func (a attempt) timeout() time.Duration {
 	return 0
 }
 
-// Supervise runs a task until ctx is canceled. When the task fails or panics, Supervise passes the error to report and
+// Run runs a task until ctx is canceled. When the task fails or panics, Run passes the error to report and
 // restarts the task after a backoff. run calls started once the task is running; only the first call counts.
 // No failure is treated as fatal: a database comes back, a table is created, a password is corrected.
 //
 // A failed task is reported as running again only after it has written a record or survived its probation, so a task that
 // can never succeed stays failed. Calls to report do not overlap.
-func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context, started func()) error, report func(State)) {
+func Run(ctx context.Context, counts *task.Counts, run func(ctx context.Context, started func()) error, report func(State)) {
 	var last attempt
 	var probation time.Duration
 	backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
@@ -101,7 +101,7 @@ func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context
 
 // runOnce runs a task once, and turns a plugin's panic into an error of that task. Once the task has started, watch runs
 // concurrently; it receives the count of records written before this run.
-func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func()) error, watch func(context.Context, int64)) (a attempt) {
+func runOnce(ctx context.Context, counts *task.Counts, run func(context.Context, func()) error, watch func(context.Context, int64)) (a attempt) {
 	ctx, cancel := context.WithCancel(ctx)
 	read, written := counts.Read.Load(), counts.Written.Load()
 	var startedAt time.Time
@@ -114,7 +114,7 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 		}
 		a.read, a.written = counts.Read.Load() > read, counts.Written.Load() > written
 	}()
-	defer recoverAs(&a.err)
+	defer task.RecoverAs(&a.err)
 	a.err = run(ctx, sync.OnceFunc(func() {
 		startedAt = time.Now()
 		watcher.Go(func() { watch(ctx, written) })
@@ -125,15 +125,8 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 	return a
 }
 
-// recoverAs turns a panic into an error. It must be deferred.
-func recoverAs(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-	}
-}
-
 // survives waits until a task has written a record or completed its probation, and reports whether it is still running.
-func survives(ctx context.Context, counts *Counts, before int64, probation time.Duration) bool {
+func survives(ctx context.Context, counts *task.Counts, before int64, probation time.Duration) bool {
 	tick := time.NewTicker(probationTick)
 	defer tick.Stop()
 	for end, wrote := time.Now().Add(probation), false; ; wrote = counts.Written.Load() > before {

@@ -1,4 +1,4 @@
-package task
+package supervise
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
+	"github.com/weirstream/weir/connect/internal/task"
 )
 
 // fakeRun is one run of a task.
@@ -24,9 +25,9 @@ func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
 	defer cancel()
-	var counts Counts
+	var counts task.Counts
 	var startedAt time.Time
-	Supervise(ctx, &counts, func(ctx context.Context, started func()) error {
+	Run(ctx, &counts, func(ctx context.Context, started func()) error {
 		r := runs[min(n, len(runs)-1)]
 		n, startedAt = n+1, time.Now()
 		if r.unreachable {
