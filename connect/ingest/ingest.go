@@ -78,7 +78,8 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	s.worker, err = worker.New(worker.Options{
 		Settings: settings, Catalog: plugins, Name: s.port.addr, Log: log, Connectors: map[string]map[string]string{c.ID: values},
-		Host: provider.Host{ReadFile: os.ReadFile, Getenv: os.LookupEnv}, SetLevel: func(string, string) {},
+		Host:     provider.Host{ReadFile: func(name string) ([]byte, error) { return env.ReadFile(e.FS, name) }, Getenv: os.LookupEnv},
+		SetLevel: func(string, string) {},
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.port.close())

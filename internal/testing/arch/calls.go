@@ -48,6 +48,9 @@ func httpViolation(path, name string) string {
 	if path == "internal/httpapi/ops" || strings.HasPrefix(path, "examples/") {
 		return ""
 	}
+	if path == "connect/connectors/httpsource" && name == "Server" { // it exists for pages of other origins, and has its own check and timeouts
+		return ""
+	}
 	switch name {
 	case "Server", "Serve", "ServeTLS", "ListenAndServe", "ListenAndServeTLS":
 		return "serves without the guard and the timeouts; use internal/httpapi/ops"
