@@ -92,3 +92,11 @@ func testReset(t *testing.T, w *rig.Worker) {
 	e.want(200, `{"events":1}`, `{}`, "Idempotency-Key", "k")
 	e.wantOnce([]string{`{}`, `{}`})
 }
+
+func TestInWeirDev(t *testing.T) {
+	broker, api := rig.FreeAddr(t), rig.FreeAddr(t)
+	dev := rig.Spawn(t, func() bool { return true }, "dev", "--data", testkit.Dir(t), "--free-ports", "--listen", broker, "--connect-listen", api)
+	e := create(t, &rig.Worker{Process: *dev, Broker: broker, URL: "http://" + api}, "events")
+	e.want(200, `{"events":2}`, `[{"n": 1.10}, {}]`)
+	e.wantOnce([]string{`{"n": 1.10}`, `{}`})
+}
