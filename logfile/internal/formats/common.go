@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"net/netip"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,10 +20,6 @@ type Request struct {
 // ErrDirective marks a line that starts with #, and is not meant to be a request.
 var ErrDirective = errors.New("a directive")
 
-// syslogPrefix matches the text that syslog (RFC 3164 and 5424) prepends to a line.
-var syslogPrefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d|\d{4}-\d\d-\d\dT\S+) \S+ \S+: +` +
-	`|^<\d+>1 \S+ \S+ \S+ \S+ \S+ (?:-|\[.*?\]) (?:\x{FEFF})?`)
-
 // maxRequest limits a page and its visitor, which an application must be able to put into a record several times.
 const maxRequest = 128 << 10
 
@@ -31,17 +27,18 @@ const maxRequest = 128 << 10
 func HasOwnTime(line []byte) bool {
 	_, rest := field(line)
 	_, _, balancer := parseBalancer(line)
-	return balancer || !bytes.HasPrefix(rest, []byte("{")) && syslogPrefix.Match(line)
+	_, syslog := cutSyslog(line)
+	return balancer || syslog && !bytes.HasPrefix(rest, []byte("{"))
 }
 
 // Parse returns the request in a line, or an error that explains why there is none. It detects the format per line, since a log may mix
 // formats. columns holds the names from the last #Fields line of a W3C log.
 func Parse(line []byte, columns *[]string) (Request, error) {
 	// Without this check, archive headers, color codes and CR line endings would be parsed as part of an address.
-	if bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' }) {
+	if slices.ContainsFunc(line, func(c byte) bool { return c < ' ' && c != '\t' }) {
 		return Request{}, errors.New("it contains control characters; want plain text with one request per line")
 	}
-	line = line[len(syslogPrefix.Find(line)):]
+	line, _ = cutSyslog(line)
 	var v Request
 	var target []byte
 	var err error
@@ -62,10 +59,7 @@ func Parse(line []byte, columns *[]string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	// A proxy may also log the port. Drop it, or each connection would count as a new visitor.
-	if addrPort, err := netip.ParseAddrPort(v.Visitor); err == nil {
-		v.Visitor = addrPort.Addr().String()
-	}
+	v.Visitor = withoutPort(v.Visitor)
 	path, _, _ := bytes.Cut(target, []byte("?"))
 	if v.Page = string(path); v.Page == "*" {
 		v.Page = "/*" // OPTIONS *: a bare star is left for the total of all pages
@@ -74,6 +68,16 @@ func Parse(line []byte, columns *[]string) (Request, error) {
 		return Request{}, errors.New("its page and visitor have more than 128 KiB")
 	}
 	return v, nil
+}
+
+// withoutPort drops the port that a proxy may log, or each connection would count as a new visitor.
+func withoutPort(address string) string {
+	if strings.Contains(address, ":") { // saves the allocation of an error for each line
+		if addrPort, err := netip.ParseAddrPort(address); err == nil {
+			return addrPort.Addr().String()
+		}
+	}
+	return address
 }
 
 // parseCommon reads a line of Apache's or nginx's common or combined format:
