@@ -88,9 +88,7 @@ func (b *Batch) Sort() bool {
 		if s.kind == OpDeleteRange {
 			return false
 		}
-		var head [16]byte
-		copy(head[:], b.buf[s.key:s.value])
-		order[i] = sortKey{binary.BigEndian.Uint64(head[:]), binary.BigEndian.Uint64(head[8:]), int32(i)}
+		order[i].at = int32(i)
 	}
 	half := 0
 	if len(order) >= parallelSortMinOps {
@@ -98,8 +96,8 @@ func (b *Batch) Sort() bool {
 	}
 	low, high := order[:half], order[half:]
 	var other sync.WaitGroup
-	other.Go(func() { slices.SortFunc(low, b.compare) })
-	slices.SortFunc(high, b.compare)
+	other.Go(func() { b.sortFrom(low, 0) })
+	b.sortFrom(high, 0)
 	other.Wait()
 	sorted := make([]packedOp, 0, len(order))
 	var last sortKey // key of the last operation in sorted
@@ -120,16 +118,52 @@ func (b *Batch) Sort() bool {
 	return true
 }
 
+// sortFrom sorts operations whose keys are equal before a position, and leaves the 16 bytes from there in their sort keys. The keys of
+// a store share long prefixes, so it sorts by those bytes, and then each run of equal ones by the next. A key is then read once for
+// each 16 bytes, and not for each comparison.
+func (b *Batch) sortFrom(order []sortKey, from int) {
+	const minRun = 8 // shorter ones are not worth another pass
+	longest := 0
+	for i := range order {
+		var head [sortKeyBytes]byte
+		key := b.keyOf(int(order[i].at))
+		copy(head[:], key[min(from, len(key)):])
+		order[i].high, order[i].low, longest = binary.BigEndian.Uint64(head[:]), binary.BigEndian.Uint64(head[8:]), max(longest, len(key))
+	}
+	if len(order) < minRun || longest <= from+sortKeyBytes {
+		slices.SortFunc(order, b.compare)
+		return
+	}
+	slices.SortFunc(order, compareHeads)
+	for len(order) > 0 {
+		first, n := order[0], 1
+		for n < len(order) && compareHeads(order[n], first) == 0 {
+			n++
+		}
+		if n > 1 {
+			b.sortFrom(order[:n], from+sortKeyBytes)
+			for i := range n {
+				order[i].high, order[i].low = first.high, first.low
+			}
+		}
+		order = order[n:]
+	}
+}
+
+func compareHeads(x, y sortKey) int {
+	if x.high != y.high {
+		return cmp.Compare(x.high, y.high)
+	}
+	return cmp.Compare(x.low, y.low)
+}
+
 // parallelSortMinOps is the batch length from which two goroutines sort it.
 const parallelSortMinOps = 10_000
 
 // compare orders operations by key and then by their index in the batch.
 func (b *Batch) compare(x, y sortKey) int {
-	if x.high != y.high {
-		return cmp.Compare(x.high, y.high)
-	}
-	if x.low != y.low {
-		return cmp.Compare(x.low, y.low)
+	if c := compareHeads(x, y); c != 0 {
+		return c
 	}
 	if c := bytes.Compare(b.keyOf(int(x.at)), b.keyOf(int(y.at))); c != 0 {
 		return c
@@ -137,7 +171,9 @@ func (b *Batch) compare(x, y sortKey) int {
 	return cmp.Compare(x.at, y.at)
 }
 
-// sortKey holds an operation's index and the first 16 bytes of its key, so that most comparisons need not read the key.
+const sortKeyBytes = 16
+
+// sortKey holds an operation's index and 16 bytes of its key, so that most comparisons need not read the key.
 type sortKey struct {
 	high, low uint64
 	at        int32

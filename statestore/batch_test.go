@@ -19,8 +19,11 @@ func TestSortKeepsLastOpPerKey(t *testing.T) {
 		model := map[string]string{}
 		for i := range steps {
 			key := fmt.Appendf(nil, "%d", rng.IntN(steps))
-			if rng.IntN(2) == 0 {
+			switch rng.IntN(3) {
+			case 0:
 				key = fmt.Appendf(nil, "a prefix of more than 16 bytes %d", rng.IntN(steps))
+			case 1: // zeros look like the padding of a short key
+				key = slices.Concat(make([]byte, rng.IntN(40)), key[:rng.IntN(2)], make([]byte, rng.IntN(40)))
 			}
 			if rng.IntN(5) == 0 {
 				b.Delete(key)
