@@ -281,7 +281,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 	}
 	s.rowBuf = append(s.rowBuf, value...)
 	s.memoSet = false
-	s.last.raise(row)
+	s.raiseBounds(row)
 	switch {
 	case s.pending.byKey.len > 0:
 		s.pending.restore(row, s.rowBuf, value != nil, timestamp)
@@ -329,7 +329,7 @@ func (s *store) Pending(b *Batch) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
 		case v.live:
-			s.last.raise(key)
+			s.raiseBounds(key)
 			b.Put(key, v.row)
 		default:
 			b.Delete(key)
@@ -432,7 +432,7 @@ func (s *store) getNoted(key []byte) (version, error) {
 // read is like get but ignores pending changes. It caches the last row read, because a put after a get needs it as the
 // old value.
 func (s *store) read(key []byte) (v version, err error) {
-	if !s.mayBeInDB(key) {
+	if s.isNewWindow(key) || !s.mayBeInDB(key) {
 		return v, nil
 	}
 	if !s.memoSet || string(s.memoKey) != string(key) {

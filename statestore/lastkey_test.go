@@ -110,6 +110,52 @@ func TestAscendingKeysNeedOneReadOfTheDB(t *testing.T) {
 	}
 }
 
+// TestNewWindowsNeedNoReadAndHideNoRow uses windows that mostly ascend, all in one segment.
+func TestNewWindowsNeedNoReadAndHideNoRow(t *testing.T) {
+	for seed := range uint64(50) {
+		random, db := rand.New(rand.NewPCG(seed, 0)), newCountingDB(t)
+		open := func() (*store, Window[string, string]) {
+			s, err := Open(db, Spec{Name: "s", Kind: KindWindow, WindowSizeMs: 1, RetentionMs: 1 << 40, Cached: true}, nil)
+			noError(t, err)
+			s.(*store).TrackLastKey()
+			rows, err := AsWindow(s, plainText{}, plainText{})
+			noError(t, err)
+			return s.(*store), rows
+		}
+		s, rows := open()
+		want, applied, newest := map[string]string{}, map[string]string{}, int64(0)
+		for step := range 400 {
+			key, start, value := fmt.Sprint(random.IntN(2)), int64(step/8+random.IntN(3)), fmt.Sprint(step)
+			id := fmt.Sprint(key, " ", start)
+			switch n := random.IntN(20); {
+			case n < 5:
+				want[id], newest = value, max(newest, start)
+				_, err := rows.Put(key, start, value, start)
+				noError(t, err)
+			case n < 7:
+				applyStore(t, s)
+				want[id], newest = value, max(newest, start)
+				noError(t, s.Restore(s.layout.appendLogTail([]byte(key), span{start: start}), []byte(value), start))
+				fallthrough
+			case n < 9:
+				applyStore(t, s)
+				applied = maps.Clone(want)
+			case n < 10:
+				s.Discard()
+				want = maps.Clone(applied)
+			case n < 11:
+				s, rows = open()
+				want = maps.Clone(applied)
+			default:
+				db.reads = 0
+				if got, _, _, err := rows.Get(key, start); err != nil || got != want[id] || start > newest && db.reads > 0 {
+					t.Fatalf("seed %d, step %d: %s is %q after %d reads, %v; want %q", seed, step, id, got, db.reads, err, want[id])
+				}
+			}
+		}
+	}
+}
+
 func TestFailureToFindTheLastKeyHidesNoRow(t *testing.T) {
 	db := newCountingDB(t)
 	s, rows := openTracking(t, db, "s")
