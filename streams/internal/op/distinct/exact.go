@@ -203,21 +203,41 @@ func (c *counter) swap(r op.Record, window, count int64) (_ int64, _ bool, err e
 // Set is the partial aggregate of an exact count: the members that a combiner has seen. Each is encoded after a varint of its length.
 type Set struct {
 	encoded []byte
-	members map[string]struct{} // nil after decoding
+	members map[string]struct{} // nil while the set is small, and after decoding
 }
 
 // maxSetBytes keeps a set well below the size of a record that brokers accept.
 const maxSetBytes = 128 << 10
 
+// smallSetBytes is the size up to which a set is searched. Most groups have few members, and a map would cost more than they do.
+const smallSetBytes = 256
+
 func (s *Set) add(member []byte) {
-	if _, ok := s.members[string(member)]; ok {
+	if s.has(member) {
 		return
 	}
-	if s.members == nil {
+	s.encoded = append(binary.AppendUvarint(slices.Grow(s.encoded, 1+len(member)), uint64(len(member))), member...)
+	if s.members != nil {
+		s.members[string(member)] = struct{}{}
+	} else if len(s.encoded) > smallSetBytes {
 		s.members = map[string]struct{}{}
+		for other, rest, err := cutMember(s.encoded); err == nil; other, rest, err = cutMember(rest) {
+			s.members[string(other)] = struct{}{}
+		}
 	}
-	s.members[string(member)] = struct{}{}
-	s.encoded = append(binary.AppendUvarint(s.encoded, uint64(len(member))), member...)
+}
+
+func (s *Set) has(member []byte) bool {
+	if s.members != nil {
+		_, ok := s.members[string(member)]
+		return ok
+	}
+	for other, rest, err := cutMember(s.encoded); err == nil; other, rest, err = cutMember(rest) {
+		if bytes.Equal(other, member) {
+			return true
+		}
+	}
+	return false
 }
 
 var errSet = errors.New("a set of distinct values is truncated")
