@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime"
+	"slices"
 	"strconv"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,7 +22,7 @@ import (
 // next load overwrites.
 const loadName = "load.tmp"
 
-// Load implements statestore.DB. It sorts the rows and writes them as SSTables, one per processor, bypassing the WAL and
+// Load implements statestore.DB. It sorts the rows and writes them as SSTables, on all processors, bypassing the WAL and
 // memtable. The tables include the positions and are synced before Pebble ingests them atomically, so rows and positions
 // appear together. Earlier applies are flushed first, so that a crash cannot keep the tables and lose those applies.
 func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
@@ -49,13 +50,16 @@ func (d *db) load(b *statestore.Batch) error {
 		d.unwritten = false
 	}
 	n := min(runtime.GOMAXPROCS(0), max(1, b.Size()/d.loadBytes), b.Len())
-	names := make([]string, n)
+	parts := make([][]string, n)
 	var g errgroup.Group
-	for i := range names {
-		names[i] = d.options.FS.PathJoin(d.dir, loadName+strconv.Itoa(i))
-		g.Go(func() error { return d.writeTable(names[i], b.Part(i, n)) })
+	for i := range parts {
+		g.Go(func() (err error) {
+			parts[i], err = d.writeTables(loadName+strconv.Itoa(i), b.Part(i, n))
+			return err
+		})
 	}
 	err := g.Wait()
+	names := slices.Concat(parts...)
 	if err == nil {
 		err = d.pebble.Ingest(context.Background(), names) //nolint:forbidigo // callers have no context, and nothing cancels the ingestion
 	}
@@ -67,23 +71,53 @@ func (d *db) load(b *statestore.Batch) error {
 	return err
 }
 
-// writeTable writes a table with sorted rows, and syncs it.
-func (d *db) writeTable(name string, rows iter.Seq[statestore.Op]) (err error) {
-	file, err := d.files.FS.Create(name, vfs.WriteCategoryUnspecified)
-	if err != nil {
+const (
+	storePrefixLen = 4        // the keys of a store begin with its ID
+	minTableBytes  = 64 << 10 // each table costs an fsync
+)
+
+// writeTables writes sorted rows to tables and syncs them. It returns their names, also after an error.
+//
+// A table ends with its store, unless it is still tiny. One that went on would span all older rows of the next store, and a compaction
+// would rewrite those after each load, even if that store only gets higher keys, as with new windows or ascending IDs.
+func (d *db) writeTables(name string, rows iter.Seq[statestore.Op]) (names []string, err error) {
+	var w *sstable.Writer
+	finish := func() (err error) {
+		if w != nil {
+			err, w = w.Close(), nil
+		}
 		return err
 	}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(file), d.options.MakeWriterOptions(0, pebble.FormatNewest.MaxTableFormat()))
-	defer func() { err = errors.Join(err, w.Close()) }()
+	defer func() { err = errors.Join(err, finish()) }()
+	var store []byte
+	size := 0
 	for op := range rows {
-		if op.Kind == statestore.OpPut {
+		prefix := op.Key[:min(len(op.Key), storePrefixLen)]
+		if w == nil || size >= minTableBytes && string(prefix) != string(store) {
+			if err := finish(); err != nil {
+				return names, err
+			}
+			names, size = append(names, d.options.FS.PathJoin(d.dir, name+"-"+strconv.Itoa(len(names)))), 0
+			if w, err = d.createTable(names[len(names)-1]); err != nil {
+				return names, err
+			}
+		}
+		if store, size = prefix, size+len(op.Key)+len(op.Value); op.Kind == statestore.OpPut {
 			err = w.Set(op.Key, op.Value)
 		} else {
 			err = w.Delete(op.Key)
 		}
 		if err != nil {
-			return err
+			return names, err
 		}
 	}
-	return nil
+	return names, nil
+}
+
+func (d *db) createTable(name string) (*sstable.Writer, error) {
+	file, err := d.files.FS.Create(name, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return nil, err
+	}
+	return sstable.NewWriter(objstorageprovider.NewFileWritable(file), d.options.MakeWriterOptions(0, pebble.FormatNewest.MaxTableFormat())), nil
 }

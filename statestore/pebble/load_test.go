@@ -107,7 +107,7 @@ func TestFailedLoadHasNoEffect(t *testing.T) {
 	mem := vfs.NewMem()
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if fails != "" && op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, fails) ||
-			fails == "write" && op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, "load.tmp0") {
+			fails == "write" && op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, "load.tmp0-0") {
 			return disk
 		}
 		return nil
@@ -115,7 +115,7 @@ func TestFailedLoadHasNoEffect(t *testing.T) {
 	db, err := pebble.New(pebble.Options{FS: fs, LoadBytes: 1}).Open("/state")
 	must(t, err)
 	put(t, db, "a", 1)
-	for _, fails = range []string{"load.tmp0", "write"} {
+	for _, fails = range []string{"load.tmp0-0", "write"} {
 		var b statestore.Batch
 		b.Put([]byte("b"), []byte("b"))
 		if err := db.Load(&b, map[string]int64{"log": 2}); !errors.Is(err, disk) {
@@ -124,7 +124,7 @@ func TestFailedLoadHasNoEffect(t *testing.T) {
 		if _, ok, err := db.Get(nil, []byte("b")); ok || err != nil {
 			t.Errorf("%s: the row is there: %v, %v", fails, ok, err)
 		}
-		if _, err := mem.Stat("/state/load.tmp0"); !errors.Is(err, os.ErrNotExist) {
+		if _, err := mem.Stat("/state/load.tmp0-0"); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: the table's file is still there: %v", fails, err)
 		}
 		wantAt(t, db, 1, "a")
