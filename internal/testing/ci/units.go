@@ -63,6 +63,7 @@ func runOnly(names string) string {
 // packageUnit has the inputs and needs of a package's tests, including those that cannot be derived from their source.
 func packageUnit(stage, dir string) unit {
 	u := map[string]unit{
+		"bench/internal/goaccess":     {builds: "examples/pv-uv", needs: "goaccess"},
 		"bench/internal/nexmark":      {builds: "examples/nexmark", reads: "examples/nexmark", needs: "duckdb flink"},
 		"internal/tools/bench/tables": {components: "connect sql postgres registry", needs: "weir databases kafka debezium"},
 		"cmd/weir":                    {reads: "deploy"},
