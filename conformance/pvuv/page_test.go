@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,40 @@ func start(t *testing.T, program string, args ...string) (url string, kill func(
 	}
 	t.Fatal("the program has ended")
 	return "", nil
+}
+
+// TestVisitIsCounted opens the page with the snippet in a frame of the charts, so that one clock times the visit and the chart.
+func TestVisitIsCounted(t *testing.T) {
+	b, program := browser.New(t), rig.Program(t, "./examples/pv-uv")
+	url, _ := start(t, program, "-data", t.TempDir())
+	b.Open(url + "/hello")
+	b.AwaitText("script", "navigator.sendBeacon")
+	b.Screenshot("pv-uv-hello")
+	b.Open(url)
+	const views = `[...document.querySelectorAll("#total-top tr")].find((r) => r.cells[0].textContent === "/hello")?.cells[2].textContent`
+	b.Await(views + ` === "1"`)
+	var delays []float64
+	for n := 2; n <= 6; n++ {
+		browser.Eval[bool](b, fmt.Sprintf(`{
+			const began = performance.now(), seen = new MutationObserver(() => {
+				if (%s !== "%d") return;
+				window.delay = performance.now() - began;
+				seen.disconnect();
+			});
+			window.delay = 0;
+			seen.observe(document.getElementById("total-top"), {childList: true});
+			document.body.append(Object.assign(document.createElement("iframe"), {src: "hello"}));
+		} true`, views, n))
+		b.Await("window.delay")
+		delays = append(delays, browser.Eval[float64](b, "window.delay"))
+	}
+	// Other tests share the machine, so the fastest visit is judged.
+	if t.Logf("the chart has each visit after %.0f ms", delays); slices.Min(delays) > 1000 {
+		t.Error("none is counted within a second")
+	}
+	if errs := b.Errors(); len(errs) > 0 {
+		t.Error(errs)
+	}
 }
 
 func TestPage(t *testing.T) {

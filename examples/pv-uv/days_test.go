@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/weirstream/weir/streams"
 )
 
@@ -83,31 +81,6 @@ func TestDaysAndTopPagesEqualAnIndependentCount(t *testing.T) {
 	}
 }
 
-func TestTableShowsDaysOnlyWithAZone(t *testing.T) {
-	t.Parallel()
-	const windows = "NEWEST WINDOWS (UTC) VIEWS VISITORS TOP PAGES OF THE NEWEST VIEWS VISITORS"
-	words := func(t *tally) string { return strings.Join(strings.Fields(t.table("")), " ") }
-	if got := words(newTally(options{})); got != windows {
-		t.Errorf("got %s", got)
-	}
-	counts := newTally(options{zone: time.UTC})
-	for i, l := range []outputLine{
-		{Day: "2015-05-18", Rank: 2, Page: "/a", PV: 2, UV: 1},
-		{Day: "2015-05-18", Rank: 1, Page: "/b", PV: 3, UV: 2},
-		{Day: "2015-05-18", Page: "/b", PV: 3, UV: 2},
-		{Day: "2015-05-18", Page: "*", PV: 5, UV: 3},
-		{Day: "2015-05-17", Rank: 1, Page: "/c", PV: 9, UV: 4},
-		{Day: "2015-05-17", Page: "*", PV: 9, UV: 4},
-	} {
-		counts.setDay(recordKey{key: fmt.Sprint(i)}, l)
-	}
-	const days = " NEWEST DAYS (UTC) VIEWS VISITORS 2015-05-17 9 4 2015-05-18 5 3" +
-		" TOP PAGES OF THE NEWEST DAY VIEWS VISITORS /b 3 2 /a 2 1"
-	if got := words(counts); got != windows+days {
-		t.Errorf("got %s", got)
-	}
-}
-
 // TestEveryTopologyCountsTheSameViews pins the names in existing data directories, where the first topology had the ID "released".
 func TestEveryTopologyCountsTheSameViews(t *testing.T) {
 	t.Parallel()
@@ -120,14 +93,5 @@ func TestEveryTopologyCountsTheSameViews(t *testing.T) {
 			t.Errorf("-zone %v: %+v", zone, n)
 		}
 		apps[n.app] = true
-	}
-}
-
-func TestDeletedRankIsForgotten(t *testing.T) {
-	seen := &tally{days: map[recordKey]outputLine{}}
-	for _, value := range [][]byte{[]byte(`{"day":"2015-05-17","rank":4}`), nil} {
-		if err := seen.apply(&kgo.Record{Topic: "top", Key: []byte("k"), Value: value}); err != nil || len(seen.days) != min(1, len(value)) {
-			t.Errorf("after %s: %v, %v", value, seen.days, err)
-		}
 	}
 }

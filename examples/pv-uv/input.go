@@ -14,14 +14,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/examples/pv-uv/internal/display"
+	"github.com/weirstream/weir/examples/pv-uv/internal/traffic"
 	"github.com/weirstream/weir/logfile"
 	"github.com/weirstream/weir/logfile/accesslog"
-	"github.com/weirstream/weir/streams"
 )
+
+// sampleLines is the length of the generated log with -once.
+const sampleLines = 20_000
 
 // input is the log of a run. A shipper writes each request to the views topic, with the page as key and the visitor as value.
 type input struct {
-	*logfile.Shipper
+	*logfile.Shipper  // nil with -beacon
 	name, fingerprint string
 	live, followed    bool // it is a stream without a position; it is files that may grow
 }
@@ -31,12 +35,13 @@ func (p *program) openInput(ctx context.Context, o options) (in input, err error
 	c := logfile.Config{Parse: accesslog.Parse, Containers: true, Once: o.once, Rate: o.rate, Backfill: p.countedEarlier}
 	prefix := "" // the shipper names files, but not readers
 	switch {
+	case o.beacon != "":
+		return input{fingerprint: "browsers", live: true}, nil
+	case len(o.inputs) == 0 && o.once:
+		in.name, prefix, c.Reader = "generated traffic", "generated traffic: ", traffic.Sample(sampleLines)
 	case len(o.inputs) == 0:
-		p.traffic = newGenerator(o)
+		p.traffic, c.Rate = traffic.Live(o.rate), 0 // the generator keeps the pace, once it has filled the chart
 		in.name, prefix, c.Reader = "generated traffic", "generated traffic: ", p.traffic
-		if !o.once {
-			c.Rate = 0 // the generator keeps the pace, once it has filled the chart
-		}
 	case o.inputs[0] == "-":
 		in.name, prefix, c.Reader = "standard input", "standard input: ", p.stdin
 	default:
@@ -51,7 +56,7 @@ func (p *program) openInput(ctx context.Context, o options) (in input, err error
 	if in.fingerprint, err = in.Check(ctx); err != nil {
 		return in, fmt.Errorf("-input %s%w", prefix, withFormats(err))
 	}
-	if len(o.inputs) == 0 {
+	if p.traffic != nil {
 		in.fingerprint = "generated"
 	} else if in.live {
 		in.fingerprint = "stdin"
@@ -68,29 +73,31 @@ func withFormats(err error) error {
 
 // setStatus shows how complete the counts are, and prints that when the input is first read to its end.
 func (p *program) setStatus(s logfile.Status) {
-	p.tally.setInput(inputStatus{Valid: s.Valid, Bad: s.Invalid, Ended: !p.in.followed && !p.once, Gaps: s.Gaps, Problems: s.Problems})
+	p.tally.SetInput(display.Input{Valid: s.Valid, Bad: s.Invalid, Ended: !p.in.followed && !p.once, Gaps: s.Gaps, Problems: s.Problems})
 	if s.CaughtUp && !p.caughtUp {
 		end := ""
 		if p.caughtUp = true; p.in.followed {
 			end = "; waiting for more"
 		}
-		printf(p.stderr, "%s: %d lines counted, %d lines are not valid%s\n", p.in.name, s.Valid, s.Invalid, end)
+		p.notef("%s: %d lines counted, %d lines are not valid%s\n", p.in.name, s.Valid, s.Invalid, end)
 	}
 }
 
 // feed sends the input to the views topic.
 func (p *program) feed(ctx context.Context) (err error) {
-	if p.traffic != nil && !p.once {
+	if p.in.Shipper == nil {
+		return nil
+	}
+	if p.traffic != nil {
 		since, err := p.newestView(ctx) // an earlier run generated the traffic up to this time
 		if err != nil {
 			return err
 		}
-		p.traffic.past = pastTraffic(p.options, since, time.Now())
+		p.traffic.Backfill(p.window, since, time.Now())
 	}
-	to := logfile.Target{Brokers: p.brokers, Topic: p.names.views, Name: p.names.input}
-	if p.grace != streams.Forever { // all lines go to one partition; otherwise some could arrive after much newer ones, and be late
-		to.ClientOptions = []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
-	}
+	// One partition keeps the order of the log. With several, lines could be late for -grace, and more windows would be read from disk.
+	inOrder := kgo.RecordPartitioner(kgo.ManualPartitioner())
+	to := logfile.Target{Brokers: p.brokers, Topic: p.names.views, Name: p.names.input, ClientOptions: []kgo.Opt{inOrder}}
 	if err = p.in.Run(ctx, to); errors.Is(err, logfile.ErrNoRecords) {
 		return fmt.Errorf("%s: %w", p.in.name, withFormats(err))
 	}

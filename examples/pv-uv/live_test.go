@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/examples/pv-uv/internal/display"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/testing/logtest"
 	"github.com/weirstream/weir/internal/testing/testkit"
@@ -120,14 +123,14 @@ func TestKilledProgramCountsEachLineOnce(t *testing.T) {
 }
 
 // snapshot waits until the data of the page is as wanted, and returns it.
-func (l *live) snapshot(what string, done func(snapshot) bool) (s snapshot) {
+func (l *live) snapshot(what string, done func(display.Snapshot) bool) (s display.Snapshot) {
 	l.t.Helper()
 	await(l.t, what, func() bool {
 		url := regexp.MustCompile(`charts are at (\S+)\n`).FindStringSubmatch(l.stderr.String())
 		if url == nil {
 			return false
 		}
-		s = snapshot{}
+		s = display.Snapshot{}
 		_, err := rest.Client{URL: url[1]}.Call(l.t.Context(), "GET", "/snapshot", nil, &s)
 		return err == nil && done(s)
 	})
@@ -145,7 +148,7 @@ func TestPageHasAllPeriodsAndTheGap(t *testing.T) {
 	path := write(t, "access.log", before)
 	args := []string{"-input", path, "-data", t.TempDir(), "-zone", "Asia/Shanghai"}
 	first := startLive(t, args...)
-	first.snapshot("the first lines", func(s snapshot) bool { return s.Total.PV == 3 })
+	first.snapshot("the first lines", func(s display.Snapshot) bool { return s.Total.PV == 3 })
 	first.kill()
 	must(t, os.WriteFile(path, []byte(after), 0o600))
 
@@ -156,7 +159,7 @@ func TestPageHasAllPeriodsAndTheGap(t *testing.T) {
 	list := func(lines []outputLine) string {
 		var all []string
 		for _, l := range lines {
-			if l.Page == total {
+			if l.Page == display.Total {
 				l.Page = l.Window[5:16]
 			}
 			all = append(all, fmt.Sprintf("%s %d/%d", l.Page, l.PV, l.UV))
@@ -164,9 +167,9 @@ func TestPageHasAllPeriodsAndTheGap(t *testing.T) {
 		return strings.Join(all, ", ")
 	}
 	second := startLive(t, args...)
-	s := second.snapshot(want, func(s snapshot) bool {
+	s := second.snapshot(want, func(s display.Snapshot) bool {
 		got := fmt.Sprintf("%d/%d; %s", s.Total.PV, s.Total.UV, list(s.TotalTop))
-		for _, c := range append([]chart{s.chart}, s.Periods...) {
+		for _, c := range append([]display.Chart{s.Chart}, s.Periods...) {
 			got += fmt.Sprintf("\n%s %s; %s", c.Name, list(c.Windows), list(c.Top))
 		}
 		return got == want && len(s.Input.Gaps) == 1
@@ -174,11 +177,53 @@ func TestPageHasAllPeriodsAndTheGap(t *testing.T) {
 	if gap := s.Input.Gaps[0]; !strings.Contains(gap, path) || !strings.Contains(second.stderr.String(), gap) {
 		t.Errorf("the page has %q, and the log %q", gap, second.stderr.String())
 	}
-	if screen := (&tally{series: []*series{newSeries(period{})}, input: s.Input}).table(""); !strings.Contains(screen, "possible gap") {
+	tally := display.NewTally(time.Minute, nil, nil)
+	tally.SetInput(s.Input)
+	if screen := tally.Table(); !strings.Contains(screen, "possible gap") {
 		t.Errorf("the terminal has %q", screen)
 	}
 	if strings.Contains(second.stdout.String(), "period") {
 		t.Errorf("-json has lines for the page: %s", second.stdout.String())
+	}
+}
+
+func TestBeaconCountsViewsAndSurvivesOtherEvents(t *testing.T) {
+	t.Parallel()
+	l := startLive(t, "-beacon", "127.0.0.1:0", "-origins", "https://example.com", "-data", t.TempDir())
+	l.snapshot("the page", func(display.Snapshot) bool { return true })
+	url := regexp.MustCompile(`views to (\S+)\n`).FindStringSubmatch(l.stderr.String())[1]
+	for _, c := range []struct {
+		origin, body string
+		status       int
+	}{
+		{"https://example.org", `{"page":"/other"}`, http.StatusForbidden},
+		{"https://example.com", `[{}, {"page":"*"}, {"page":7}, {"page":"/` + strings.Repeat("a", maxPage) + `"}]`, http.StatusOK},
+		{"https://example.com", `[{"page":"/a?b"}, {"page":"/a"}]`, http.StatusOK},
+	} {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(c.body))
+		must(t, err)
+		request.Header.Set("Origin", c.origin)
+		response, err := http.DefaultClient.Do(request)
+		must(t, err)
+		if must(t, response.Body.Close()); response.StatusCode != c.status {
+			t.Fatalf("%.40s from %s: %s", c.body, c.origin, response.Status)
+		}
+	}
+	l.snapshot("two views by one visitor", func(s display.Snapshot) bool {
+		return s.Total == pageCounts{PV: 2, UV: 1} && len(s.TotalTop) == 1 && s.TotalTop[0].Page == "/a"
+	})
+}
+
+func TestAddressesInUseAreReported(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer taken.Close()
+	for _, flag := range []string{"-http", "-beacon"} {
+		err := run(t.Context(), []string{flag, taken.Addr().String(), "-data", t.TempDir()}, nil, io.Discard, io.Discard)
+		if err == nil || !strings.HasPrefix(err.Error(), flag) || !strings.Contains(err.Error(), "choose another") {
+			t.Errorf("%s: %v", flag, err)
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/examples/pv-uv/internal/traffic"
 	"github.com/weirstream/weir/internal/testing/logtest"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
@@ -154,12 +155,12 @@ func at(lines []string, i int) string {
 // seededLog returns a log with the quirks of real ones: lines out of order, odd targets,
 // escapes, bytes that are not UTF-8, HTTP/0.9, broken lines.
 func seededLog(lines int) string {
-	g := &generator{rng: rand.New(rand.NewPCG(7, 7)), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: lines}
-	text, err := io.ReadAll(g)
+	text, err := io.ReadAll(traffic.Sample(lines))
 	if err != nil {
 		panic(err)
 	}
 	return string(text) + strings.Join([]string{
+		`\x16\x03\x01 - - - not a request`,
 		`1.1.1.1 - - [17/May/2015:10:05:01 +0000] "OPTIONS * HTTP/1.0" 200 -`,
 		`1.1.1.2 - bob [17/May/2015:12:05:02 +0200] "GET /old" 404 0`,
 		`1.1.1.3 - - [17/May/2015:10:05:03 +0000] "GET /a\"b\\c?q=1 HTTP/1.1" 200 5 "-" "ua"`,
@@ -193,6 +194,15 @@ func TestOnceEqualsAnIndependentCount(t *testing.T) {
 	compare(t, referenceCounts(text), canonicalLines(out))
 	if !strings.Contains(stderr, "lines are not valid") {
 		t.Errorf("broken lines are not reported: %q", stderr)
+	}
+}
+
+func TestOnceBeginsWithItsResults(t *testing.T) {
+	t.Parallel()
+	var terminal sharedBuffer
+	must(t, run(t.Context(), []string{"-once", "-data", t.TempDir()}, nil, &terminal, &terminal))
+	if text := terminal.String(); !strings.HasPrefix(text, "NEWEST WINDOWS") || !strings.Contains(text, " 0 lines are not valid") {
+		t.Error(text)
 	}
 }
 
@@ -379,6 +389,9 @@ func TestInvalidFlagsAreRejected(t *testing.T) {
 		{"access.log"},
 		{"-nope"},
 		{"-join"},
+		{"-beacon", "127.0.0.1:0", "-once"},
+		{"-beacon", "127.0.0.1:0", "-input", "-"},
+		{"-origins", "https://example.com"},
 		{"-zone", "Mars/Olympus"},
 		{"-zone", "Local"},
 		{"-zone", ""},

@@ -13,6 +13,7 @@ import (
 // counts, so a different run starts from scratch with its own topics. With -once that is the text of the input, and otherwise its paths.
 type names struct {
 	input, views                    string // the name of the shipper, and the topic that it writes
+	visits                          string // the topic of the HTTP source
 	app, output, days, top, periods string // the application ID and its output topics
 }
 
@@ -38,9 +39,12 @@ func namesFor(o options, in input) names {
 	if o.charts {
 		text += "|charts"
 	}
+	if o.browsers {
+		text += "|browsers"
+	}
 	app := "pv-uv-" + fingerprint(fmt.Sprint(text, "|topology ", topologyVersion))
 	return names{
-		input: shipper, views: shipper + "-views",
+		input: shipper, views: shipper + "-views", visits: shipper + "-visits",
 		app: app, output: app + "-output", days: app + "-days", top: app + "-top", periods: app + "-periods",
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 	_ "time/tzdata" // for -zone on machines without a time zone database
 
+	"github.com/weirstream/weir/examples/pv-uv/internal/display"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -18,10 +19,12 @@ import (
 type options struct {
 	inputs                         []string // files and patterns, or only "-"; none for generated traffic
 	cluster, uv, data, http, query string
+	beacon, origins                string
 	window, grace                  time.Duration
 	zone                           *time.Location // nil without daily figures
 	once, json, join               bool
 	charts                         bool // the topology also counts the periods of the page
+	browsers                       bool // it also counts the views that browsers send
 	rate                           int
 	guarantee                      streams.Guarantee
 }
@@ -50,8 +53,10 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.StringVar(&o.data, "data", "", "data directory, reused by the next run (default: weir/pv-uv in the user's data directory)")
 	f.IntVar(&o.rate, "rate", -1, "lines per second; 0 is unlimited; -1 is 10 for generated live traffic and otherwise unlimited")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the charts page, or off")
+	f.StringVar(&o.beacon, "beacon", "", "host:port on which to take views from browsers, without a login, instead of generating traffic")
+	f.StringVar(&o.origins, "origins", "", "the sites whose pages may send views to -beacon, such as https://example.com,https://example.org")
 	f.StringVar(&o.query, "query", "", "host:port on which to serve the counts to other instances and to weir streams query")
-	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input, -window, -grace, -uv and -zone")
+	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input or -beacon, -window, -grace, -uv and -zone")
 	err := f.Parse(args)
 	for err == nil && f.NArg() > 0 && len(o.inputs) > 0 { // a shell has expanded a pattern
 		o.inputs = append(o.inputs, f.Arg(0))
@@ -63,14 +68,33 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		}
 		return o, errUsage
 	}
-	if o.join && (o.cluster == "" || o.data == "" || o.once) {
-		return o, errors.New("-join needs -brokers and its own -data, and does not take -once")
+	o.charts, o.browsers = !o.once, !o.once && len(o.inputs) == 0
+	if err := o.checkCombination(); err != nil {
+		return o, err
 	}
-	if len(o.inputs) > 1 && slices.Contains(o.inputs, "-") {
-		return o, errors.New("-input -: standard input cannot be combined with files")
-	}
-	o.charts = !o.once
 	return o, o.check(f.Args())
+}
+
+func (o *options) checkCombination() error {
+	switch {
+	case o.join && (o.cluster == "" || o.data == "" || o.once):
+		return errors.New("-join needs -brokers and its own -data, and does not take -once")
+	case len(o.inputs) > 1 && slices.Contains(o.inputs, "-"):
+		return errors.New("-input -: standard input cannot be combined with files")
+	case o.beacon != "" && !o.browsers:
+		return errors.New("-beacon counts live views instead of a log; leave out -input and -once")
+	case o.origins != "" && o.beacon == "":
+		return errors.New("-origins needs -beacon")
+	}
+	return nil
+}
+
+// periods returns those that the topology counts for the web page.
+func (o *options) periods() []display.Period {
+	if !o.charts {
+		return nil
+	}
+	return display.Periods(o.window, o.grace, o.zone)
 }
 
 func (o *options) check(rest []string) error {

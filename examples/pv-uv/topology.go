@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 
+	"github.com/weirstream/weir/examples/pv-uv/internal/display"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -11,33 +12,40 @@ import (
 // topPages is the number of pages that are ranked for each day.
 const topPages = 10
 
-// pageWindow is a page, or the total, in a window or a day.
-type pageWindow = streams.Windowed[string]
+type (
+	pageWindow = streams.Windowed[string] // a page, or the total, in a window or a day
+	pageCounts = display.Counts
+	outputLine = display.Line
+)
 
 // topology counts the views and the unique visitors of every page, and of all pages together, per window. With a time zone,
 // it also counts them per day, and ranks the pages of each day.
 func topology(n names, o options) (*streams.Topology, error) {
 	b, text, lines := streams.NewBuilder(), serde.String(), serde.JSON[outputLine]()
-	views := streams.FlatMap(streams.From(b, n.views, text, text), pageAndTotal, streams.Named("page-and-total"))
+	views := streams.From(b, n.views, text, text) // the key is a page, and the value a visitor
+	if o.browsers {
+		views = views.Merge(streams.ProcessFunc(streams.From(b, n.visits, text, text), viewOfVisit))
+	}
+	views = streams.FlatMap(views, pageAndTotal, streams.Named("page-and-total"))
 
 	// With one repartition topic for both counts, each update of a window has the views and the visitors of the same lines.
 	byPage, windows := views.Repartition(streams.Named("by-page")), streams.Tumbling(o.window).Grace(o.grace)
 	perWindow := countViews(byPage, windows, o.uv, "window").ToStream(streams.LatestRows())
-	streams.MapValues(perWindow, windowLine).To(n.output, windowKeys(o.window), lines)
+	streams.MapValues(perWindow, display.WindowLine).To(n.output, display.WindowKeys(o.window), lines)
 	// Queries select by page and time, which needs a window store. That of a join would be a key-value store, and never expire.
 	streams.GroupBy(perWindow, pageOf, text).WindowedBy(windows).Reduce(latest, streams.Store("pv-uv"))
 
 	for _, p := range o.periods() { // minutes, hours, days and the whole log, for the web page
-		counts := countViews(byPage, p.windows, o.uv, "chart-"+p.name)
-		streams.Map(counts.ToStream(), p.record).To(n.periods, text, serde.JSON[periodCounts]())
+		counts := countViews(byPage, p.Windows, o.uv, "chart-"+p.Name)
+		streams.Map(counts.ToStream(), p.Record).To(n.periods, text, serde.JSON[display.PeriodCounts]())
 	}
 	if o.zone != nil {
 		days := streams.Days(o.zone).Grace(o.grace)
-		perDay := streams.MapTableValues(countViews(views, days, o.uv, "day"), o.dayLine)
+		perDay := streams.MapTableValues(countViews(views, days, o.uv, "day"), display.DayLine(o.zone))
 		perDay.ToStream().To(n.days, streams.WindowedSerde(text, days), lines)
 		pages := streams.GroupTableBy(perDay.Filter(isPage), byDay, text, lines)
 		top := streams.TopTable(pages, topPages, byViews, streams.Store("top-pages"))
-		streams.MapTableValues(top, withRank).ToStream().To(n.top, serde.WithRank(text), lines)
+		streams.MapTableValues(top, display.WithRank).ToStream().To(n.top, serde.WithRank(text), lines)
 	}
 	return b.Build()
 }
@@ -53,19 +61,19 @@ func countViews(views *streams.Stream[string, string], w streams.Windows, uv, na
 	return streams.JoinTables(
 		pages.Count(streams.Store(name+"-views"), streams.Combine()),
 		distinct(pages, visitorOf, streams.Store(name+"-visitors"), streams.Combine()),
-		func(_ pageWindow, pv, uv int64) pageCounts { return pageCounts{pv, uv} })
+		func(_ pageWindow, pv, uv int64) pageCounts { return pageCounts{PV: pv, UV: uv} })
 }
 
 // pageAndTotal counts a view once for its page and once for all pages.
 func pageAndTotal(page, visitor string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		_ = yield(page, visitor) && yield(total, visitor)
+		_ = yield(page, visitor) && yield(display.Total, visitor)
 	}
 }
 
 func visitorOf(_, visitor string) string                    { return visitor }
 func pageOf(w pageWindow, _ pageCounts) string              { return w.Key }
 func latest(_, c pageCounts) pageCounts                     { return c }
-func isPage(w pageWindow, _ outputLine) bool                { return w.Key != total }
+func isPage(w pageWindow, _ outputLine) bool                { return w.Key != display.Total }
 func byDay(_ pageWindow, l outputLine) (string, outputLine) { return l.Day, l }
 func byViews(a, b outputLine) int                           { return cmp.Compare(a.PV, b.PV) }

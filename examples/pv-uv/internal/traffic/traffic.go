@@ -1,4 +1,5 @@
-package main
+// Package traffic generates the access log that pv-uv counts without -input. It has frequent visitors and popular pages.
+package traffic
 
 import (
 	"fmt"
@@ -9,42 +10,39 @@ import (
 	"time"
 )
 
-// generatedLines is the number of lines generated with -once.
-const generatedLines = 20_000
-
-// newGenerator returns synthetic traffic, with frequent visitors, popular pages and a few malformed lines. With -once it is the same on
-// every run. Otherwise it follows the wall clock, at -rate.
-func newGenerator(o options) *generator {
-	if o.once {
-		return &generator{rng: random(2015), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: generatedLines}
-	}
-	return &generator{rng: random(uint64(time.Now().UnixNano())), left: -1, rate: o.rate, due: time.Now()}
+// Sample returns about a number of lines, which are the same on every run.
+func Sample(lines int) *Generator {
+	return &Generator{rng: random(2015), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: lines}
 }
 
-// The chart starts with pastWindows windows of generated traffic. Each has at most about maxPastLines lines, so that
+// Live returns lines without end, on the wall clock. rate is the lines per second; 0 is unlimited.
+func Live(rate int) *Generator {
+	return &Generator{rng: random(uint64(time.Now().UnixNano())), left: -1, rate: rate, due: time.Now()}
+}
+
+// The chart starts with PastWindows windows of generated traffic. Each has at most about maxPastLines lines, so that
 // they are counted quickly.
 const (
-	pastWindows  = 30
+	PastWindows  = 30
 	maxPastLines = 600
 )
 
-// pastTraffic returns the times of synthetic requests between since and now. The newest come first, so that the chart
+// Backfill makes the log begin with requests between since and now. The newest come first, so that the chart
 // shows the current window immediately. The number per window fluctuates around the rate.
-func pastTraffic(o options, since, now time.Time) (times []time.Time) {
+func (g *Generator) Backfill(window time.Duration, since, now time.Time) {
 	lines := float64(maxPastLines)
-	if o.rate > 0 {
-		lines = min(lines, float64(o.rate)*o.window.Seconds())
+	if g.rate > 0 {
+		lines = min(lines, float64(g.rate)*window.Seconds())
 	}
 	rng := random(uint64(now.UnixNano()))
-	for age := 0.0; age < pastWindows; { // in windows
+	for age := 0.0; age < PastWindows; { // in windows
 		age += rng.ExpFloat64() / (lines * (0.75 + 0.25*math.Cos(age/3) + 0.08*math.Sin(age*1.3)))
-		at := now.Add(-time.Duration(min(age*float64(o.window), float64(maxPast))))
+		at := now.Add(-time.Duration(min(age*float64(window), float64(maxPast))))
 		if !at.After(since) || now.Sub(at) >= maxPast {
 			break
 		}
-		times = append(times, at)
+		g.past = append(g.past, at)
 	}
-	return times
 }
 
 // maxPast keeps timestamps after 1970 even with very long windows.
@@ -54,8 +52,8 @@ func random(seed uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 5)) //nolint:gosec // not security sensitive
 }
 
-// generator writes access log lines for as long as it is read.
-type generator struct {
+// Generator writes access log lines for as long as it is read.
+type Generator struct {
 	rng  *rand.Rand
 	now  time.Time
 	rate int         // lines per second on the wall clock; 0 is unlimited
@@ -66,8 +64,8 @@ type generator struct {
 }
 
 // Read implements io.Reader.
-func (g *generator) Read(p []byte) (int, error) {
-	if len(g.line) == 0 {
+func (g *Generator) Read(p []byte) (int, error) {
+	for len(g.line) == 0 {
 		if g.left == 0 {
 			return 0, io.EOF
 		}
@@ -79,7 +77,7 @@ func (g *generator) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (g *generator) next() []byte {
+func (g *Generator) next() []byte {
 	switch {
 	case len(g.past) > 0:
 		g.now, g.past = g.past[0], g.past[1:]
@@ -92,8 +90,8 @@ func (g *generator) next() []byte {
 	default:
 		g.now = g.now.Add(time.Duration(g.rng.ExpFloat64() * float64(120*time.Millisecond)))
 	}
-	if g.rng.IntN(500) == 0 {
-		return []byte("\\x16\\x03\\x01 - - - not a request\n")
+	if g.rng.IntN(500) == 0 { // a client leaves before it sends a request
+		return nil
 	}
 	at := g.now.Add(-time.Duration(g.rng.ExpFloat64() * float64(time.Second)))
 	return fmt.Appendf(nil, "%s - - [%s] \"GET %s HTTP/1.1\" %d %d \"-\" \"Mozilla/5.0\"\n",
@@ -101,13 +99,13 @@ func (g *generator) next() []byte {
 }
 
 // visitor returns a random address; a few visitors make most requests.
-func (g *generator) visitor() string {
+func (g *Generator) visitor() string {
 	n := int(g.rng.ExpFloat64() * 300)
 	return "10." + strconv.Itoa(n>>8&255) + "." + strconv.Itoa(n&255) + "." + strconv.Itoa(1+n%254)
 }
 
 // page returns a random request target; low-numbered pages are the most popular.
-func (g *generator) page() string {
+func (g *Generator) page() string {
 	n := int(g.rng.ExpFloat64() * 6)
 	switch {
 	case n == 0:
@@ -120,7 +118,7 @@ func (g *generator) page() string {
 	return "/search?q=" + strconv.Itoa(n)
 }
 
-func (g *generator) status() int {
+func (g *Generator) status() int {
 	switch g.rng.IntN(20) {
 	case 0:
 		return 404

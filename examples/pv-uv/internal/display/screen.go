@@ -1,4 +1,4 @@
-package main
+package display
 
 import (
 	"context"
@@ -11,32 +11,32 @@ import (
 	"time"
 )
 
-// drawScreen shows the tally as a table and redraws it every second.
-func (t *tally) drawScreen(ctx context.Context, out io.Writer, url string) error {
-	for {
-		if _, err := io.WriteString(out, "\x1b[H\x1b[2J"+t.table(url)); err != nil || !sleep(ctx, time.Second) {
+// DrawScreen shows the table with a footer, and redraws it every second until ctx is done.
+func (t *Tally) DrawScreen(ctx context.Context, out io.Writer, footer string) error {
+	for tick := time.Tick(time.Second); ; {
+		if _, err := io.WriteString(out, "\x1b[H\x1b[2J"+t.Table()+footer); err != nil || !next(ctx, tick) {
 			return err
 		}
 	}
 }
 
-// table renders the newest windows and days, and their top pages, as text.
-func (t *tally) table(url string) string {
+// Table renders the newest windows and days, and their top pages, as text.
+func (t *Tally) Table() string {
 	s := t.snapshot()
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	section := func(title string, lines []outputLine, label func(outputLine) string) {
+	section := func(title string, lines []Line, label func(Line) string) {
 		printf(w, "%s\tVIEWS\tVISITORS\n", title)
 		for _, l := range lines {
 			printf(w, "%.60s\t%d\t%d\n", label(l), l.PV, l.UV)
 		}
 	}
-	window := func(l outputLine) string { return strings.NewReplacer("T", " ", "Z", "").Replace(l.Window) }
-	page := func(l outputLine) string { return printableRunes(l.Page) }
+	window := func(l Line) string { return strings.NewReplacer("T", " ", "Z", "").Replace(l.Window) }
+	page := func(l Line) string { return printableRunes(l.Page) }
 	section("NEWEST WINDOWS (UTC)", s.Windows[max(0, len(s.Windows)-10):], window)
 	section("\nTOP PAGES OF THE NEWEST", s.Top, page)
 	if s.Zone != "" {
-		section("\nNEWEST DAYS ("+s.Zone+")", s.Days, func(l outputLine) string { return l.Day })
+		section("\nNEWEST DAYS ("+s.Zone+")", s.Days, func(l Line) string { return l.Day })
 		section("\nTOP PAGES OF THE NEWEST DAY", s.DayTop, page)
 	}
 	if s.Total.PV > 0 {
@@ -45,9 +45,6 @@ func (t *tally) table(url string) string {
 	_ = w.Flush()
 	for _, message := range slices.Concat(s.Input.Gaps[max(0, len(s.Input.Gaps)-3):], s.Input.Problems) { // redrawing erases the log
 		printf(&b, "\n%s\n", printableRunes(message))
-	}
-	if url != "" {
-		_, _ = fmt.Fprintf(&b, "\ncharts: %s\n", url)
 	}
 	return b.String()
 }
@@ -62,8 +59,8 @@ func printableRunes(page string) string {
 	}, page)
 }
 
-// isTerminal reports whether out is a terminal rather than a file or a pipe.
-func isTerminal(out io.Writer) bool {
+// IsTerminal reports whether out is a terminal rather than a file or a pipe.
+func IsTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok {
 		return false
@@ -72,5 +69,5 @@ func isTerminal(out io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// printf prints a message for the user and ignores write errors.
+// printf writes to memory, which cannot fail.
 func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
