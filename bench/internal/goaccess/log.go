@@ -21,6 +21,7 @@ const (
 type accessLog struct {
 	lines int
 	seed  uint64
+	plain bool // it has no referrers, and one short user agent
 }
 
 type request struct {
@@ -58,6 +59,9 @@ func (l accessLog) write(path string) error {
 		"Mozilla/5.0 (X11; Linux x86_64; rv:135.0) Gecko/20100101 Firefox/135.0",
 	}
 	referrers := []string{"-", "https://www.example.org/", "https://search.example.com/"}
+	if l.plain {
+		agents, referrers = []string{"Mozilla/5.0"}, []string{"-"}
+	}
 	w, rng := bufio.NewWriter(f), l.random(2)
 	for r := range l.requests() {
 		_, _ = fmt.Fprintf(w, "10.%d.%d.%d - - [%s] \"GET %s HTTP/1.1\" 200 %d %q %q\n", // Flush returns the error

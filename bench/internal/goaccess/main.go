@@ -29,6 +29,7 @@ type options struct {
 	dir, program string
 	rounds       int
 	seed         uint64
+	plain        bool
 	out          io.Writer
 }
 
@@ -38,6 +39,7 @@ func main() {
 	flag.StringVar(&o.program, "program", "", "a build of examples/pv-uv, instead of a new one")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each program runs, in turn; the table has the median times and the highest memory")
 	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the log")
+	flag.BoolVar(&o.plain, "plain", false, "write no referrers and one short user agent, which GoAccess parses twice as fast")
 	flag.Parse()
 	sizes := flag.Args()
 	if len(sizes) == 0 {
@@ -58,7 +60,7 @@ func (o options) run(ctx context.Context, sizes []string) (err error) {
 		if err != nil || min(lines, o.rounds) < 1 {
 			return fmt.Errorf("%s lines and %d rounds: want positive numbers", size, o.rounds)
 		}
-		logs = append(logs, accessLog{lines: lines, seed: o.seed})
+		logs = append(logs, accessLog{lines: lines, seed: o.seed, plain: o.plain})
 	}
 	if _, err := exec.LookPath("goaccess"); err != nil {
 		return fmt.Errorf("%w; install GoAccess", err)
