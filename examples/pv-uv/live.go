@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -61,7 +62,7 @@ func (p *program) serve(ctx context.Context, g *errgroup.Group) (addresses strin
 		if p.traffic != nil { // so that the chart is full when the page is first opened
 			p.tally.AwaitWindows(ctx, traffic.PastWindows)
 		}
-		g.Go(func() error { return p.tally.Serve(ctx, page, beaconURL) })
+		g.Go(func() error { return p.tally.Serve(ctx, page, strings.Replace(beaconURL, "[::]", "localhost", 1)) })
 	}
 	return addresses, nil
 }

@@ -75,8 +75,8 @@ func (p *program) config() streams.Config {
 		CacheBytes: 16 << 20, RestoreBytes: 16 << 20, Engine: pebble.New(pebble.Options{CacheBytes: 32 << 20}),
 		ClientOptions: []kgo.Opt{kgo.FetchMaxPartitionBytes(fetchBytes)},
 	}
-	if !p.once || c.DisableTransactions {
-		c.CommitInterval = 100 * time.Millisecond
+	if c.DisableTransactions {
+		c.CommitInterval = 100 * time.Millisecond // instead of 30 s
 	}
 	return c
 }
