@@ -36,12 +36,16 @@ type Config struct {
 	// rests for as long as that took. It commits every 100 ms while that merges most updates of its tables, and in a backlog at
 	// most every second, or tenth of TransactionTimeout. Without transactions, the default is 30 s. An interval that is set is kept.
 	CommitInterval time.Duration
+	// MemoryBytes is the budget for the app's resident memory, from which it sizes its caches and buffers. All workers and tasks share
+	// them. The default is 512 MiB. Any budget is lowered to three quarters of the memory of the container or machine, or of GOMEMLIMIT.
+	// The app sets no limit for the process, so in-memory stores and the program's own data come on top.
+	MemoryBytes int64
 	// CacheBytes limits the uncommitted store changes that all workers together keep in memory; reaching it triggers an
-	// early commit. The default is a sixteenth of the memory limit (GOMEMLIMIT, or that of the container or machine), from 10 to
-	// 128 MiB. A negative value commits after every change.
+	// early commit. The default is a share of MemoryBytes, 32 MiB of 512. A negative value commits after every change.
 	CacheBytes int
 	// RestoreBytes limits the restored state that all workers together buffer in memory before writing it to StateDir. The
-	// same amount again buffers committed changes. A larger value saves rewrites on disk. The default is 64 MiB.
+	// same amount again buffers committed changes. A larger value saves rewrites on disk. The default is a share of
+	// MemoryBytes, 32 MiB of 512.
 	RestoreBytes int
 	// Buffered is the number of records buffered per partition before fetching pauses (buffered.records.per.partition).
 	// The default is 1000.
@@ -149,7 +153,7 @@ type Config struct {
 	// never publishes keys or values of records.
 	DisableReports bool
 
-	// Engine is the storage engine of persistent stores. The default is Pebble.
+	// Engine is the storage engine of persistent stores. The default is Pebble, with a cache that follows MemoryBytes.
 	Engine statestore.Engine
 	// OnError decides what happens to a record that could not be deserialized, processed, serialized or produced. If it is
 	// nil, the app fails. It also receives panics from user functions; a panic in OnError itself fails the app. The effects
@@ -201,7 +205,7 @@ func (c Config) internal() app.Config {
 	in := app.Config{
 		ApplicationID: c.ApplicationID, Brokers: c.Brokers, Workers: c.Workers,
 		StateDir: c.StateDir, StateCleanupDelay: c.StateCleanupDelay, Engine: c.Engine,
-		CommitInterval: c.CommitInterval, CacheBytes: c.CacheBytes, RestoreBytes: c.RestoreBytes, Buffered: c.Buffered,
+		CommitInterval: c.CommitInterval, MemoryBytes: c.MemoryBytes, CacheBytes: c.CacheBytes, RestoreBytes: c.RestoreBytes, Buffered: c.Buffered,
 		Guarantee: app.Guarantee(c.Guarantee), TransactionTimeout: c.TransactionTimeout, ResetToEnd: c.ResetToEnd,
 		SessionTimeout: c.SessionTimeout, LeaveOnStop: c.LeaveOnStop, StopTimeout: c.StopTimeout,
 		IdleTime: c.IdleTime, StopAtEnd: c.StopAtEnd, KeepWindowsOpen: c.KeepWindowsOpen, DisableTransactions: c.DisableTransactions,

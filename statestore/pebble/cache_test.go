@@ -29,8 +29,8 @@ func TestMemtablesLeaveSpaceForBlockCache(t *testing.T) {
 }
 
 func TestDefaultCacheRespectsMemoryLimit(t *testing.T) {
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(400 << 20))
-	if got := New(Options{}).(*engine).options.CacheBytes; got != 100<<20 { //nolint:forcetypeassert // New returns an *engine
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(384 << 20))
+	if got := New(Options{}).(*engine).options.CacheBytes; got != 32<<20 { //nolint:forcetypeassert // New returns an *engine
 		t.Errorf("%d bytes", got)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -25,13 +24,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstream/weir/internal/memory"
 	"github.com/weirstream/weir/statestore"
 )
 
 // Options configures an engine's databases. The zero value selects sensible defaults.
 type Options struct {
 	// CacheBytes is the memory that all of the engine's databases share for block cache and memtables. The default is
-	// 256 MiB or a quarter of the process memory limit (GOMEMLIMIT), whichever is less.
+	// the engine's share of a stream app's default memory budget: 64 MiB, or less in a small container.
 	CacheBytes int64
 	// MemTableBytes is how much data a DB buffers in memory before it writes a table. Each DB may have two memtables.
 	// The default is a fraction of CacheBytes that shrinks as more databases are opened.
@@ -50,7 +50,7 @@ type Options struct {
 // New returns an engine. Its databases share one cache, which exists while any of them is open.
 func New(o Options) statestore.Engine {
 	if o.CacheBytes == 0 {
-		o.CacheBytes = min(256<<20, debug.SetMemoryLimit(-1)/4)
+		o.CacheBytes = int64(memory.Divide(0, memory.Limit()).Engine)
 	}
 	if o.LoadBytes == 0 {
 		o.LoadBytes = 1 << 20

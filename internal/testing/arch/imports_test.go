@@ -29,7 +29,7 @@ func repositoryRules() Rules {
 	const clients = "internal/kafka internal/redelivery internal/schema internal/httpapi "
 	return Rules{
 		Maps: list("ARCHITECTURE.md"),
-		Base: list("internal/env internal/config internal/jsontext internal/objectstore internal/telemetry internal/security/owner internal/security/secure internal/redelivery/dlqheaders"),
+		Base: list("internal/env internal/config internal/jsontext internal/memory internal/objectstore internal/telemetry internal/security/owner internal/security/secure internal/redelivery/dlqheaders"),
 		Components: map[string][]string{
 			"broker":     list("internal/cluster internal/security/acl internal/httpapi/ops"),
 			"streams":    list(clients + "internal/streamsmeta statestore"),
@@ -64,6 +64,7 @@ func repositoryRules() Rules {
 			"internal/jsontext":    nil,
 			"internal/kafka":       list("internal/cluster/extension internal/security/oauthtoken"),
 			"internal/logcopy":     list("internal/cluster/extension internal/kafka internal/redelivery/delayformat"),
+			"internal/memory":      nil,
 			"internal/objectstore": nil,
 			"internal/parquetfile": nil,
 			"internal/redelivery":  list("internal/kafka"),

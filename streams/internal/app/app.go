@@ -94,6 +94,7 @@ type App struct {
 	retryTopic   *runtime.Topic      // likewise; see [App.unreadRetryTopic]
 	logs         *runtime.LogWatch   // set before the workers are created
 	membership   membership          // likewise
+	fetchBytes   int                 // likewise
 
 	plan *watermark.Plan
 	id   uint32 // see runtime.TimeOptions.Run
@@ -215,7 +216,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	a.membership = a.newMembership(ctx)
+	a.membership, a.fetchBytes = a.newMembership(ctx), a.config.shares.PerFetch(a.config.Workers, admin.Brokers())
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
 		workers[i] = a.worker(ctx, i, h, holdings, setup, globals)
@@ -408,13 +409,13 @@ func (a *App) worker(ctx context.Context, i int, h *stateDir, holdings *runtime.
 				Version: a.guard.Version(), Run: a.id, URL: a.queries.advertised,
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, OnTopicsChanged: func() { env.Notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
-				SessionTimeout: a.membership.session, Repartitions: setup.Repartitions, RaiseLimit: a.raiseLimit,
+				SessionTimeout: a.membership.session, Repartitions: setup.Repartitions, RaiseLimit: a.raiseLimit, FetchBytes: a.fetchBytes,
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout, CheckResult: a.results.check,
 				OnProducer: func(id int64) { a.recomputation.NoteProducer(i, id) },
 			}, r)
 		},
 		CommitInterval: commitInterval, BacklogInterval: backlogInterval, CommitsEarly: backlogInterval > 0,
-		CacheBytes: max(1, c.CacheBytes/c.Workers), FirstFlushBytes: minCacheBytes / c.Workers, RestoreBytes: c.RestoreBytes / c.Workers,
+		CacheBytes: max(1, c.CacheBytes/c.Workers), FirstFlushBytes: firstFlushBytes / c.Workers, RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leaves: a.membership.leaves,
 		AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
@@ -432,6 +433,9 @@ func (a *App) errorPolicy() task.ErrorPolicy {
 	}
 	return task.ErrorPolicy{OnError: c.OnError, Retries: c.Retries, Backoff: c.RetryBackoff, DeadLetters: c.DeadLetterTopic, Delay: c.ErrorDelay}
 }
+
+// firstFlushBytes limits the first flush of a task, whose duration is not known yet.
+const firstFlushBytes = 10 << 20
 
 // pollRecords is the maximum number of records per poll. It is large enough to amortize the cost of polling.
 const pollRecords = 8192

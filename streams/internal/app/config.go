@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/memory"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/telemetry/tracehook"
 	"github.com/weirstream/weir/statestore"
@@ -37,6 +38,7 @@ type Config struct {
 	StateDir           string
 	StateCleanupDelay  time.Duration
 	CommitInterval     time.Duration
+	MemoryBytes        int64
 	CacheBytes         int
 	RestoreBytes       int
 	Buffered           int
@@ -88,6 +90,7 @@ type Config struct {
 	ClientProperties map[string]string
 	ClientOptions    []kgo.Opt
 
+	shares   memory.Shares // of MemoryBytes
 	patience time.Duration // the longest session that an instance may have; see [App.newMembership]
 }
 
@@ -105,8 +108,8 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("Brokers", "is empty")
 	case c.Workers < 0 && c.Workers != WorkersPerCPU, c.Standbys < 0, c.Warmups < 0, c.ProbingInterval < 0, c.MetadataMaxAge < 0, c.IdleTime < 0:
 		return bad("Workers, Standbys, Warmups, ProbingInterval, MetadataMaxAge and IdleTime", "must not be negative")
-	case c.Buffered < 0, c.RestoreBytes < 0, c.CommitInterval < 0, c.SessionTimeout < 0, c.StopTimeout < 0, c.TransactionTimeout < 0, c.Retries < 0, c.RetryBackoff < 0, c.ErrorDelay < 0:
-		return bad("Buffered, RestoreBytes, CommitInterval, SessionTimeout, StopTimeout, TransactionTimeout, Retries, RetryBackoff and ErrorDelay", "must not be negative")
+	case c.Buffered < 0, c.MemoryBytes < 0, c.RestoreBytes < 0, c.CommitInterval < 0, c.SessionTimeout < 0, c.StopTimeout < 0, c.TransactionTimeout < 0, c.Retries < 0, c.RetryBackoff < 0, c.ErrorDelay < 0:
+		return bad("Buffered, MemoryBytes, RestoreBytes, CommitInterval, SessionTimeout, StopTimeout, TransactionTimeout, Retries, RetryBackoff and ErrorDelay", "must not be negative")
 	}
 	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, 10*time.Second)
 	if field, why := c.invalidGuarantee(); field != "" {
@@ -133,8 +136,9 @@ func (c Config) withConstantDefaults() Config {
 		c.Workers = goruntime.GOMAXPROCS(0)
 	}
 	c.Workers = cmp.Or(c.Workers, 1)
-	c.CacheBytes = cmp.Or(c.CacheBytes, defaultCacheBytes(memoryLimit(os.DirFS("/"))))
-	c.RestoreBytes = cmp.Or(c.RestoreBytes, 64<<20)
+	c.shares = memory.Divide(c.MemoryBytes, memory.Limit())
+	c.CacheBytes = cmp.Or(c.CacheBytes, c.shares.Uncommitted)
+	c.RestoreBytes = cmp.Or(c.RestoreBytes, c.shares.Buffer)
 	c.Buffered = cmp.Or(c.Buffered, 1000)
 	c.patience = cmp.Or(c.SessionTimeout, 45*time.Second)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, kafka.QuickSession)
@@ -150,7 +154,7 @@ func (c Config) withConstantDefaults() Config {
 	c.MetadataMaxAge = cmp.Or(c.MetadataMaxAge, 5*time.Minute)
 	c.PurgeInterval = cmp.Or(c.PurgeInterval, defaultPurgeInterval)
 	if c.Engine == nil {
-		c.Engine = defaultEngine()
+		c.Engine = defaultEngine(c.shares.Engine)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(warnHandler{slog.Default().Handler()})

@@ -40,7 +40,7 @@ func (a *App) readGlobals(ctx context.Context, g *errgroup.Group, admin *client.
 		close(loaded)
 		return loaded
 	}
-	r := client.NewTopicReader(client.Options{Cluster: a.cluster("global")}, admin)
+	r := client.NewTopicReader(client.Options{Cluster: a.cluster("global"), FetchBytes: a.fetchBytes}, admin)
 	ready := func() {
 		select {
 		case <-loaded:

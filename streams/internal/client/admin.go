@@ -121,6 +121,9 @@ func NewAdmin(ctx context.Context, c kafka.Cluster, group string) (*Admin, error
 	return &Admin{offsets: &offsets{adm: kadm.NewClient(cl), group: group}, cl: cl, cluster: c}, nil
 }
 
+// Brokers returns the number of brokers in the last metadata response.
+func (a *Admin) Brokers() int { return len(a.cl.DiscoveredBrokers()) }
+
 // Topics implements runtime.Admin.
 func (a *Admin) Topics(ctx context.Context, names []string) (map[string]runtime.Topic, error) {
 	topics := map[string]runtime.Topic{}

@@ -6,6 +6,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Options configures a worker's client. All fields except Instance are required.
+// Options configures a worker's client. All fields except Instance and FetchBytes are required.
 type Options struct {
 	kafka.Cluster
 	Group           string
@@ -40,6 +41,7 @@ type Options struct {
 	Repartitions    []string // topics
 	ResetToEnd      bool     // after data loss on the broker, resume near the last record instead of at the start
 	SessionTimeout  time.Duration
+	FetchBytes      int // of one response of one broker
 
 	TransactionalID    string // stable across restarts; empty for at-least-once
 	TransactionTimeout time.Duration
@@ -53,6 +55,10 @@ type Options struct {
 	// age up to which the next records need no check. It may be nil.
 	CheckResult func(ctx context.Context, r *Result) (maxAge time.Duration, _ error)
 }
+
+// fetchLimit returns the option for FetchBytes. A larger batch is still fetched, alone. The partitions that do not fit come first in the
+// next fetch, so none starves.
+func (o *Options) fetchLimit() kgo.Opt { return kgo.FetchMaxBytes(int32(cmp.Or(o.FetchBytes, 1<<20))) }
 
 // Worker is a [runtime.Log].
 type Worker struct {
@@ -136,6 +142,7 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		kgo.ConsumeStartOffset(kgo.NewOffset().At(0)), // Seek has no effect on a partition without a position
 		kgo.ConsumeResetOffset(reset),
 		kgo.FetchMaxWait(fetchWait),
+		o.fetchLimit(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), // also without transactions: an earlier run may have left aborted records
 		kgo.KeepControlRecords(),
 		kgo.WithPools(&recordPool{}),

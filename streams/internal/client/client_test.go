@@ -482,3 +482,24 @@ func check(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestFetchBytesYieldsToTheUsersOption(t *testing.T) {
+	for want, user := range map[int32][]kgo.Opt{3 << 20: nil, 50 << 20: {kgo.FetchMaxBytes(50 << 20)}} {
+		o := options(t)
+		o.FetchBytes, o.Options = 3<<20, user
+		w, err := Dial(t.Context(), o, &stubRebalancer{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := w.Restore(nil); err != nil {
+			t.Fatal(err)
+		}
+		for _, cl := range []*kgo.Client{w.cl, w.restore.cl} {
+			if got := cl.OptValue(kgo.FetchMaxBytes); got != want {
+				t.Errorf("a fetch has %v bytes, want %d", got, want)
+			}
+		}
+		w.Kill()
+		_ = w.Close(t.Context(), false) // there is no group to leave
+	}
+}

@@ -27,6 +27,7 @@ func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, err
 	cl, err := cluster.Client(ctx,
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(),
+		o.fetchLimit(),
 		kgo.FetchMaxWait(fetchWait), // a new restore has to wait for the in-flight fetch of idle standbys
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 	)

@@ -20,7 +20,7 @@ type TopicReader struct {
 	r     *restorer // nil before Begin
 }
 
-// NewTopicReader returns a reader that uses the brokers, client ID and logger of o, and lists
+// NewTopicReader returns a reader that uses the brokers, client ID, logger and FetchBytes of o, and lists
 // offsets through a. It connects in Begin.
 func NewTopicReader(o Options, a *Admin) *TopicReader {
 	return &TopicReader{offsets: &offsets{adm: a.adm, group: a.group}, admin: a, o: o}

@@ -1,23 +1,21 @@
-package app
+package memory
 
 import (
 	"fmt"
 	"io/fs"
+	"math"
+	"os"
 	"path"
 	"runtime/debug"
 	"strconv"
 	"strings"
 )
 
-// minCacheBytes is the lowest default of CacheBytes.
-const minCacheBytes = 10 << 20
+// Limit returns the lowest of GOMEMLIMIT, the machine's memory and the limits of the process's control groups, or math.MaxInt64.
+func Limit() int64 { return min(debug.SetMemoryLimit(-1), systemLimit(os.DirFS("/"))) }
 
-// defaultCacheBytes returns the default of CacheBytes for a memory limit.
-func defaultCacheBytes(limit int64) int { return int(min(max(limit/16, minCacheBytes), 128<<20)) }
-
-// memoryLimit returns the lowest of GOMEMLIMIT, the machine's memory and the limits of the process's control groups, or math.MaxInt64.
-func memoryLimit(root fs.FS) int64 {
-	limit := debug.SetMemoryLimit(-1)
+func systemLimit(root fs.FS) int64 {
+	limit := int64(math.MaxInt64)
 	machine, _ := fs.ReadFile(root, "proc/meminfo") // only Linux has these files
 	var kib int64
 	if _, err := fmt.Sscanf(string(machine), "MemTotal: %d", &kib); err == nil {
