@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/statestore/pebble"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -72,7 +71,7 @@ func (p *program) config() streams.Config {
 		DisableTransactions: p.guarantee == streams.AtLeastOnce, LeaveOnStop: true, QueryListen: p.query, Standbys: 1, Logger: p.logger(),
 
 		// A log is nearly in order and its records are tiny, so small caches and fetches suffice.
-		CacheBytes: 16 << 20, RestoreBytes: 16 << 20, Engine: pebble.New(pebble.Options{CacheBytes: 32 << 20}),
+		MemoryBytes:   288 << 20,
 		ClientOptions: []kgo.Opt{kgo.FetchMaxPartitionBytes(fetchBytes)},
 	}
 	if c.DisableTransactions {
