@@ -66,12 +66,12 @@ func (a letterAPI) call(ctx context.Context, method, path string, body, result a
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, method, string(a)+path, bytes.NewReader(text)) //nolint:gosec // the server runs in this process
+	req, err := http.NewRequestWithContext(ctx, method, string(a)+path, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req) //nolint:gosec // the server runs in this process
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return err
 	}

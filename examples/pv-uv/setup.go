@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	// A run that resumes may find its followed files in any state, but only the brokers know whether it does.
 	in, mistake := p.openInput(ctx, p.options)
-	_, noData := os.Stat(p.data) //nolint:gosec // the user names the directory
+	_, noData := os.Stat(p.data)
 	if mistake != nil && (!in.followed || p.cluster == "" && noData != nil) {
 		return ignoreCanceled(ctx, mistake)
 	}

@@ -31,9 +31,10 @@ func (t *translator) on(s *scope, n *ast.Node, right *relation) string {
 func (t *translator) equality(a, b []expr, right *relation) string {
 	x, y := t.pair(a, b)
 	for i := range x {
-		if right.determines(a[i]) && right.isJoinedTo(b[i]) {
+		first, second := a[i], b[i] //nolint:gosec // pair refuses rows of different lengths
+		if right.determines(first) && right.isJoinedTo(second) {
 			x[i] = t.keyOf(right, x[i])
-		} else if right.determines(b[i]) && right.isJoinedTo(a[i]) {
+		} else if right.determines(second) && right.isJoinedTo(first) {
 			y[i] = t.keyOf(right, y[i])
 		}
 	}

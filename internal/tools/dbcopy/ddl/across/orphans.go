@@ -61,11 +61,12 @@ func (c *comparison) countLostChildren(ctx context.Context, t *table, ours sqlca
 }
 
 func countOrphans(ctx context.Context, db *sqldb.DB, child sqldb.Name, k sqlcatalog.ForeignKey) (int, error) {
-	query := "SELECT count(*) FROM " + db.Kind.Qualified(child) + " c WHERE "
+	var conditions []string
 	for _, name := range k.Columns {
-		query += "c." + db.Kind.Quote(name) + " IS NOT NULL AND "
+		conditions = append(conditions, "c."+db.Kind.Quote(name)+" IS NOT NULL")
 	}
-	count, err := db.Value(ctx, query+"NOT EXISTS (SELECT 1 FROM "+db.Kind.Qualified(nameOf(k.Parent))+" p WHERE "+joinSQL(db.Kind, k)+")")
+	conditions = append(conditions, "NOT EXISTS (SELECT 1 FROM "+db.Kind.Qualified(nameOf(k.Parent))+" p WHERE "+joinSQL(db.Kind, k)+")")
+	count, err := db.Value(ctx, "SELECT count(*) FROM "+db.Kind.Qualified(child)+" c WHERE "+strings.Join(conditions, " AND "))
 	if err != nil {
 		return 0, fmt.Errorf("look for rows of %s without a parent in %s: %w", child, db.Endpoint, err)
 	}

@@ -99,13 +99,13 @@ func (x *comparison) quotesDatabase(p *program) bool {
 		return false
 	}
 	name := x.from.fold(x.from.name)
-	forms := regexp.QuoteMeta(name) + "(?:[`\"]?\\.[`\"]?([\\w$]*)|[^\\w$])"
+	forms := []string{regexp.QuoteMeta(name) + "(?:[`\"]?\\.[`\"]?([\\w$]*)|[^\\w$])"}
 	for i, c := range name {
 		if i > 0 && (c == '_' || c == '-') {
-			forms += "|" + regexp.QuoteMeta(name[:i+1]) + `['"]$`
+			forms = append(forms, regexp.QuoteMeta(name[:i+1])+`['"]$`)
 		}
 	}
-	mention, isMentioned := regexp.MustCompile(`(?:^|[^\w$]|\\[nrt])(?:`+forms+")"), false
+	mention, isMentioned := regexp.MustCompile(`(?:^|[^\w$]|\\[nrt])(?:`+strings.Join(forms, "|")+")"), false
 	for _, t := range lex(p.text, p.mode) {
 		if t.kind != literal {
 			continue
