@@ -353,7 +353,7 @@ func (c *Copy) reconfigure(ctx context.Context, p *Plan) error {
 			return configure()
 		}
 		for _, table := range p.reshaped {
-			// With a filter it is no repair, which would delete the rows that a restored source has lost.
+			// With a filter it is not a repair, which would delete the rows that a restored source has lost.
 			if err := c.resend(ctx, table, "1 = 1"); err != nil {
 				return err
 			}

@@ -156,7 +156,7 @@ func (l *latest) read(ctx context.Context, d *decoder, sweeps sweeps) error {
 
 // appendIdentity appends what makes two keys the same. Of their schema, which may have a new id or version, that is only the name.
 //
-// The keys of a captured table have the schema TABLE.Key, and it may be renamed. So that name is no part of the identity. It is returned
+// The keys of a captured table have the schema TABLE.Key, and it may be renamed. So that name is not part of the identity. It is returned
 // instead, unless the topic is known to have one table: see [latest.checkTables].
 func (d *decoder) appendIdentity(dst []byte, r *kgo.Record) (_ []byte, schemaName string) {
 	switch {

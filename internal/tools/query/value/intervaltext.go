@@ -33,7 +33,7 @@ func parseSpan(text string) (total Span, err error) {
 	if past != nil {
 		text = past[1]
 	}
-	seen, hasClock := []string{"quarter"}, false // it is no unit here
+	seen, hasClock := []string{"quarter"}, false // it is not a unit here
 	for ok := false; !ok || text != ""; {
 		var part spanPart
 		if part, text, err = cutSpanPart(text); err != nil {

@@ -64,7 +64,7 @@ func (fo *follower) follow(ctx context.Context, b *batch, name database.Table, f
 
 // assumeKey begins the history of a copy that another program has created or filled, if its first change has another key than the table.
 // The table's key is then the source's former one, so the change shows a migration. That does not hold for a key that the settings choose,
-// or for a primary key of columns that the source lacks. A snapshot's row is no change: it shows that the table never had the right key.
+// or for a primary key of columns that the source lacks. A snapshot's row is not a change: it shows that the table never had the right key.
 func (fo *follower) assumeKey(ctx context.Context, h *tableHistory, seen *sighting, row *plugin.Schema) error {
 	if !h.isBlank() || !fo.ownsRows || seen.read || row == nil || len(fo.keys.fields) > 0 {
 		return nil
