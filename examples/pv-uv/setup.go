@@ -16,7 +16,6 @@ import (
 
 	"github.com/weirstream/weir/examples/pv-uv/internal/display"
 	"github.com/weirstream/weir/examples/pv-uv/internal/traffic"
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // program is one run with validated options.
@@ -53,7 +52,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if p.cluster == "" {
 		p.notef("data is in %s\n", p.data)
 		var stopBroker func() error
-		if p.brokers, stopBroker, err = testcluster.Broker(ctx, p.data); err != nil {
+		if p.brokers, stopBroker, err = startBroker(ctx, p.data); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stopBroker()) }()
