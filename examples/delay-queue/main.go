@@ -22,7 +22,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // options are the flags.
@@ -108,7 +107,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
 		var stopBroker func() error
-		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
+		if brokers, stopBroker, err = startBroker(ctx, o.data); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stopBroker()) }()

@@ -13,8 +13,6 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func main() {
@@ -84,7 +82,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
 		var stopBroker func() error
-		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
+		if brokers, stopBroker, err = startBroker(ctx, o.data); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stopBroker()) }()

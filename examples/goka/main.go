@@ -18,7 +18,6 @@ import (
 	"github.com/lovoo/goka/storage"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/statestore/pebble"
 	weirgoka "github.com/weirstream/weir/streams/goka"
 )
@@ -98,7 +97,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		a.log = log.New(stderr, "", log.LstdFlags)
 	}
 	if o.brokers == "" {
-		brokers, stopBroker, err := testcluster.Broker(ctx, o.data)
+		brokers, stopBroker, err := startBroker(ctx, o.data)
 		if err != nil {
 			return err
 		}

@@ -20,8 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
-
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func main() {
@@ -98,7 +96,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	s.hosts = strings.Split(o.brokers, ",")
 	if o.brokers == "" {
 		var stopBroker func() error
-		if s.hosts, stopBroker, err = testcluster.Broker(ctx, s.data); err != nil {
+		if s.hosts, stopBroker, err = startBroker(ctx, s.data); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stopBroker()) }()

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -32,7 +31,7 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	brokers, stopBroker, err := testcluster.Broker(ctx, dir)
+	brokers, stopBroker, err := startBroker(ctx, dir)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,22 @@ func TestGroundImportsNothingAboveIt(t *testing.T) {
 	}
 }
 
+// An example must compile when it is copied into another module. Its own packages go with it.
+func TestExamplesImportOnlyPublicPackages(t *testing.T) {
+	packages, err := Load("../../../examples")
+	if err != nil || len(packages) == 0 {
+		t.Fatalf("got %d packages, %v", len(packages), err)
+	}
+	for _, p := range packages {
+		example, _, _ := strings.Cut(p.Path, "/")
+		for _, imported := range p.Imports {
+			if slices.Contains(strings.Split(imported, "/"), "internal") && !isIn(imported, "examples/"+example) {
+				t.Errorf("examples/%s imports %s, which a copy in another module cannot; only its tests may", p.Path, imported)
+			}
+		}
+	}
+}
+
 // repositoryRules are the import rules of the repository. In each list, a path stands for itself and all packages below it.
 func repositoryRules() Rules {
 	list := strings.Fields
@@ -96,7 +112,7 @@ func repositoryRules() Rules {
 
 			"cmd":      list("broker connect console consumer deadletter delay registry schema streams weirenv internal/cluster internal/cut internal/logcopy internal/security internal/streamsmeta internal/tools " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/tools/bench"),
-			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams internal/testing/testcluster"),
+			"examples": list("broker connect consumer deadletter delay logfile schema statestore streams"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),
 			"docs":     nil,
 		},

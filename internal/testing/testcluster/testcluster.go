@@ -1,4 +1,4 @@
-// Package testcluster runs brokers inside a test or an example.
+// Package testcluster runs brokers inside a test.
 package testcluster
 
 import (
