@@ -57,7 +57,8 @@ func (s *share) readBody(r *http.Request, limit int64) ([]byte, error) {
 		if err := s.grow(gzipOverhead); err != nil {
 			return nil, err
 		}
-		inflated, err := gzip.NewReader(io.LimitReader(r.Body, 2*limit+firstBodyBytes)) // empty blocks could go on without end
+		// Empty blocks could go on without end. The limit must be an error: an EOF between two members would pass for the body's end.
+		inflated, err := gzip.NewReader(http.MaxBytesReader(nil, r.Body, 2*limit+firstBodyBytes))
 		if err != nil {
 			return nil, readError(err)
 		}

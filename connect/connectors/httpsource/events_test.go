@@ -108,6 +108,14 @@ func TestACompressedBodyIsLimitedOnceInflated(t *testing.T) {
 		for _, damaged := range []string{"", body, whole[:len(whole)-1], whole[:len(whole)-8] + "12345678", strings.Repeat(compress(""), 2000) + whole} {
 			post(damaged).want(400, "")
 		}
+		for padding := range len(compress("")) { // with one of them, the limit of the compressed bytes falls between two members
+			var first strings.Builder
+			w := gzip.NewWriter(&first)
+			w.Name = strings.Repeat("x", padding+1)
+			must(io.WriteString(w, "{}"))
+			w.Close()
+			r.post(first.String()+strings.Repeat(compress(""), 2000)+compress("{}"), "Content-Encoding", "gzip").want(400, "")
+		}
 		post(whole).want(200, once)
 		post(compress(body[:9])+compress(body[9:])).want(200, again)
 		r.post(body, keyHeader, "k").want(200, again)
