@@ -65,20 +65,23 @@ func (m *memory) find(key digest, now time.Time) (entry, bool) {
 	return entry{}, false
 }
 
-// add adds the entries of a journal, except those that have expired.
+// add adds the entries of a journal, except those that have expired. One from the future counts from now, or it would hold up the
+// expiry of all behind it.
 func (m *memory) add(entries []byte, now time.Time) {
-	for horizon := m.horizon(now); len(entries) >= entryBytes; entries = entries[entryBytes:] {
-		e := entry{key: digest(entries), body: binary.BigEndian.Uint32(entries[12:]), at: binary.BigEndian.Uint32(entries[16:])}
-		if int64(e.at) <= horizon {
-			continue
+	for horizon, latest := m.horizon(now), secondsOf(now); len(entries) >= entryBytes; entries = entries[entryBytes:] {
+		if at := binary.BigEndian.Uint32(entries[16:]); int64(at) > horizon {
+			m.put(entry{key: digest(entries), body: binary.BigEndian.Uint32(entries[12:]), at: min(at, latest)})
 		}
-		list := m.listOf(e.key)
-		if n := len(*list); n == cap(*list) { // append would double it
-			*list = append(make([]entry, 0, n+n/8+4), *list...)
-		}
-		*list = append(*list, e)
-		m.size++
 	}
+}
+
+func (m *memory) put(e entry) {
+	list := m.listOf(e.key)
+	if n := len(*list); n == cap(*list) { // append would double it
+		*list = append(make([]entry, 0, n+n/8+4), *list...)
+	}
+	*list = append(*list, e)
+	m.size++
 }
 
 // expire forgets the expired keys. Their memory is freed when their list next grows, or is empty.

@@ -32,6 +32,8 @@ type request struct {
 // A key is in pending from the time its request is queued until that is finished, and a commit moves it to memory under the same lock.
 // So no retry can come in between, and be stored again.
 type queue struct {
+	clock   env.Clock // for the times that are stored
+	opened  time.Time
 	maxKeys int64
 	wake    chan struct{} // signaled while there are waiting requests
 
@@ -46,9 +48,13 @@ type queue struct {
 	gathered chan struct{} // closed then
 }
 
-func newQueue(m *memory, maxKeys int64) *queue {
-	return &queue{memory: m, maxKeys: maxKeys, wake: make(chan struct{}, 1), pending: map[digest]*request{}}
+func newQueue(clock env.Clock, m *memory, maxKeys int64) *queue {
+	return &queue{clock: clock, opened: time.Now(), memory: m, maxKeys: maxKeys, wake: make(chan struct{}, 1), pending: map[digest]*request{}}
 }
+
+// steadyTime returns the time by which the memory keeps its keys. It follows the monotonic clock, since a forward step of the wall clock
+// would forget keys early, and their retries would be stored again.
+func (q *queue) steadyTime() time.Time { return q.opened.Add(time.Since(q.opened)) }
 
 // retryLater returns an error that asks the sender to try again after some time.
 func retryLater(status int, after time.Duration, text string) error {
@@ -68,9 +74,9 @@ func (q *queue) add(r *request) (*request, error) {
 	if q.closed {
 		return nil, unconfirmed("the connector is stopping")
 	}
-	r.received, r.done = time.Now(), make(chan struct{}) // under the lock, so that times follow the order of the records
+	r.received, r.done = q.clock.Now(), make(chan struct{}) // under the lock, so that times follow the order of the records
 	if r.key != nil {
-		earlier, isKnown := q.memory.find(r.key.key, r.received)
+		earlier, isKnown := q.memory.find(r.key.key, q.steadyTime())
 		first := q.pending[r.key.key]
 		if first != nil {
 			earlier, isKnown = *first.key, true
@@ -127,13 +133,16 @@ func (q *queue) take() []*request {
 	return batch
 }
 
-// commit reports that a batch and the entries of its keys are committed. The result is closed once there is a new request for each
-// of the batch, or at once if the next batch is full.
-func (q *queue) commit(batch []*request, entries []byte) (gathered <-chan struct{}) {
+// commit reports that a batch and its keys are committed. The result is closed once there is a new request for each of the
+// batch, or at once if the next batch is full.
+func (q *queue) commit(batch []*request) (gathered <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.memory.add(entries, time.Now())
+	at := secondsOf(q.steadyTime())
 	for _, r := range batch {
+		if r.key != nil {
+			q.memory.put(entry{key: r.key.key, body: r.key.body, at: at})
+		}
 		q.finish(r, nil)
 	}
 	q.expected, q.gathered = len(q.waiting)+len(batch), make(chan struct{})
@@ -155,7 +164,7 @@ func (q *queue) fail(r *request, err error) {
 func (q *queue) expire() (wasFull bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.memory.expire(time.Now())
+	q.memory.expire(q.steadyTime())
 	wasFull, q.wasFull = q.wasFull, false
 	return wasFull
 }

@@ -108,6 +108,14 @@ func (r *rig) restart() {
 
 func (r *rig) read() plugin.Batch { return must(r.source.Read(r.t.Context())) }
 
+// idle lets time pass, and then lets the task do what has become due.
+func (r *rig) idle(d time.Duration) {
+	time.Sleep(d)
+	ctx, stop := context.WithTimeout(r.t.Context(), time.Nanosecond)
+	defer stop()
+	r.source.Read(ctx)
+}
+
 // write stores a batch, without telling the source.
 func (r *rig) write(b plugin.Batch) {
 	r.stored = append(r.stored, b.Records...)

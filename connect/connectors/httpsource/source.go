@@ -35,10 +35,9 @@ type source struct {
 	journal sourcestate.Journal // of the keys
 	server  *server             // nil until the keys are loaded
 
-	batch   []*request // taken from the queue, and not finished
-	entries []byte     // the keys of batch
-	isRead  bool       // the worker has batch, and has neither committed nor refused it
-	readAt  time.Time  // when it got batch
+	batch  []*request // taken from the queue, and not finished
+	isRead bool       // the worker has batch, and has neither committed nor refused it
+	readAt time.Time  // when it got batch
 }
 
 var _ interface {
@@ -52,14 +51,14 @@ func open(e env.Env, t plugin.Task) (plugin.Source, error) {
 	if i := slices.IndexFunc(problems, func(p plugin.Problem) bool { return !p.Warning }); i >= 0 {
 		return nil, fmt.Errorf("%s: %s", problems[i].Key, problems[i].Text)
 	}
-	return &source{settings: s, env: e, task: t, queue: newQueue(newMemory(s.window), s.maxKeys), sweep: time.NewTicker(sweepInterval)}, nil
+	return &source{settings: s, env: e, task: t, queue: newQueue(e.Clock, newMemory(s.window), s.maxKeys), sweep: time.NewTicker(sweepInterval)}, nil
 }
 
 // Start implements sourcestate.Journaler. It loads the keys, and only then opens the port.
 func (s *source) Start(ctx context.Context, j sourcestate.Journal) (err error) {
 	if s.journal = j; s.window > 0 {
 		// An entry's time is rounded up, so it can be a second younger than its record.
-		if err := j.Replay(ctx, s.window+time.Second, func(entries []byte) { s.queue.memory.add(entries, time.Now()) }); err != nil {
+		if err := j.Replay(ctx, s.window+time.Second, func(entries []byte) { s.queue.memory.add(entries, s.queue.steadyTime()) }); err != nil {
 			return fmt.Errorf("idempotency keys: %w", err)
 		}
 	}
@@ -85,13 +84,14 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 		}
 	}
 	var b plugin.Batch
-	s.entries, s.isRead, s.readAt = nil, true, time.Now()
+	var entries []byte
+	s.isRead, s.readAt = true, time.Now()
 	for _, r := range s.batch {
 		if b.Records = s.appendRecords(b.Records, r); r.key != nil {
-			s.entries = r.key.appendTo(s.entries)
+			entries = r.key.appendTo(entries)
 		}
 	}
-	b.Positions = s.journal.Append(s.entries)
+	b.Positions = s.journal.Append(entries)
 	return b, nil
 }
 
@@ -124,7 +124,7 @@ func (s *source) expire() {
 // for two. The wait costs little, since the broker holds a new transaction anyway until it has written the markers of the last.
 func (s *source) Committed(context.Context, []plugin.Position) error {
 	s.journal.Committed()
-	gathered := s.queue.commit(s.batch, s.entries)
+	gathered := s.queue.commit(s.batch)
 	s.batch, s.isRead = nil, false
 	select {
 	case <-gathered:

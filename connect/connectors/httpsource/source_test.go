@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -173,10 +174,7 @@ func TestKeysExpireAndAreLimited(t *testing.T) {
 		post := func(n int) *call { return r.post(`{}`, keyHeader, fmt.Sprint(n)) }
 		sweep := func(after time.Duration, wantConditions int) {
 			t.Helper()
-			time.Sleep(after)
-			idle, stop := context.WithTimeout(t.Context(), time.Nanosecond)
-			defer stop()
-			if r.source.Read(idle); len(r.conditions.All()) != wantConditions {
+			if r.idle(after); len(r.conditions.All()) != wantConditions {
 				t.Errorf("the conditions are %v", r.conditions.All())
 			}
 		}
@@ -196,6 +194,43 @@ func TestKeysExpireAndAreLimited(t *testing.T) {
 				t.Fatalf("%d keys are left in memory", size)
 			}
 		}
+	})
+}
+
+// steppedClock is a wall clock that can be set.
+type steppedClock struct {
+	env.Clock
+
+	step atomic.Int64
+}
+
+func (c *steppedClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.step.Load())) }
+
+func TestAStepOfTheClockDoesNotChangeTheWindow(t *testing.T) {
+	for _, step := range []time.Duration{2 * keyWindow, -2 * keyWindow} {
+		simulate(t, "", func(_ *testing.T, r *rig) {
+			clock := &steppedClock{Clock: r.env.Clock}
+			r.env.Clock = clock
+			r.restart()
+			r.post(`{}`, keyHeader, "before").want(200, once)
+			clock.step.Store(int64(step))
+			r.post(`{}`, keyHeader, "after").want(200, once)
+			for _, want := range []string{again, once} {
+				time.Sleep(keyWindow - time.Second)
+				r.post(`{}`, keyHeader, "before").want(200, want)
+				r.post(`{}`, keyHeader, "after").want(200, want)
+			}
+		})
+	}
+}
+
+func TestKeysFromAClockThatWasAheadExpire(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		r.journal.entries = entry{digestOf([]byte("k")), 1, secondsOf(time.Now().AddDate(1, 0, 0))}.appendTo(nil)
+		r.restart()
+		r.post(`{}`, keyHeader, "k").want(422, "another body")
+		time.Sleep(keyWindow + time.Second)
+		r.post(`{}`, keyHeader, "k").want(200, once)
 	})
 }
 
