@@ -13,7 +13,11 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-const keysFull = "idempotency_keys_full"
+// The codes of the conditions.
+const (
+	keysFull     = "idempotency_keys_full"
+	fieldMissing = "field_missing"
+)
 
 // Source returns the connector.
 func Source(e env.Env) plugin.Connector {
@@ -29,6 +33,10 @@ func Source(e env.Env) plugin.Connector {
 			Code: keysFull, Severity: plugin.Advice, Repair: plugin.Configure,
 			Doc:    "Requests with a new idempotency key get 429, because no more keys can be remembered.",
 			Remedy: "Raise idempotency.max.keys, or lower idempotency.window.ms.",
+		}, {
+			Code: fieldMissing, Severity: plugin.Advice, Repair: plugin.Configure,
+			Doc:    "No event has had the field that key.field or time.field names.",
+			Remedy: "Correct the field's name, or remove the key.",
 		}},
 		Converters: defaultConverters,
 		Check: func(_ context.Context, c plugin.Config) []plugin.Problem {

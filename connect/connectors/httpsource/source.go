@@ -38,6 +38,8 @@ type source struct {
 	batch  []*request // taken from the queue, and not finished
 	isRead bool       // the worker has batch, and has neither committed nor refused it
 	readAt time.Time  // when it got batch
+
+	hasEvents, hasKeys, hasTimes bool // some event was read; one with key.field; one with time.field
 }
 
 var _ interface {
@@ -79,6 +81,8 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 			return plugin.Batch{}, fmt.Errorf("HTTP listener: %w", s.server.err)
 		case <-s.sweep.C:
 			s.expire()
+			s.checkField("key.field", s.fields.key, s.hasKeys)
+			s.checkField("time.field", s.fields.time, s.hasTimes)
 		case <-s.queue.wake:
 			s.batch = s.queue.take()
 		}
@@ -104,6 +108,7 @@ func (s *source) appendRecords(records []*plugin.Record, r *request) []*plugin.R
 			record.Time = r.received
 		}
 		records = append(records, record)
+		s.hasEvents, s.hasKeys, s.hasTimes = true, s.hasKeys || !e.key.IsNull(), s.hasTimes || !e.time.IsZero()
 	}
 	return records
 }
@@ -114,6 +119,16 @@ func (s *source) expire() {
 		s.task.Conditions.Raise(full)
 	} else {
 		s.task.Conditions.Clear(full)
+	}
+}
+
+// checkField points out a mistyped field. It cannot be an error, since one webhook delivers many types of events.
+func (s *source) checkField(key, field string, isFound bool) {
+	missing := plugin.TaskCondition{Code: fieldMissing, Column: field, Text: fmt.Sprintf("No event has had the field %s, which %s names.", field, key)}
+	if isFound {
+		s.task.Conditions.Clear(missing)
+	} else if field != "" && s.hasEvents {
+		s.task.Conditions.Raise(missing)
 	}
 }
 

@@ -234,6 +234,22 @@ func TestKeysFromAClockThatWasAheadExpire(t *testing.T) {
 	})
 }
 
+func TestAFieldThatNoEventHasIsACondition(t *testing.T) {
+	simulate(t, "key.field=user time.field=at", func(t *testing.T, r *rig) {
+		for _, step := range [][2]string{{`[]`, ""}, {`{"usr":1}`, "at user"}, {`{} {"user":1}`, "at"}, {`{"at":1700000000}`, ""}, {`{}`, ""}} {
+			r.post(step[0]).want(200, "")
+			r.idle(sweepInterval)
+			var missing []string
+			for _, c := range r.conditions.All() {
+				missing = append(missing, c.Column)
+			}
+			if got := strings.Join(missing, " "); got != step[1] {
+				t.Errorf("after %s, the missing fields are %q, want %q", step[0], got, step[1])
+			}
+		}
+	})
+}
+
 func TestAWindowOfZeroStoresEachRetry(t *testing.T) {
 	simulate(t, "idempotency.window.ms=0", func(_ *testing.T, r *rig) {
 		r.post(`{}`, keyHeader, "k").want(200, once)
