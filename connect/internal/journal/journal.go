@@ -15,6 +15,7 @@ import (
 	"hash/crc32"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -34,6 +35,12 @@ const (
 // packBytes is the size of the tail from which it is packed. It bounds the commits that a start reads one by one.
 const packBytes = 32 << 10
 
+// packInterval is the age from which a smaller tail is packed too. It must be well below the hour for which the topic keeps expired
+// entries, or a start would take their deletion for a purge.
+const packInterval = 10 * time.Minute
+
+const previousHeader = "previous"
+
 // TopicName returns the topic of a connector's journal. The digest keeps names apart that differ only in what is replaced or cut off.
 func TopicName(group, connector string) string {
 	legal := regexp.MustCompile(`[^A-Za-z0-9._-]`).ReplaceAllString(group+"."+connector, "-")
@@ -51,8 +58,8 @@ type Log interface {
 	// Prepare makes the topic keep its records for some time, and describes it. If mayCreate is set, it creates the topic or the partition
 	// that is missing.
 	Prepare(ctx context.Context, retention time.Duration, mayCreate bool) (State, error)
-	// Read passes on the values of the committed records in [from, to). It may skip those that are older than since.
-	Read(ctx context.Context, partition int32, from, to int64, since time.Time, visit func(value []byte)) error
+	// Read passes on the committed records in [from, to). It may skip those that are older than since.
+	Read(ctx context.Context, partition int32, from, to int64, since time.Time, visit func(*kgo.Record)) error
 }
 
 // Journal implements [sourcestate.Journal]. It is not safe for concurrent use.
@@ -68,8 +75,14 @@ type Journal struct {
 	unpacked      []byte // the committed entries that are in no pack
 	tailEnd       int64  // the offset after them
 
-	appended *kgo.Record // the tail's record of the last Append, or nil
-	isPacked bool        // that Append has also packed unpacked
+	// Times in Unix milliseconds.
+	packedAt  int64 // of the last pack, or 0
+	packAfter int64 // a later commit packs the tail
+	expired   int64 // entries up to then may be gone, perhaps under an earlier, shorter retention
+
+	appended   *kgo.Record // the tail's record of the last Append, or nil
+	appendedAt int64       // in Unix milliseconds
+	isPacked   bool        // that Append has also packed unpacked
 }
 
 func checkpointPartition() map[string]any { return map[string]any{sourcestate.Key: "journal"} }
@@ -87,7 +100,7 @@ func (j *Journal) Replay(ctx context.Context, retention time.Duration, apply fun
 	tailStart, _ := checkpoint["tail"].(int64)
 	id, _ := checkpoint["log"].(string)
 	relation, _ := state.Lineage.Relate(kafka.ParseLogID(id), tail, tailStart)
-	isReplaced := id != "" && id != j.id && relation != kafka.Copied
+	isReplaced := id != j.id && relation != kafka.Copied
 	switch {
 	case j.hasCheckpoint && (isReplaced || len(ends) < Partitions || ends[tail] <= tailStart): // its commit has a record there
 		return j.lost()
@@ -97,29 +110,52 @@ func (j *Journal) Replay(ctx context.Context, retention time.Duration, apply fun
 		j.firstPack, j.tailEnd = ends[packs], ends[tail]
 		return nil
 	}
-	j.firstPack, _ = checkpoint["packs"].(int64)
-	j.tailEnd = ends[tail]
-	since := time.Now().Add(-retention)
-	if err := j.Log.Read(ctx, packs, j.firstPack, ends[packs], since, apply); err != nil {
-		return err
-	}
-	return j.replayTail(ctx, checkpoint, since, apply)
+	return j.read(ctx, checkpoint, ends, apply)
 }
 
-// replayTail reads the tail, which begins with the record of the checkpoint's own commit. If that is gone before its time, the topic
-// was purged.
-func (j *Journal) replayTail(ctx context.Context, checkpoint map[string]any, since time.Time, apply func(entries []byte)) error {
+// read reads the packs and the tail, and fails if entries that have not expired were deleted.
+//
+// A purge and retention both delete the start of a partition, so it is enough to know how young the entries before its first record can
+// be. Each pack has the time of the one before, and the checkpoint that of the last. The tail begins with the record of the checkpoint's own
+// commit, and has none that is more than packInterval younger.
+func (j *Journal) read(ctx context.Context, checkpoint map[string]any, ends []int64, apply func(entries []byte)) error {
 	number := func(name string) int64 { n, _ := checkpoint[name].(int64); return n }
-	isMissing := number("at") > since.UnixMilli() && time.Now().UnixMilli() < number("until")
-	err := j.Log.Read(ctx, tail, number("tail"), j.tailEnd, since, func(entries []byte) {
-		isMissing = isMissing && int64(crc32.ChecksumIEEE(entries)) != number("crc")
-		j.unpacked = append(j.unpacked, entries...)
-		apply(entries)
+	now, tailUntil := time.Now().UnixMilli(), number("at")+packInterval.Milliseconds()
+	j.firstPack, j.tailEnd, j.packedAt = number("packs"), ends[tail], number("packed")
+	j.expired = max(number("expired"), now-min(number("retention"), j.retention.Milliseconds()))
+	if number("retention") == j.retention.Milliseconds() { // otherwise the next commit records the new one
+		j.packAfter = tailUntil
+	}
+	unread, isFirst := j.packedAt, true // the time of the last pack before those that are read
+	err := j.Log.Read(ctx, packs, j.firstPack, ends[packs], time.UnixMilli(now).Add(-j.retention), func(r *kgo.Record) {
+		if isFirst {
+			unread, isFirst = previousOf(r), false
+		}
+		apply(r.Value)
 	})
-	if err == nil && isMissing {
+	if err != nil {
+		return err
+	}
+	lacksTail := tailUntil > j.expired
+	err = j.Log.Read(ctx, tail, number("tail"), j.tailEnd, time.Time{}, func(r *kgo.Record) {
+		lacksTail = lacksTail && int64(crc32.ChecksumIEEE(r.Value)) != number("crc")
+		j.unpacked = append(j.unpacked, r.Value...)
+		apply(r.Value)
+	})
+	if err == nil && (lacksTail || unread > j.expired) {
 		return j.lost()
 	}
 	return err
+}
+
+// previousOf returns the time of the pack before this one, or 0.
+func previousOf(pack *kgo.Record) (at int64) {
+	for _, h := range pack.Headers {
+		if h.Key == previousHeader {
+			at, _ = strconv.ParseInt(string(h.Value), 10, 64)
+		}
+	}
+	return at
 }
 
 func (j *Journal) lost() error {
@@ -132,16 +168,19 @@ func (j *Journal) Append(entries []byte) []plugin.Position {
 	if j.appended, j.isPacked = nil, false; len(entries) == 0 {
 		return nil
 	}
-	j.appended = &kgo.Record{Topic: j.Topic, Partition: tail, Key: []byte("tail"), Value: entries}
-	positions := []plugin.Position{positionOf(j.appended)}
-	if j.isPacked = len(j.unpacked) >= packBytes; j.isPacked {
-		positions = append(positions, positionOf(&kgo.Record{Topic: j.Topic, Partition: packs, Key: []byte("pack"), Value: slices.Clip(j.unpacked)}))
+	j.appended, j.appendedAt = &kgo.Record{Topic: j.Topic, Partition: tail, Key: []byte("tail"), Value: entries}, time.Now().UnixMilli()
+	positions, packedAt := []plugin.Position{positionOf(j.appended)}, j.packedAt
+	if j.isPacked = j.hasCheckpoint && (len(j.unpacked) >= packBytes || j.appendedAt > j.packAfter); j.isPacked {
+		positions = append(positions, positionOf(&kgo.Record{
+			Topic: j.Topic, Partition: packs, Key: []byte("pack"), Value: slices.Clip(j.unpacked),
+			Headers: []kgo.RecordHeader{{Key: previousHeader, Value: strconv.AppendInt(nil, j.packedAt, 10)}},
+		}))
+		packedAt = j.appendedAt
 	}
 	if j.isPacked || !j.hasCheckpoint {
-		now := time.Now().UnixMilli()
 		positions = append(positions, plugin.Position{Partition: checkpointPartition(), Offset: map[string]any{
-			"log": j.id, "packs": j.firstPack, "tail": j.tailEnd,
-			"crc": int64(crc32.ChecksumIEEE(entries)), "at": now, "until": now + j.retention.Milliseconds(),
+			"log": j.id, "packs": j.firstPack, "tail": j.tailEnd, "crc": int64(crc32.ChecksumIEEE(entries)),
+			"at": j.appendedAt, "packed": packedAt, "retention": j.retention.Milliseconds(), "expired": j.expired,
 		}})
 	}
 	return positions
@@ -153,7 +192,10 @@ func (j *Journal) Committed() {
 		return
 	}
 	if j.isPacked {
-		j.unpacked = nil
+		j.unpacked, j.packedAt = nil, j.appendedAt
+	}
+	if j.isPacked || !j.hasCheckpoint {
+		j.packAfter = j.appendedAt + packInterval.Milliseconds()
 	}
 	j.unpacked = append(j.unpacked, j.appended.Value...)
 	j.tailEnd = max(j.tailEnd, j.appended.Offset+1) // the producer has set the offset

@@ -5,10 +5,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -17,7 +21,8 @@ import (
 
 // cluster has a journal's topic and its checkpoint.
 type cluster struct {
-	partitions [][][]byte // nil for a marker or an aborted record
+	partitions [][]*kgo.Record // nil for a marker, or a record that is aborted or deleted
+	retention  time.Duration   // 0 for an hour
 	id         string
 	checkpoint map[string]any
 	failure    error // of reads
@@ -27,7 +32,7 @@ type cluster struct {
 
 func (c *cluster) Prepare(_ context.Context, _ time.Duration, mayCreate bool) (s State, _ error) {
 	if c.partitions == nil && mayCreate {
-		c.partitions = make([][][]byte, Partitions)
+		c.partitions = make([][]*kgo.Record, Partitions)
 	}
 	for _, p := range c.partitions {
 		s.Ends = append(s.Ends, int64(len(p)))
@@ -36,11 +41,11 @@ func (c *cluster) Prepare(_ context.Context, _ time.Duration, mayCreate bool) (s
 	return s, nil
 }
 
-func (c *cluster) Read(_ context.Context, partition int32, from, to int64, _ time.Time, visit func([]byte)) error {
-	for _, value := range c.partitions[partition][from:to] {
-		if value != nil {
+func (c *cluster) Read(_ context.Context, partition int32, from, to int64, since time.Time, visit func(*kgo.Record)) error {
+	for _, r := range c.partitions[partition][from:to] {
+		if r != nil && !r.Timestamp.Before(since) {
 			c.reads++
-			visit(value)
+			visit(r)
 		}
 	}
 	return c.failure
@@ -51,7 +56,7 @@ func (c *cluster) write(positions []plugin.Position, commits bool) {
 		if r := RecordOf(p); r != nil {
 			r.Offset = int64(len(c.partitions[r.Partition]))
 			if c.partitions[r.Partition] = append(c.partitions[r.Partition], nil, nil); commits {
-				c.partitions[r.Partition][r.Offset] = bytes.Clone(r.Value)
+				c.partitions[r.Partition][r.Offset] = &kgo.Record{Value: bytes.Clone(r.Value), Headers: r.Headers, Timestamp: time.Now()}
 			}
 		} else if commits {
 			c.checkpoint = p.Offset
@@ -62,7 +67,7 @@ func (c *cluster) write(positions []plugin.Position, commits bool) {
 
 func (c *cluster) open(ctx context.Context) (j *Journal, entries []byte, err error) {
 	j, c.reads = &Journal{Topic: "keys", Log: c, Position: func(map[string]any) map[string]any { return c.checkpoint }}, 0
-	err = j.Replay(ctx, time.Hour, func(more []byte) { entries = append(entries, more...) })
+	err = j.Replay(ctx, cmp.Or(c.retention, time.Hour), func(more []byte) { entries = append(entries, more...) })
 	return j, entries, err
 }
 
@@ -105,9 +110,11 @@ func TestAnUnusableTopicIsAnError(t *testing.T) {
 		damage func(*cluster)
 	}{
 		{"has lost", func(c *cluster) { c.partitions = nil }},
-		{"has lost", func(c *cluster) { c.partitions = make([][][]byte, Partitions) }},
+		{"has lost", func(c *cluster) { c.partitions = make([][]*kgo.Record, Partitions) }},
 		{"in package ingest, a new ID", func(c *cluster) { c.id = "second" }},
-		{"has lost", func(c *cluster) { c.partitions[tail] = [][]byte{nil, nil, []byte("after a purge")} }},
+		{"has lost", func(c *cluster) {
+			c.partitions[tail] = []*kgo.Record{nil, nil, {Value: []byte("after a purge"), Timestamp: time.Now()}}
+		}},
 		{"create it with 2 partitions", func(c *cluster) { c.partitions, c.checkpoint = c.partitions[:1], nil }},
 		{"no broker", func(c *cluster) { c.failure = errors.New("no broker") }},
 	} {
@@ -121,19 +128,55 @@ func TestAnUnusableTopicIsAnError(t *testing.T) {
 	}
 }
 
-func TestExpiryAndAnOlderCheckpointAreNoLoss(t *testing.T) {
-	for name, change := range map[string]func(*cluster){
-		"expired":        func(c *cluster) { c.partitions[tail][0], c.checkpoint["at"] = nil, int64(1) },
-		"shorter window": func(c *cluster) { c.partitions[tail][0], c.checkpoint["until"] = nil, int64(1) },
-		"older":          func(c *cluster) { c.checkpoint = map[string]any{"packs": int64(0), "tail": int64(0)} },
-	} {
-		c := &cluster{}
-		j, _, _ := c.open(t.Context())
-		c.write(j.Append([]byte("a")), true)
-		change(c)
-		if _, _, err := c.open(t.Context()); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+// A start must fail if a purge has taken entries of the window, and must not for what the topic's retention deletes, whatever the windows were.
+func TestAReplayIsCompleteOrFails(t *testing.T) {
+	type commit struct {
+		entries []byte
+		until   time.Time
+	}
+	for seed := range uint64(400) {
+		synctest.Test(t, func(t *testing.T) {
+			random, c, isPurged := rand.New(rand.NewPCG(seed, 0)), &cluster{}, false
+			var all []commit
+			for range 12 {
+				if random.IntN(4) == 0 {
+					c.retention = time.Duration(random.IntN(300)) * time.Minute
+					for i := range all {
+						all[i].until = time.Time{} // a change of the window promises nothing for them
+					}
+				}
+				j, got, err := c.open(t.Context())
+				if err != nil {
+					if !isPurged {
+						t.Fatalf("seed %d: %v", seed, err)
+					}
+					return
+				}
+				for i, old := range all {
+					if time.Now().Before(old.until) && !bytes.Contains(got, old.entries[:8]) {
+						t.Fatalf("seed %d: commit %d of %d is missing", seed, i, len(all))
+					}
+				}
+				for range 1 + random.IntN(6) {
+					entries := append(fmt.Appendf(nil, "<%6d>", len(all)), make([]byte, random.IntN(2)*random.IntN(packBytes))...)
+					c.write(j.Append(entries), true)
+					j.Committed()
+					all = append(all, commit{entries, time.Now().Add(j.retention)})
+					time.Sleep(time.Duration(random.IntN(1<<random.IntN(9))) * time.Minute)
+				}
+				for _, p := range c.partitions {
+					for i, r := range p {
+						if r != nil && time.Since(r.Timestamp) > j.retention+time.Hour {
+							p[i] = nil
+						}
+					}
+					if random.IntN(10) == 0 {
+						clear(p[:random.IntN(len(p)+1)])
+						isPurged = true
+					}
+				}
+			}
+		})
 	}
 }
 

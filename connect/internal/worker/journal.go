@@ -130,14 +130,14 @@ func (l journalLog) create(ctx context.Context, settings []string) (created bool
 }
 
 // Read implements [journal.Log].
-func (l journalLog) Read(ctx context.Context, partition int32, from, to int64, since time.Time, visit func(value []byte)) error {
+func (l journalLog) Read(ctx context.Context, partition int32, from, to int64, since time.Time, visit func(*kgo.Record)) error {
 	cl, err := l.client()
 	if err != nil {
 		return err
 	}
 	recent, err := kafka.Check(kadm.NewClient(cl).ListOffsetsAfterMilli(ctx, max(since.UnixMilli(), 0), l.topic))
 	if err == nil {
-		err = kafka.ReadPartition(ctx, l.cluster, l.topic, partition, max(from, recent[l.topic][partition].Offset), to, func(r *kgo.Record) { visit(r.Value) })
+		err = kafka.ReadPartition(ctx, l.cluster, l.topic, partition, max(from, recent[l.topic][partition].Offset), to, visit)
 	}
 	if err != nil {
 		return fmt.Errorf("read the connector's state from topic %s: %w", l.topic, err)
