@@ -5,7 +5,6 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"io"
-	"math/big"
 	"net/http"
 	"strconv"
 	"strings"
@@ -121,23 +120,19 @@ const endYear = 2262
 
 // parseUnixTime cuts a number off at the millisecond. A float would round it, perhaps into the next window.
 func parseUnixTime(text string) (at time.Time, ok bool) {
-	if n, err := strconv.ParseFloat(text, 64); err != nil || n < minSeconds || n > 1e12*minSeconds || len(text) > maxNumberBytes {
+	if n, err := strconv.ParseFloat(text, 64); err != nil || n < minSeconds || len(text) > maxNumberBytes {
 		return at, false
 	}
-	exact, ok := new(big.Rat).SetString(text)
-	if !ok {
+	mantissa, exponent, _ := strings.Cut(strings.ToLower(text), "e")
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	digits := strings.TrimLeft(whole+fraction, "+0")
+	shift, _ := strconv.Atoi(exponent)          // 0 without one
+	size := len(digits) - len(fraction) + shift // before the point: 9 to 11 in seconds, and three more for each of ms, µs and ns
+	if size < 9 || size > 20 {
 		return at, false
 	}
-	thousand := big.NewInt(1000)
-	ms := new(big.Int).Mul(exact.Num(), thousand)
-	ms.Quo(ms, exact.Denom())
-	for range 4 { // s, ms, µs and ns
-		if n := ms.Int64(); ms.IsInt64() && n >= 1e3*minSeconds && n < 1e6*minSeconds {
-			return time.UnixMilli(n), true
-		}
-		ms.Quo(ms, thousand)
-	}
-	return at, false
+	ms, err := strconv.ParseInt((digits + "0000000000000")[:12+size%3], 10, 64)
+	return time.UnixMilli(ms), err == nil
 }
 
 // parseTime returns the zero time if text is not a valid one.
