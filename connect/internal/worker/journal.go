@@ -65,7 +65,7 @@ func (l journalLog) Prepare(ctx context.Context, retention time.Duration, mayCre
 		facts, err = l.addPartition(ctx)
 	}
 	for _, setting := range settings {
-		if err == nil && facts.log != "" && !isNew {
+		if err == nil && facts.exists() && !isNew {
 			err = l.worker.alterTopic(ctx, l.values, l.topic, "must keep the connector's state for "+retention.String(), setting)
 		}
 	}

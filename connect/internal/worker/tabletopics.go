@@ -64,10 +64,13 @@ func (w *Worker) newTableTopics(ctx context.Context, cluster kafka.Cluster, valu
 
 // topicFacts is what the brokers say of a topic. It is zero if the topic does not exist.
 type topicFacts struct {
-	log          string
 	lineage      kafka.Lineage
 	starts, ends []int64 // by partition
 }
+
+func (f *topicFacts) exists() bool { return f.ends != nil }
+
+func (f *topicFacts) log() string { return f.lineage.ID.String() }
 
 func (t *tableTopics) describe(ctx context.Context, topic string) (f topicFacts, _ error) {
 	cl, err := t.client()
@@ -79,7 +82,7 @@ func (t *tableTopics) describe(ctx context.Context, topic string) (f topicFacts,
 	if err != nil || !exists {
 		return f, err
 	}
-	f.log, f.lineage = lineage.ID.String(), lineage
+	f.lineage = lineage
 	for attempt := 1; ; attempt++ { // a new topic may have no leaders yet
 		if err = f.listOffsets(ctx, kadm.NewClient(cl), topic); err == nil {
 			return f, nil
@@ -132,13 +135,13 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 		f, err = t.describe(ctx, topic.Name)
 	}
 	compacted := false
-	if err == nil && f.log == "" && (create || t.worker.createsTopics(t.values)) {
+	if err == nil && !f.exists() && (create || t.worker.createsTopics(t.values)) {
 		f, compacted, err = t.create(ctx, topic)
 	}
-	if err != nil || f.log == "" {
+	if err != nil || !f.exists() {
 		return f, origin, err
 	}
-	if origin = old; old.Log != f.log {
+	if origin = old; old.Log != f.log() {
 		origin = t.newOrigin(topic, &f, written, compacted)
 	}
 	if err := t.followGrowth(ctx, &origin, len(f.ends)); err != nil {
@@ -150,7 +153,7 @@ func (t *tableTopics) claim(ctx context.Context, topic repair.Topic, create bool
 }
 
 func (t *tableTopics) newOrigin(topic repair.Topic, f *topicFacts, written, compacted bool) marktopic.Origin {
-	o := marktopic.Origin{Topic: topic.Name, Log: f.log, Connector: t.connector, From: topic.From, First: t.isFirst(topic, f, written), Compacted: compacted}
+	o := marktopic.Origin{Topic: topic.Name, Log: f.log(), Connector: t.connector, From: topic.From, First: t.isFirst(topic, f, written), Compacted: compacted}
 	if compacted {
 		o.Partitions = len(f.ends)
 	}
@@ -185,7 +188,7 @@ func (t *tableTopics) describeCreated(ctx context.Context, topic string, created
 	const maxAttempts = 40 // about half a minute
 	err = env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}.Retry(ctx, env.RealClock(), func(attempt int) (again bool, err error) {
 		f, err = t.describe(ctx, topic)
-		return created && f.log == "" && err == nil && attempt < maxAttempts, err
+		return created && !f.exists() && err == nil && attempt < maxAttempts, err
 	})
 	return f, err
 }
@@ -233,25 +236,25 @@ func (t *tableTopics) Inspect(ctx context.Context, topic repair.Topic) (s repair
 		return s, err
 	}
 	f, err := t.describe(ctx, topic.Name)
-	if err != nil || f.log == "" && !written && t.began.Load() {
+	if err != nil || !f.exists() && !written && t.began.Load() {
 		return repair.TopicState{Whole: true}, err
 	}
 	f, origin, err := t.claim(ctx, topic, true)
 	if err != nil {
 		return s, err
 	}
-	if f.log == "" && !written { // no sink can have read it
+	if !f.exists() && !written { // no sink can have read it
 		return repair.TopicState{Whole: true}, nil
-	} else if f.log == "" {
+	} else if !f.exists() {
 		return s, fmt.Errorf("topic %s does not exist; create it, or grant the connector's user Create and Write on it", topic.Name)
 	}
 	// A sink that has obeyed a mark lacks rows that the topic still has.
-	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marktopic.Entry) bool { return m.Log == f.log && !m.Open() })
-	if obsolete := t.marks.Obsolete(topic.Name, f.log, f.starts); len(obsolete) > 0 {
+	swept := slices.ContainsFunc(t.marks.Marks(topic.Name), func(m marktopic.Entry) bool { return m.Log == f.log() && !m.Open() })
+	if obsolete := t.marks.Obsolete(topic.Name, f.log(), f.starts); len(obsolete) > 0 {
 		err = t.tolerate(t.WriteMarks(ctx, obsolete...))
 	}
 	return repair.TopicState{
-		Log: f.log, Ends: f.ends, Whole: origin.First && slices.Max(f.starts) == 0 && !swept,
+		Log: f.log(), Ends: f.ends, Whole: origin.First && slices.Max(f.starts) == 0 && !swept,
 		Shared: origin.Shared || slices.ContainsFunc(t.worker.sourcesOf(topic.Name), func(name string) bool { return name != t.connector }),
 	}, err
 }
