@@ -41,9 +41,10 @@ func create(t *testing.T, w *rig.Worker, name string, settings ...string) *endpo
 	t.Helper()
 	addr := rig.FreeAddr(t)
 	e := &endpoint{
-		t: t, worker: w, name: name, url: "http://" + addr, kafka: rig.NewClient(t, []string{w.Broker}),
+		t: t, worker: w, name: name, url: "http://" + addr, kafka: w.Cluster.Client(t),
 		client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: connections}},
 	}
+	t.Cleanup(e.kafka.Close)
 	t.Cleanup(e.client.CloseIdleConnections)
 	rig.CreateTopic(t, e.kafka, name, partitions, nil)
 	config := map[string]string{"connector.class": "http-source", "topic": name, "http.listen": addr, "http.auth": "none"}

@@ -148,34 +148,35 @@ func (o *oracle) faults(workers [2]*rig.Worker) []func() {
 
 func TestAcknowledgedEventsAreStoredOnce(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			cluster := rig.StartWeir(t)
-			workers := [2]*rig.Worker{startWorker(t, cluster), startWorker(t, cluster)}
-			o := &oracle{endpoint: create(t, workers[0], "events", strings.Fields(*settings)...)}
-			var stop atomic.Bool
-			var group sync.WaitGroup
-			t.Cleanup(group.Wait)
-			results := make(chan []string, senders)
-			for i := range senders {
-				group.Go(func() { results <- o.send(t.Context(), rand.New(rand.NewPCG(seed, uint64(i))), i, &stop) })
-			}
-			random, faults := rand.New(rand.NewPCG(seed, senders)), o.faults(workers)
-			o.awaitProgress(keysInAPack - 300) // so that the faults come before and after the first pack
-			for range testkit.Size(1, 4) {
-				for _, i := range random.Perm(len(faults)) {
-					o.awaitProgress(50 + random.IntN(200))
-					faults[i]()
-				}
-			}
-			o.awaitProgress(100)
-			stop.Store(true)
-			var events []string
-			for range senders {
-				events = append(events, <-results...)
-			}
-			o.wantOnce(events)
-			t.Logf("%d requests with %d events; %d attempts failed, of which %d had stored their events",
-				o.acknowledged.Load(), len(events), o.failed.Load(), o.recovered.Load())
-		})
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runOracle(t, rig.StartWeir(t), seed) })
 	}
+}
+
+func runOracle(t *testing.T, cluster *rig.Cluster, seed uint64) {
+	workers := [2]*rig.Worker{startWorker(t, cluster), startWorker(t, cluster)}
+	o := &oracle{endpoint: create(t, workers[0], "events", strings.Fields(*settings)...)}
+	var stop atomic.Bool
+	var group sync.WaitGroup
+	t.Cleanup(group.Wait)
+	results := make(chan []string, senders)
+	for i := range senders {
+		group.Go(func() { results <- o.send(t.Context(), rand.New(rand.NewPCG(seed, uint64(i))), i, &stop) })
+	}
+	random, faults := rand.New(rand.NewPCG(seed, senders)), o.faults(workers)
+	o.awaitProgress(keysInAPack - 300) // so that the faults come before and after the first pack
+	for range testkit.Size(1, 4) {
+		for _, i := range random.Perm(len(faults)) {
+			o.awaitProgress(50 + random.IntN(200))
+			faults[i]()
+		}
+	}
+	o.awaitProgress(100)
+	stop.Store(true)
+	var events []string
+	for range senders {
+		events = append(events, <-results...)
+	}
+	o.wantOnce(events)
+	t.Logf("%d requests with %d events; %d attempts failed, of which %d had stored their events",
+		o.acknowledged.Load(), len(events), o.failed.Load(), o.recovered.Load())
 }

@@ -22,8 +22,16 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-func TestInAWorker(t *testing.T) {
-	w := startWorker(t, rig.StartWeir(t), "exactly.once.source.support=disabled")
+func TestInAWorker(t *testing.T) { testInAWorker(t, rig.StartWeir(t)) }
+
+func TestOnKafka(t *testing.T) {
+	cluster := rig.StartSecureKafka(t)
+	t.Run("oracle", func(t *testing.T) { runOracle(t, cluster, *firstSeed) })
+	t.Run("worker", func(t *testing.T) { testInAWorker(t, cluster) })
+}
+
+func testInAWorker(t *testing.T, cluster *rig.Cluster) {
+	w := startWorker(t, cluster, "exactly.once.source.support=disabled")
 	for name, test := range map[string]func(*testing.T, *rig.Worker){
 		"failing events": testFailingEvents, "TLS and a token": testTLSAndAToken, "reset": testReset,
 	} {
@@ -129,7 +137,13 @@ func testTheTopicOfTheKeys(t *testing.T, w *rig.Worker) {
 	})
 	e.awaitListener(true)
 	e.want(200, "duplicate", `{}`, "Idempotency-Key", "k")
-	if _, err := adm.DeleteTopic(t.Context(), keysTopic); err != nil {
+	e.want(200, `{"events":1}`, `{"n":1}`, "Idempotency-Key", "l") // with the new window, its commit packs the first key
+	e.request(http.MethodPut, "/pause", nil)
+	e.awaitListener(false)
+	e.request(http.MethodPut, "/resume", nil)
+	e.awaitListener(true)
+	e.want(200, "duplicate", `{}`, "Idempotency-Key", "k")
+	if _, err := kafka.Check(adm.DeleteRecords(t.Context(), kadm.Offsets{keysTopic: {1: {Topic: keysTopic, Partition: 1, At: -1}}})); err != nil {
 		t.Fatal(err)
 	}
 	e.request(http.MethodPost, "/restart?includeTasks=true", nil)
@@ -137,7 +151,7 @@ func testTheTopicOfTheKeys(t *testing.T, w *rig.Worker) {
 		return strings.Contains(e.request(http.MethodGet, "/status", nil), "has lost the connector's state")
 	})
 	e.request(http.MethodDelete, "", nil)
-	e.wantOnce([]string{`{}`})
+	e.wantOnce([]string{`{}`, `{"n":1}`})
 }
 
 // The test writes packs in their stored form, since sending so many requests would take an hour.
@@ -170,7 +184,8 @@ func TestATaskStartsWithManyKeys(t *testing.T) {
 func TestInWeirDev(t *testing.T) {
 	broker, api := rig.FreeAddr(t), rig.FreeAddr(t)
 	dev := rig.Spawn(t, func() bool { return true }, "dev", "--data", testkit.Dir(t), "--free-ports", "--listen", broker, "--connect-listen", api)
-	e := create(t, &rig.Worker{Process: *dev, Broker: broker, URL: "http://" + api}, "events")
+	cluster := &rig.Cluster{Properties: map[string]string{"bootstrap.servers": broker}}
+	e := create(t, &rig.Worker{Process: *dev, Cluster: cluster, Broker: broker, URL: "http://" + api}, "events")
 	e.want(200, `{"events":2}`, `[{"n": 1.10}, {}]`)
 	e.wantOnce([]string{`{"n": 1.10}`, `{}`})
 }

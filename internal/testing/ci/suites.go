@@ -107,6 +107,7 @@ func connectSuites() []suite {
 		{dir: "ingest", part: part{components: "connect ingest"}, parts: []part{
 			{name: "oracle", run: "^TestAcknowledgedEventsAreStoredOnce$", seeds: 10, perUnit: 5},
 			{name: "browser", run: "^TestABrowser", needs: "browser"},
+			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true},
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "sinks/http", part: part{components: "connect http deadletter"}},
