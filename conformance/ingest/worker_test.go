@@ -33,7 +33,7 @@ func TestOnKafka(t *testing.T) {
 func testInAWorker(t *testing.T, cluster *rig.Cluster) {
 	w := startWorker(t, cluster, "exactly.once.source.support=disabled")
 	for name, test := range map[string]func(*testing.T, *rig.Worker){
-		"failing events": testFailingEvents, "TLS and a token": testTLSAndAToken, "reset": testReset,
+		"failing events": testFailingEvents, "TLS and a token": testTLSAndAToken, "reset": testReset, "compacted topic": testACompactedTopic,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, w) })
 	}
@@ -81,6 +81,16 @@ func testFailingEvents(t *testing.T, w *rig.Worker) {
 	if status := e.request(http.MethodGet, "/status", nil); strings.Count(status, "RUNNING") != 2 || w.Printed("task failed")+w.Printed("reads its records again") > 0 {
 		t.Errorf("want one task that has never failed, got %s", status)
 	}
+}
+
+func testACompactedTopic(t *testing.T, w *rig.Worker) {
+	e := create(t, w, "compacted", "key.field=id")
+	if err := kafka.AlterTopic(t.Context(), kadm.NewClient(e.kafka), e.name, 0, map[string]*string{"cleanup.policy": new("compact")}, nil); err != nil {
+		t.Fatal(err)
+	}
+	rig.Wait(t, "the broker to apply that", func() bool { status, _ := e.post(t.Context(), `{}`); return status == http.StatusUnprocessableEntity })
+	e.want(422, "event 2 cannot be stored: a compacted topic accepts no event without a key", `{"id":1} {}`)
+	e.want(200, "", `{"id":1}`)
 }
 
 func testTLSAndAToken(t *testing.T, w *rig.Worker) {

@@ -3,6 +3,7 @@ package httpsource
 import (
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -50,7 +51,8 @@ func (s *share) release() { s.budget.used.Add(-s.bytes) }
 
 // readBody reads a body of at most limit bytes, after inflating it if it is compressed.
 func (s *share) readBody(r *http.Request, limit int64) ([]byte, error) {
-	switch strings.ToLower(strings.Join(r.Header.Values("Content-Encoding"), ",")) {
+	encoding := strings.Join(r.Header.Values("Content-Encoding"), ",")
+	switch strings.ToLower(encoding) {
 	case "", "identity":
 		return s.read(r.Body, r.ContentLength, limit)
 	case "gzip", "x-gzip":
@@ -66,7 +68,7 @@ func (s *share) readBody(r *http.Request, limit int64) ([]byte, error) {
 	}
 	return nil, &rest.Error{
 		Status: http.StatusUnsupportedMediaType, Header: http.Header{"Accept-Encoding": {"gzip"}},
-		Text: "this Content-Encoding is not supported; send the body with gzip, or uncompressed",
+		Text: fmt.Sprintf("the Content-Encoding %.40q is not supported; send the body with gzip, or uncompressed", encoding),
 	}
 }
 

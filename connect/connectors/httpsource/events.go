@@ -164,8 +164,11 @@ func findField(object []byte, path string) (text string, ok bool) {
 		value = member(object, path)
 	}
 	if value.Kind() == '"' {
-		token, err := newDecoder(value).ReadToken()
-		return token.String(), err == nil
+		content, err := jsontext.AppendUnquote(nil, value)
+		if err != nil { // half a surrogate pair keeps its escape; as U+FFFD, different keys would become one
+			content = value[1 : len(value)-1]
+		}
+		return string(content), true
 	}
 	return string(value), value != nil && value.Kind() != 'n'
 }

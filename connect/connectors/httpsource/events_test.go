@@ -65,8 +65,8 @@ func TestABadRequestStoresNothing(t *testing.T) {
 		} {
 			r.post(c.body).want(c.status, c.cause)
 		}
-		r.post(`{}`, "Content-Encoding", "br").want(415, "uncompressed")
-		r.send(http.MethodPost, "/other", nil).want(404, "http.path")
+		r.post(`{}`, "Content-Encoding", "br").want(415, "br")
+		r.send(http.MethodPost, "/other", nil).want(404, "/other")
 		r.send(http.MethodGet, "/", nil).want(405, "POST")
 		if r.post(`{"ok":1}`); strings.Count(r.log.String(), "a request has failed") != 1 {
 			t.Errorf("want one line about failures in:\n%s", &r.log)
@@ -195,6 +195,41 @@ func TestParsingLosesNoRepeatedName(t *testing.T) {
 	if _, err := parseValue([]byte(`{"a":{"b":1,"b":2}}`)); err == nil || !strings.Contains(err.Error(), `repeats the name "b"`) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestHalfASurrogatePairIsNotReplaced(t *testing.T) {
+	for _, event := range []string{`{"s":"\ud83d"}`, `{"\ud83d":1}`, `{"s":["\udd4a"]}`} {
+		if _, err := parseValue([]byte(event)); err == nil || !strings.Contains(err.Error(), "surrogate") {
+			t.Errorf("%s gives %v", event, err)
+		}
+	}
+	for text, want := range map[string]string{`a\ud83d`: `a\ud83d`, `a\ud83e`: `a\ud83e`, `\ud83e\udd4a\ufffd`: "🥊\ufffd"} {
+		if got, _ := findField([]byte(`{"k":"`+text+`"}`), "k"); got != want {
+			t.Errorf("%s gives the key %q", text, got)
+		}
+	}
+}
+
+func TestACloudEventKeepsItsAttributes(t *testing.T) {
+	simulate(t, "http.headers=ce-id", func(t *testing.T, r *rig) {
+		post := func(source, data string) *call {
+			return r.post(data, "ce-specversion", "1.0", "ce-source", source, "ce-id", "1", "ce-type", "paid")
+		}
+		post("/a", `{"a":1}`).want(200, once)
+		post("/a", `{"a":1}`).want(200, again)
+		post("/b", `{"b":1}`).want(200, once)
+		for _, data := range []string{`[]`, `[{}]`, `{} {}`} {
+			post("/c", data).want(400, "structured mode")
+		}
+		r.wantValues(`{"a":1} {"b":1}`)
+		got := ""
+		for _, h := range r.stored[0].Headers[2:] {
+			got += fmt.Sprint(strings.TrimPrefix(h.Name, "http.header."), "=", h.Value.Data, " ")
+		}
+		if want := "ce-id=1 ce-source=/a ce-specversion=1.0 ce-type=paid "; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 }
 
 func FuzzSplitEvents(f *testing.F) {

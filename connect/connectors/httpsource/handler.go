@@ -2,6 +2,7 @@ package httpsource
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"hash/crc32"
 	"log/slog"
@@ -66,7 +67,7 @@ func (h *handler) checkRoute(r *http.Request, response http.Header) error {
 	case err != nil:
 		return err
 	case r.URL.Path != h.path:
-		return rest.Errorf(http.StatusNotFound, "no events are taken at this path; see the connector's http.path")
+		return rest.Errorf(http.StatusNotFound, "no events are taken at %.100q; see the connector's http.path", r.URL.Path)
 	case r.Method != http.MethodPost && r.Method != http.MethodOptions:
 		return &rest.Error{Status: http.StatusMethodNotAllowed, Text: "send events with POST", Header: http.Header{"Allow": {"POST, OPTIONS"}}}
 	}
@@ -126,6 +127,9 @@ func (h *handler) newRequest(r *http.Request, body []byte, c claim) (*request, e
 	if err != nil {
 		return nil, err
 	}
+	if isCloudEvent(r.Header) && (len(events) != 1 || !bytes.HasSuffix(bytes.TrimSpace(text), []byte("}"))) {
+		return nil, rest.Errorf(http.StatusBadRequest, "the data of this CloudEvent is not one JSON object; send it in structured mode")
+	}
 	headers, headerBytes := h.headersOf(r)
 	return &request{
 		events: events, headers: headers, key: h.keyOf(r, body, c), weight: int64(size + len(events)*(eventOverhead+headerBytes)),
@@ -140,7 +144,7 @@ func (h *handler) headersOf(r *http.Request) (headers []plugin.Header, size int)
 	if client := h.proxies.client(r); client.IsValid() {
 		add("http.client", client.String())
 	}
-	for _, name := range h.headers {
+	for _, name := range withAttributes(h.headers, r.Header) {
 		values := r.Header.Values(name)
 		if strings.EqualFold(name, "Host") { // net/http moves it out of the headers
 			values = []string{r.Host}
@@ -160,6 +164,7 @@ func (h *handler) keyOf(r *http.Request, body []byte, c claim) *entry {
 		key, _ = findField(body, "id")
 	case !h.login.isSigned():
 		key = strings.Trim(r.Header.Get(h.keyHeader), `"`) // the draft has quotes, and most senders have none
+		key = cmp.Or(key, cloudEventID(r.Header))
 	}
 	if key == "" || h.window == 0 {
 		return nil

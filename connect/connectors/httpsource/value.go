@@ -1,6 +1,7 @@
 package httpsource
 
 import (
+	"bytes"
 	"encoding/json/jsontext"
 	"fmt"
 	"strconv"
@@ -46,7 +47,8 @@ type parser struct {
 }
 
 func parseValue(event []byte) (plugin.Value, error) {
-	p := parser{Decoder: newDecoder(event), digits: 8 * len(event)}
+	// Unlike newDecoder, it fails for half a surrogate pair, which would become U+FFFD.
+	p := parser{Decoder: jsontext.NewDecoder(bytes.NewBuffer(event), jsontext.AllowDuplicateNames(true)), digits: 8 * len(event)}
 	data, err := p.value()
 	return plugin.Value{Data: data}, err
 }

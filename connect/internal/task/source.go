@@ -111,7 +111,7 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 		}
 	case sourcetxn.Reject:
 		if r.Refused = s.receiver != nil; r.Refused {
-			s.refuseRejected(a.Reasons)
+			s.refuseRejected(a.Records, a.Reasons)
 		} else {
 			r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
 		}

@@ -57,7 +57,9 @@ func (r *receiver) note(index int, result *kgo.Record, failed *failure) bool {
 	switch {
 	case r == nil:
 	case failed != nil && failed.blamesRecord():
-		r.reasons[index] = fmt.Errorf("%s: %w", failed.class, failed.err)
+		if r.reasons[index] = failed.err; failed.stage != stagePoll && failed.stage != stageProduce { // name the transform or converter
+			r.reasons[index] = fmt.Errorf("%s: %w", failed.class, failed.err)
+		}
 		return true
 	case result != nil:
 		r.indexes = append(r.indexes, index)
@@ -66,10 +68,12 @@ func (r *receiver) note(index int, result *kgo.Record, failed *failure) bool {
 }
 
 // refuseRejected returns the last batch to the source, because the broker rejects some of the records that were sent.
-func (s *Source) refuseRejected(reasons map[int]error) {
+func (s *Source) refuseRejected(records []*kgo.Record, reasons map[int]error) {
 	for i, reason := range reasons {
 		if errors.Is(reason, kerr.InvalidTimestamp) {
 			reason = fmt.Errorf("%w; check the event's time and its sender's clock, or raise the topic's message.timestamp.after.max.ms", reason)
+		} else if errors.Is(reason, kerr.InvalidRecord) && records[i].Key == nil {
+			reason = fmt.Errorf("a compacted topic accepts no event without a key; check the event and key.field: %w", reason)
 		}
 		s.receiver.reasons[s.receiver.indexes[i]] = reason
 	}
