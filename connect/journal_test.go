@@ -176,6 +176,25 @@ func TestIdempotencyKeysThatAreLostAreMissedUntilAReset(t *testing.T) {
 	}
 }
 
+// Whenever one of them paused or restarted, the other would acknowledge its events, and store them in the wrong topic.
+func TestTwoWebhooksCannotShareAnAddress(t *testing.T) {
+	w := createWebhook(startWorker(t, startBroker(t), nil), map[string]string{})
+	w.waitForResponse(`{"events":1}`)
+	w.request("PUT", "/connectors/hook/pause", nil)
+	_, port, _ := strings.Cut(w.addr, ":")
+	for _, host := range []string{"127.0.0.1", "localhost", "0.0.0.0", "", "[::]"} {
+		config := map[string]string{"connector.class": "http-source", "topic": "other", "http.listen": host + ":" + port, "http.auth": "none"}
+		if status, text := w.request("PUT", "/connectors/other/config", config); status != 400 || !strings.Contains(text, "connector hook") {
+			t.Errorf("%s: got %d %s", host, status, text)
+		}
+	}
+	w.want(201, "POST", "/connectors", map[string]any{"name": "apart", "initial_state": "STOPPED", "config": map[string]string{
+		"connector.class": "http-source", "topic": "other", "http.listen": "127.0.0.2:" + port, "http.auth": "none",
+	}})
+	w.want(400, "PATCH", "/connectors/apart/config", map[string]string{"http.listen": w.addr})
+	w.want(200, "PATCH", "/connectors/hook/config", map[string]string{"key.field": "id"})
+}
+
 func TestIdempotencyKeysCanHaveTheLongestWindow(t *testing.T) {
 	keys := httpsource.Source(env.Env{}).Keys
 	window := keys[slices.IndexFunc(keys, func(k plugin.Key) bool { return k.Name == "idempotency.window.ms" })]

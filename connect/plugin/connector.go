@@ -22,6 +22,8 @@ type Connector struct {
 	// worker without a login accepts those only from its own user, or inside connectors.file.paths. The values may be invalid.
 	// Keys that end in keystore.location or truststore.location need not be reported. It may be nil.
 	Files func(c Config) []string
+	// Address returns the host and port on which its task listens. A worker refuses two connectors with the same. It may be nil.
+	Address func(c Config) string
 	// Converters returns converter properties, such as value.converter, that take the place of the worker's. Those in the connector's
 	// configuration still win. It may be nil.
 	Converters func(c Config) map[string]string

@@ -7,10 +7,12 @@ package httpsource
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/connect/internal/httpclient"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 )
 
 // The codes of the conditions.
@@ -39,6 +41,10 @@ func Source(e env.Env) plugin.Connector {
 			Remedy: "Correct the field's name, or remove the key.",
 		}},
 		Converters: defaultConverters,
+		Address: func(c plugin.Config) string {
+			addr, _ := ops.SplitScheme(strings.TrimSpace(c.String("http.listen")))
+			return addr
+		},
 		Check: func(_ context.Context, c plugin.Config) []plugin.Problem {
 			_, problems := newSettings(c)
 			return problems

@@ -190,6 +190,9 @@ func (w *Worker) prepare(ctx context.Context, name string, config, before map[st
 	if err := report.Err(config["connector.class"]); err != nil {
 		return nil, nil, invalid("%v", err)
 	}
+	if err := w.checkAddress(name, config); err != nil {
+		return nil, nil, invalid("%v", w.redactor(config).Error(err))
+	}
 	return config, report, report.undecided
 }
 

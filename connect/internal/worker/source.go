@@ -60,6 +60,9 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			if err := w.checkCurrent(ctx, info, own); err != nil {
 				return nil, err
 			}
+			if err := w.checkAddress(info.Connector, c.Config); err != nil { // two may have been created at once
+				return nil, err
+			}
 			positions, err := stores.positions(ctx, info.Connector) // this reads the offsets that the previous task committed
 			if err != nil {
 				return nil, err
