@@ -121,7 +121,7 @@ func TestOffsetWithoutDefinitionsKeepsKeySchemas(t *testing.T) {
 func TestSignalsReadTablesWithoutAKey(t *testing.T) {
 	d := open(t)
 	d.run("CREATE TABLE a (id int, v int)", "INSERT INTO a VALUES (1, 1), (2, 1), (3, 1), (4, NULL), (5, 2)")
-	m := d.mirror(config{"snapshot.mode": "no_data"})
+	m := d.mirror(config{"snapshot.mode": "no_data", "skipped.operations": "t"})
 	m.exact = false
 	m.MustStart()
 	for more, want := range map[string]int{

@@ -395,3 +395,34 @@ func TestCascadesOfBusyParentsSurviveKills(t *testing.T) {
 		x.want("abcd")
 	}
 }
+
+// A signal for a table without a key must not give its copies the rows twice, whether it precedes or follows the table's first rows.
+func TestSignalsSendNoRowWithoutAKeyTwice(t *testing.T) {
+	t.Parallel()
+	for skipped, again := range map[string]string{"": "", "none": "ar ar at br br bt"} {
+		t.Run("skipped="+skipped, func(t *testing.T) {
+			d := openOn(t, startServer(t))
+			d.run("CREATE TABLE signals (id text, type text, data text)", "CREATE TABLE c (id int PRIMARY KEY)", "INSERT INTO c VALUES (1)",
+				"CREATE TABLE a (v int)", "INSERT INTO a VALUES (1), (1)", "CREATE TABLE b (v int)", "INSERT INTO b VALUES (1), (2)")
+			signal := func(table, more string) string {
+				return fmt.Sprintf(`INSERT INTO signals VALUES ('', 'execute-snapshot', '{"data-collections": ["%s.%s"], %s}')`, d.name, table, more)
+			}
+			signals := []string{signal("a", `"type": "blocking"`), signal("b", `"surrogate-key": "v"`)}
+			c := config{"connector.class": "mysql-cdc", "signal.data.collection": d.name + ".signals", "table.include.list": d.name + ".c"}
+			if skipped != "" {
+				c["skipped.operations"] = skipped
+			}
+			x := d.capture(c)
+			x.want("c")
+			x.whileStopped(func() {
+				c["table.include.list"] = d.name + ".[a-c]"
+				x.worker.Create("capture", d.source(c))
+				d.run(signals...)
+			})
+			x.want("abc")
+			x.step(strings.Join(signals, "; "), "ab", again)
+			x.step(signal("b", `"surrogate-key": "v", "additional-condition": "v = 1"`), "ab", "")
+			rig.Wait(t, "the condition", func() bool { return strings.Contains(x.worker.Status("capture"), "signal_skipped") })
+		})
+	}
+}

@@ -459,3 +459,46 @@ func TestOmittedValuesCountTowardsABatch(t *testing.T) {
 		}
 	}
 }
+
+// TestSignalsSendNoRowWithoutAKeyTwice sends signals before and after the first rows of tables that were added to the list.
+func TestSignalsSendNoRowWithoutAKeyTwice(t *testing.T) {
+	for skipped, again := range map[string]int{"": 0, "none": 4} {
+		t.Run("skipped="+skipped, func(t *testing.T) {
+			db := open(t) // not parallel, as TestMigrationsWithoutRecords
+			db.run(signalTable, "CREATE TABLE a (n int)", "INSERT INTO a VALUES (1), (1)", "CREATE TABLE b (n int)", "INSERT INTO b VALUES (1), (2)",
+				"ALTER TABLE a REPLICA IDENTITY FULL", "ALTER TABLE b REPLICA IDENTITY FULL", "CREATE TABLE c (id serial PRIMARY KEY)", "INSERT INTO c DEFAULT VALUES")
+			more := config{"signal.data.collection": "public.signals", "table.include.list": "public.c"}
+			if skipped != "" {
+				more["skipped.operations"] = skipped
+			}
+			f, c := db.repairing(more, "a", "b", "c")
+			f.await(func() string { return strings.Repeat("no first row", 1-f.records["c"]) })
+			signals := func() {
+				db.signal("execute-snapshot", `{"data-collections": ["public.a"], "type": "blocking"}`)
+				db.signal("execute-snapshot", `{"data-collections": ["public.b"], "surrogate-key": "n"}`)
+			}
+			settle := func() { // requests run in order, so those before it have ended when a row of c arrives
+				before := f.records["c"]
+				db.signal("execute-snapshot", `{"data-collections": ["public.c"]}`)
+				f.await(func() string { return strings.Repeat("no row of c", before+1-f.records["c"]) })
+				db.run("INSERT INTO a VALUES (3)", "INSERT INTO b SELECT max(n) + 1 FROM b")
+				f.awaitEqual(db)
+			}
+			f.w.Request("PUT", "/connectors/cdc/stop", nil)
+			db.awaitStreams(0)
+			c["table.include.list"] = "public.[a-c]"
+			f.w.Create("cdc", c)
+			signals()
+			f.w.Request("PUT", "/connectors/cdc/resume", nil)
+			settle()
+			before := f.records["a"]
+			signals()
+			db.signal("execute-snapshot", `{"data-collections": ["public.b"], "surrogate-key": "n", "additional-condition": "n = 1"}`)
+			settle()
+			if got := f.records["a"] - before - 1; got != again {
+				t.Errorf("the signal has sent %d records, want %d", got, again)
+			}
+			f.awaitStatus("signal_skipped")
+		})
+	}
+}

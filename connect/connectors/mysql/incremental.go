@@ -89,7 +89,7 @@ func (s *source) openWindow(ctx context.Context) error {
 		return err
 	}
 	var chunk *snapshot.Chunk
-	if err = snapshot.ErrNoKey; r.Repair == nil || !r.Blocking {
+	if err = snapshot.ErrNoKey; !r.SuspendsStream() {
 		chunk, err = s.chunker.Read(ctx, *r, s.reader.Position())
 	}
 	switch {

@@ -165,7 +165,7 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if err != nil {
 		return nil, err
 	}
-	if len(x.key) == 0 || want.Repair != nil && want.Blocking { // its rows cannot be matched with streamed changes
+	if len(x.key) == 0 || want.SuspendsStream() { // its rows cannot be matched with streamed changes
 		s.signals.blocking = want.Table
 		return nil, nil
 	}

@@ -92,6 +92,9 @@ const (
 func (q *Queue) AddGap(log *slog.Logger, gap Gap) {
 	if len(q.Requests) > 0 && q.Requests[0].Table == gap.Table { // it may have read rows from before the change
 		q.Requests = slices.Clone(q.Requests)
+		if q.Requests[0].Replaces && gap.Kind == Unread { // the topic is about to have rows, so the repair needs a truncation
+			gap.Kind = Changed
+		}
 		if q.Requests[0].Outdated = true; (gap.Kind == Lost || gap.Purged) && q.Requests[0].Repair != nil { // it must not go on unasked
 			q.postpone()
 		}

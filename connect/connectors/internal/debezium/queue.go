@@ -18,6 +18,7 @@ type Request struct {
 
 	SurrogateKey string // a column to read the table by, in place of its primary key
 	Blocking     bool   // it is a blocking snapshot, which needs no key
+	Replaces     bool   // a signal's rows replace those of a table without a key; [Repairer.Next] decides it
 
 	Repair *Gap // the gap that it repairs; nil if a signal has requested it
 	Again  bool // the repair has read the table, and reads some of its rows again
@@ -26,8 +27,17 @@ type Request struct {
 // BeginsTable reports whether the next chunk is the first of all rows.
 func (r Request) BeginsTable() bool { return r.Key == nil && r.Condition == "" && !r.Again }
 
-// Truncates reports whether a truncation must precede the rows. That is how a table without a key is repaired.
-func (r Request) Truncates() bool { return r.Repair != nil && r.Blocking && r.Repair.Kind != Unread }
+// SuspendsStream reports whether the table must be read in one view, even if it has columns by which chunks could be read.
+func (r Request) SuspendsStream() bool { return r.Replaces || r.Repair != nil && r.Blocking }
+
+// Truncates reports whether a truncation must precede the rows. That is how a table without a key is sent again.
+func (r Request) Truncates() bool { return r.Replaces || r.SuspendsStream() && r.Repair.Kind != Unread }
+
+// rebuilds reports whether a signal's request is the remedy for a gap: the user rebuilds the copies that no repair may touch. Other gaps
+// still need their deletes.
+func (r Request) rebuilds(g Gap) bool {
+	return g.Table == r.Table && r.Condition == "" && g.needsUser() && g.retryAt.IsZero()
+}
 
 // Selection returns the request's row condition or, as in blocking snapshots, its whole statement.
 func (r Request) Selection() (condition, statement string) {
@@ -91,7 +101,7 @@ func (q *Queue) Execute(signal Signal, target SignalTarget) error {
 
 // stop removes requests. One that has begun leaves a gap: the copy may have been emptied for it, and its changed values were forgotten.
 func (q *Queue) stop(log *slog.Logger, stopped func(Request) bool) {
-	if len(q.Requests) > 0 && q.Requests[0].Key != nil && q.Requests[0].Condition == "" && stopped(q.Requests[0]) {
+	if len(q.Requests) > 0 && (q.Requests[0].Key != nil || q.Requests[0].Replaces) && q.Requests[0].Condition == "" && stopped(q.Requests[0]) {
 		q.AddGap(log, Gap{Table: q.Requests[0].Table, Cause: "its snapshot was stopped", Kind: abandoned})
 	}
 	q.Requests = slices.DeleteFunc(slices.Clone(q.Requests), stopped)
@@ -163,10 +173,7 @@ func (q *Queue) Finish(log *slog.Logger, failure error) {
 	case r.Repair != nil:
 		log.Debug("the repair of a table is complete", table)
 	default:
-		// The user has rebuilt the copies that no repair may touch. Other gaps still need their deletes.
-		q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool {
-			return g.Table == r.Table && r.Condition == "" && !r.Outdated && g.needsUser() && g.retryAt.IsZero()
-		})
+		q.Gaps = slices.DeleteFunc(slices.Clone(q.Gaps), func(g Gap) bool { return r.rebuilds(g) && !r.Outdated })
 		log.Info("incremental snapshot of table completed", table)
 	}
 }

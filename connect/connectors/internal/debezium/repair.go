@@ -27,6 +27,7 @@ type Captured struct {
 type Repairer struct {
 	config    plugin.Config
 	log       *slog.Logger
+	status    plugin.Conditions
 	queue     *Queue
 	find      func(table string) (Captured, bool)
 	snapshots Filter
@@ -47,7 +48,7 @@ type Repairer struct {
 
 // NewRepairer returns the repairer of a task. find describes a table, unless it is no longer captured.
 func NewRepairer(t *plugin.Task, q *Queue, find func(table string) (Captured, bool)) *Repairer {
-	r := &Repairer{config: t.Config, log: t.Log, queue: q, find: find, outboxes: sourcestate.NewOutboxes(t.Config)}
+	r := &Repairer{config: t.Config, log: t.Log, status: t.Conditions, queue: q, find: find, outboxes: sourcestate.NewOutboxes(t.Config)}
 	if r.mode = t.Config.String(sourcestate.ModeKey); r.mode == "" && slices.Contains([]string{"when_needed", ExternalRows}, t.Config.String("snapshot.mode")) {
 		r.mode = sourcestate.WhenNeeded
 	}
@@ -203,6 +204,8 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 	case want.Repair != nil && !begun && !r.mayBegin(want): // the configuration or the table has changed since it was scheduled
 		q.postpone()
 		return Step{Finished: true}, nil
+	case want.Repair == nil && want.Key == nil:
+		return r.admit(want), nil
 	case want.Repair == nil || want.Blocking:
 		return Step{Read: &want}, nil
 	case !begun:
@@ -215,6 +218,40 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 		r.begin(want.Repair, table)
 	}
 	return r.proceed(now, want)
+}
+
+// admit returns the first step of a signal's request.
+//
+// No record can replace a row without a key, so a copy would keep each row that it gets again. Such a table is therefore sent again as it is
+// repaired: whole, in one view, and after a truncation. If there can be no truncation, its rows are sent only where the user is in charge
+// of the copies: the connector does not keep the topic complete, or has asked for a rebuild.
+func (r *Repairer) admit(want Request) Step {
+	q := r.queue
+	t, captured := r.find(want.Table)
+	keyless, allowed := captured && !t.Keyed, r.obstacle(Gap{Table: want.Table}, t) == ""
+	skipped := plugin.TaskCondition{Code: signalSkipped, Table: want.Table}
+	want.Replaces = keyless && want.Condition == "" && r.mayTruncate(t)
+	switch {
+	case !keyless:
+	case allowed && q.IsUnread(want.Table): // the repair that sends its first rows serves the signal
+		q.Requests = q.Requests[1:]
+		return Step{Finished: true}
+	case want.Replaces:
+		want.SurrogateKey = ""
+		r.status.Clear(skipped)
+	case allowed && !q.SnapshotSkipped && r.config.String("snapshot.mode") != ExternalRows && !slices.ContainsFunc(q.Gaps, want.rebuilds):
+		skipped.Text = "A signal for " + want.Table + " was skipped. The connector sends its rows unasked, and without a key, copies would have them twice."
+		r.status.Raise(skipped)
+		q.Requests = q.Requests[1:]
+		return Step{Finished: true}
+	}
+	q.Requests = slices.Concat([]Request{want}, q.Requests[1:])
+	return Step{Read: &want}
+}
+
+// mayTruncate reports whether truncations are sent, and the copies of a table are not meant to keep the rows that it has lost.
+func (r *Repairer) mayTruncate(t Captured) bool {
+	return slices.Contains(r.config.List("skipped.operations"), "none") && t.Obstacle == "" && !r.outboxes.Has(t.Topic) && r.mode != sourcestate.Archive
 }
 
 // proceed takes the next step of a repair that has begun.

@@ -402,3 +402,57 @@ func TestARepairReadsTheChunksThatTheWorkerAsksFor(t *testing.T) {
 	}
 	b.want(strings.Join(b.calls, ", "), "begin s.t, rows 0 false, rows 0 true, rows 0 false")
 }
+
+func TestSignalForATableWithoutAKey(t *testing.T) {
+	const none, filter = "skipped.operations=none", `, "surrogate-key": "n", "additional-condition": "n = 1"`
+	for _, c := range []struct {
+		settings, data string
+		gap            *Gap
+		want           string
+	}{
+		{"", "", nil, "was skipped"},
+		{"", `, "surrogate-key": "n"`, nil, "was skipped"},
+		{none, `, "surrogate-key": "n"`, nil, "truncates true"},
+		{none, filter, nil, "was skipped"},
+		{none + " repair.mode=archive", "", nil, "truncates false"},
+		{none + " snapshot.mode=no_data", "", nil, "truncates true"},
+		{none + " snapshot.mode=no_data", filter, nil, "truncates false"},
+		{"snapshot.mode=no_data", "", nil, "truncates false"},
+		{"snapshot.mode=external", "", nil, "truncates false"},
+		{"", "", &Gap{Kind: Suspected}, "read s.keyless, blocking false, truncates false"},
+		{"", filter, &Gap{Kind: Suspected}, "was skipped"},
+		{"", "", &Gap{Kind: Unread}, "read s.keyless, blocking true, truncates false"},
+		{none, "", &Gap{Kind: Unread}, "read s.keyless, blocking true, truncates false"},
+	} {
+		t.Run(c.settings+c.data, func(t *testing.T) {
+			b := newBench(t, strings.Fields(c.settings)...)
+			signal := Signal{Type: "execute-snapshot", Data: `{"data-collections": ["s.keyless"]` + c.data + "}"}
+			target := SignalTarget{Log: b.log, Tables: func() ([]string, error) { return []string{"s.keyless"}, nil }, DropChunk: func() {}}
+			if err := b.q.Execute(signal, target); err != nil {
+				t.Fatal(err)
+			}
+			if c.gap != nil {
+				b.q.AddGap(b.log, Gap{Table: "s.keyless", Kind: c.gap.Kind})
+			}
+			b.schedule()
+			b.next()
+			b.restart()
+			if b.want(b.schedule(), c.want); c.want != "truncates true" {
+				return
+			}
+			if err := b.q.Execute(Signal{Type: "stop-snapshot"}, target); err != nil {
+				t.Fatal(err)
+			}
+			b.want(b.schedule(), "its snapshot was stopped") // the truncation may have emptied the copies
+		})
+	}
+}
+
+func TestFirstRowsThatFollowASignalReplaceItsRows(t *testing.T) {
+	b := newBench(t, "skipped.operations=none")
+	b.q.Requests = []Request{{Table: "s.keyless"}}
+	b.next()
+	b.q.AddGap(b.log, Gap{Table: "s.keyless", Kind: Unread})
+	b.q.Finish(b.log, nil)
+	b.want(b.schedule(), "blocking true, truncates true")
+}

@@ -20,6 +20,7 @@ const (
 	tooManyTables     = "too_many_tables"
 	keyShared         = "key_may_be_shared"
 	signalsUnreadable = "signals_unreadable"
+	signalSkipped     = "signal_skipped"
 	tableDropped      = "table_dropped"
 )
 
@@ -61,6 +62,9 @@ func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
 		},
 		conditions.Advice(signalsUnreadable, "The signal topic cannot be read, so signals have no effect.",
 			"Check signal.kafka.bootstrap.servers, the keys signal.consumer.*, and the ACL Read on the topic."),
+		conditions.LastingAdvice(signalSkipped, "A signal has asked for the rows of a table without a key, which copies would then have twice.",
+			"If a copy lacks rows, set skipped.operations=none, let its sink apply truncations, and send the signal without a filter. "+
+				"A truncation then precedes the rows. Otherwise dismiss this condition."),
 		conditions.TopicInheritedType(),
 	}, lossy.Types(rebuildForNewType), own)
 }
