@@ -12,7 +12,10 @@ import (
 func startBroker(ctx context.Context, dir string) (addresses []string, stop func() error, err error) {
 	node, err := broker.New(broker.Config{
 		Dir: filepath.Join(dir, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
-		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+		Properties: map[string]string{
+			"group.initial.rebalance.delay.ms": "0",        // do not wait for more members
+			"log.cleaner.dedupe.buffer.size":   "16777216", // compacting a large changelog would take 128 MiB beside the app's memory
+		},
 	})
 	if err != nil {
 		return nil, nil, err
