@@ -59,8 +59,6 @@ const (
 	maxPartials = 1 << 14
 	// maxCombineDelay is how long a record waits at most, if commits are further apart.
 	maxCombineDelay = 100 * time.Millisecond
-	// maxClockSkew is how far a record may be ahead of the wall clock, and still be combined with others.
-	maxClockSkew = time.Minute
 )
 
 // Combining says when records may be combined.
@@ -85,7 +83,7 @@ type combiner struct {
 	partials  []partial
 	index     map[string]int // into partials, by key and pane
 	buf       []byte
-	latest    int64 // a later timestamp was not plausible when the clock was last read
+	wall      wallClock
 	scheduled bool
 	due       int64 // when the first window of the partial aggregates closes, if they are final
 	hold      *watermark.Hold
@@ -203,11 +201,8 @@ func (c *combiner) find(key op.Value, at int64) (_ *partial, err error) {
 }
 
 func (c *combiner) pane(at int64) int64 {
-	if at > c.latest {
-		c.latest = c.e.Now().Add(maxClockSkew).UnixMilli()
-	}
 	switch {
-	case at > c.latest: // brokers may refuse that timestamp, which must not cost other records their results
+	case !c.wall.isPlausible(c.e, at):
 		return at
 	case c.panes == nil:
 		return 0

@@ -55,7 +55,7 @@ type sliceCounter struct {
 	byID    map[string]int // into slices
 	slices  []slice
 	from    int64 // the lowest start of their windows
-	latest  int64 // a later timestamp was not plausible when the clock was last read
+	wall    wallClock
 	failed  error // counts were lost, so the store must not be flushed
 }
 
@@ -76,7 +76,7 @@ func (c *sliceCounter) count(r op.Record, open []grid.Window) (err error) {
 		return op.Fail(c.operator, processor.Process, err)
 	}
 	i, known := c.byID[string(c.id)]
-	if known && c.isPlausible(r.Timestamp) {
+	if known && c.wall.isPlausible(c.e, r.Timestamp) {
 		c.e.NoteEffect()
 		s := &c.slices[i]
 		s.records, s.at = s.records+1, max(s.at, r.Timestamp)
@@ -93,14 +93,6 @@ func (c *sliceCounter) count(r op.Record, open []grid.Window) (err error) {
 		return err
 	}
 	return c.begin(open)
-}
-
-// isPlausible reports whether brokers accept a timestamp that is in the slice of an accepted one. Otherwise only its own record must fail.
-func (c *sliceCounter) isPlausible(at int64) bool {
-	if at > c.latest {
-		c.latest = c.e.Now().Add(maxClockSkew).UnixMilli()
-	}
-	return at <= c.latest
 }
 
 // begin adds the slice of c.id, unless the store has expired one of its windows.
