@@ -18,33 +18,22 @@ func dial(address string) error {
 	return conn.Close()
 }
 
-// This example embeds a broker in a program. It serves any Kafka client until its context is canceled.
+// This example embeds a broker in a program. It serves any Kafka client until it is stopped.
 func Example() {
 	dir, err := os.MkdirTemp("", "broker-")
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
 
-	node, err := broker.New(broker.Config{Dir: dir, Listen: "127.0.0.1:0"})
+	node, stop, err := broker.Start(context.Background(), broker.Config{Dir: dir, Listen: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}
-	var address string
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx) }()
-	select {
-	case <-node.Ready():
-		address = node.Addrs()["PLAINTEXT"].String()
-	case err := <-ended:
-		log.Fatal(err)
-	}
+	address := node.ClientAddr()
 
 	fmt.Println("a client dials it:", dial(address))
-	stop()
-	fmt.Println("ended with", <-ended)
+	fmt.Println("ended with", stop())
 	// Output:
 	// a client dials it: <nil>
 	// ended with <nil>

@@ -1,6 +1,6 @@
 // Package broker runs a Weir node: a Kafka-compatible broker with its own metadata
 // controller. New validates a configuration, and Run starts the node and serves until
-// its context is done. Any number of nodes can run in one process.
+// its context is done. Start does both in the background. Any number of nodes can run in one process.
 package broker
 
 import (

@@ -212,6 +212,28 @@ func TestOneNodeOwnsItsDirectory(t *testing.T) {
 	}
 }
 
+func TestStartReportsWhyANodeIsNotReady(t *testing.T) {
+	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for want, c := range map[string]struct {
+		isCanceled bool
+		config     broker.Config
+	}{
+		"num.partitions":         {config: broker.Config{Properties: map[string]string{"num.partitions": "many"}}},
+		addr:                     {config: broker.Config{Listen: addr}},
+		context.Canceled.Error(): {isCanceled: true, config: broker.Config{Listen: "127.0.0.1:0"}},
+	} {
+		ctx := t.Context()
+		if c.config.Dir = t.TempDir(); c.isCanceled {
+			ctx = canceled
+		}
+		if _, _, err := broker.Start(ctx, c.config); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
 func TestPortInUseIsReported(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	dir := t.TempDir()

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/delay/service"
 )
 
@@ -106,10 +107,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var stopBroker func() error
-		if brokers, stopBroker, err = startBroker(ctx, o.data); err != nil {
-			return err
+		node, stopBroker, failed := broker.Start(ctx, broker.Config{
+			Dir: filepath.Join(o.data, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+			Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+		})
+		if failed != nil {
+			return failed
 		}
+		brokers = []string{node.ClientAddr()}
 		defer func() { err = errors.Join(err, stopBroker()) }()
 	} else if o.once {
 		if err := pingBrokers(ctx, brokers); err != nil {

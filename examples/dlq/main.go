@@ -11,8 +11,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/weirstream/weir/broker"
 )
 
 func main() {
@@ -81,10 +84,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var stopBroker func() error
-		if brokers, stopBroker, err = startBroker(ctx, o.data); err != nil {
-			return err
+		node, stopBroker, failed := broker.Start(ctx, broker.Config{
+			Dir: filepath.Join(o.data, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+			Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+		})
+		if failed != nil {
+			return failed
 		}
+		brokers = []string{node.ClientAddr()}
 		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
 	s, err := openShop(ctx, brokers, o, stderr)

@@ -18,6 +18,7 @@ import (
 	"github.com/lovoo/goka/storage"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/statestore/pebble"
 	weirgoka "github.com/weirstream/weir/streams/goka"
 )
@@ -97,11 +98,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		a.log = log.New(stderr, "", log.LstdFlags)
 	}
 	if o.brokers == "" {
-		brokers, stopBroker, err := startBroker(ctx, o.data)
+		node, stopBroker, err := broker.Start(ctx, broker.Config{
+			Dir: filepath.Join(o.data, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+			Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+		})
 		if err != nil {
 			return err
 		}
-		a.brokers = brokers
+		a.brokers = []string{node.ClientAddr()}
 		return errors.Join(a.count(ctx, o, stdout), stopBroker())
 	}
 	return a.count(ctx, o, stdout)

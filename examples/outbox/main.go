@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstream/weir/broker"
 )
 
 func main() {
@@ -95,10 +98,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	s.hosts = strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var stopBroker func() error
-		if s.hosts, stopBroker, err = startBroker(ctx, s.data); err != nil {
-			return err
+		node, stopBroker, failed := broker.Start(ctx, broker.Config{
+			Dir: filepath.Join(s.data, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+			Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+		})
+		if failed != nil {
+			return failed
 		}
+		s.hosts = []string{node.ClientAddr()}
 		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
 	return s.run(ctx)

@@ -8,12 +8,14 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/examples/pv-uv/internal/display"
 	"github.com/weirstream/weir/examples/pv-uv/internal/traffic"
 )
@@ -51,10 +53,17 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	defer func() { printf(stderr, "%s", p.notes) }()
 	if p.cluster == "" {
 		p.notef("data is in %s\n", p.data)
-		var stopBroker func() error
-		if p.brokers, stopBroker, err = startBroker(ctx, p.data); err != nil {
-			return err
+		node, stopBroker, failed := broker.Start(ctx, broker.Config{
+			Dir: filepath.Join(p.data, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+			Properties: map[string]string{
+				"group.initial.rebalance.delay.ms": "0",        // do not wait for more members
+				"log.cleaner.dedupe.buffer.size":   "16777216", // compacting a large changelog would take 128 MiB beside the app's memory
+			},
+		})
+		if failed != nil {
+			return failed
 		}
+		p.brokers = []string{node.ClientAddr()}
 		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
 	if err := p.connect(ctx); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -31,11 +32,15 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	brokers, stopBroker, err := startBroker(ctx, dir)
+	node, stopBroker, err := broker.Start(ctx, broker.Config{
+		Dir: filepath.Join(dir, "broker"), Listen: "127.0.0.1:0", OwnerOnly: true,
+		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}, // do not wait for more members
+	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stopBroker()) }()
+	brokers := []string{node.ClientAddr()}
 	if err := writeSamples(ctx, brokers); err != nil {
 		return err
 	}

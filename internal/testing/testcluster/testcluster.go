@@ -4,7 +4,6 @@ package testcluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"path/filepath"
@@ -66,24 +65,9 @@ func Broker(ctx context.Context, dir string) (brokers []string, shutdown func() 
 func run(ctx context.Context, dir string, c broker.Config) (brokers []string, shutdown func() error, err error) {
 	c.Dir, c.Listen = filepath.Join(dir, dataDir), cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Properties["group.initial.rebalance.delay.ms"] = "0"
-	node, err := broker.New(c)
+	node, shutdown, err := broker.Start(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
-	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan error, 1)
-	go func() { done <- node.Run(runCtx) }()
-	shutdown = func() error {
-		stop()
-		return <-done
-	}
-	select {
-	case <-node.Ready():
-		return []string{node.ClientAddr()}, shutdown, nil
-	case err := <-done:
-		stop()
-		return nil, nil, err
-	case <-ctx.Done():
-		return nil, nil, errors.Join(ctx.Err(), shutdown())
-	}
+	return []string{node.ClientAddr()}, shutdown, nil
 }

@@ -29,29 +29,16 @@ const retryTimeout = 30 * time.Second
 
 // Start starts a broker in an empty directory. It deletes no records by itself, and syncs its files only when it is closed.
 func Start(ctx context.Context, dir string) (*Broker, error) {
-	node, err := broker.New(broker.Config{Dir: dir, Listen: "127.0.0.1:0", OwnerOnly: true, Properties: map[string]string{
+	node, stop, err := broker.Start(ctx, broker.Config{Dir: dir, Listen: "127.0.0.1:0", OwnerOnly: true, Properties: map[string]string{
 		"weir.durability": "pagecache", "group.initial.rebalance.delay.ms": "0", "auto.create.topics.enable": "false",
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "offset.metadata.max.bytes": "32767",
 		"log.cleaner.enable": "false", "log.retention.check.interval.ms": "31536000000",
 	}})
 	if err != nil {
-		return nil, err
-	}
-	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan error, 1)
-	go func() { done <- node.Run(running) }()
-	b := &Broker{stop: func() error {
-		cancel()
-		return <-done
-	}}
-	select {
-	case <-node.Ready():
-	case err := <-done:
-		cancel()
 		return nil, fmt.Errorf("start the embedded broker: %w", err)
 	}
-	b.Addr = node.ClientAddr()
-	if b.Client, err = logcopy.NewClient(running, kafka.Cluster{Brokers: []string{b.Addr}, ClientID: "trial"}); err != nil {
+	b := &Broker{Addr: node.ClientAddr(), stop: stop}
+	if b.Client, err = logcopy.NewClient(context.WithoutCancel(ctx), kafka.Cluster{Brokers: []string{b.Addr}, ClientID: "trial"}); err != nil {
 		return nil, errors.Join(err, b.stop())
 	}
 	return b, nil
