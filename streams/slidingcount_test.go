@@ -25,12 +25,13 @@ func countingTask(t *testing.T, w streams.Windows, emit streams.EmitStrategy, co
 	t.Helper()
 	rt := newRestartableTask(t, func(b *builder) {
 		windowed := streams.GroupByKey(from(b, "in")).WindowedBy(w).EmitStrategy(emit)
+		late := streams.OnLate(func(late *streams.Stream[string, string]) { late.To("late", serde.String(), serde.String()) })
 		if count {
-			showWindows(windowed.Count(store("n")), digits{})
+			showWindows(windowed.Count(store("n"), late), digits{})
 			return
 		}
 		zero, add := func() int64 { return 0 }, func(_, _ string, n int64) int64 { return n + 1 }
-		showWindows(streams.AggregateWindow(windowed, zero, add, serde.Int64(), store("n")), digits{})
+		showWindows(streams.AggregateWindow(windowed, zero, add, serde.Int64(), store("n"), late), digits{})
 	})
 	rt.timed, rt.emitInterval = true, time.Hour
 	rt.crash(t, true)
@@ -85,6 +86,9 @@ func checkCountEqualsAdding(t *testing.T, windows func(size time.Duration) strea
 			}
 			key := "aaab"[rnd.IntN(4):][:1]
 			m := processor.Message{Topic: "in", Offset: int64(i), Key: []byte(key), Value: []byte("v"), Timestamp: now - rnd.Int64N(jitter)}
+			if rnd.IntN(20) == 0 { // late for some windows, or for all
+				m.Timestamp = max(0, now-rnd.Int64N(2*diff))
+			}
 			if rnd.IntN(2) == 0 {
 				m.Headers = []processor.Header{{Key: "h", Value: fmt.Append(nil, i)}}
 			}
