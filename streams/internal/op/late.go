@@ -16,9 +16,10 @@ func WithLate(e *Env, store string, process, late Next) (Next, error) {
 	if err != nil {
 		return nil, err
 	}
+	rows := raw.(interface{ Changes() uint64 }) //nolint:errcheck // statestore has one implementation
 	return func(r Record) error {
-		drops, writes := e.lateDrops, raw.Writes()
-		if err := process(r); err != nil || e.lateDrops == drops || raw.Writes() != writes {
+		drops, changes := e.lateDrops, rows.Changes()
+		if err := process(r); err != nil || e.lateDrops == drops || rows.Changes() != changes {
 			return err
 		}
 		e.Trail().HandleLate()

@@ -78,6 +78,7 @@ func (c *sliceCounter) count(r op.Record, open []grid.Window) (err error) {
 	i, known := c.byID[string(c.id)]
 	if known && c.wall.isPlausible(c.e, r.Timestamp) {
 		c.e.NoteEffect()
+		c.raw.NoteDeferred()
 		s := &c.slices[i]
 		s.records, s.at = s.records+1, max(s.at, r.Timestamp)
 		return nil

@@ -44,6 +44,8 @@ func SlideCount(e *op.Env, s op.State, rows *WindowRows, diff, grace int64) (op.
 // deferringStore is the part of a window store that is not in statestore.Store.
 type deferringStore interface {
 	Defer(from int64, write func() error)
+	NoteDeferred()
+	WriteDeferred() error
 }
 
 // slidingCounter is a slider that defers the updates of keys with many windows.
@@ -63,6 +65,11 @@ type slidingCounter struct {
 
 // count adds a record.
 func (c *slidingCounter) count(r *op.Record) (err error) {
+	if r.Timestamp < c.diff || c.notes >= maxNotes {
+		if err := c.raw.WriteDeferred(); err != nil {
+			return err
+		}
+	}
 	c.raw.Defer(c.from, nil)
 	defer func() {
 		if len(c.keys) > 0 || c.failed != nil {
@@ -71,11 +78,6 @@ func (c *slidingCounter) count(r *op.Record) (err error) {
 			c.raw.Defer(statestore.Forever, nil)
 		}
 	}()
-	if r.Timestamp < c.diff || c.notes >= maxNotes {
-		if err := c.writeNotes(); err != nil {
-			return err
-		}
-	}
 	if r.Timestamp < c.diff {
 		return c.add(r)
 	}
@@ -125,6 +127,9 @@ func (c *slidingCounter) note(h *hotKey, r *op.Record) error {
 			return err
 		}
 		c.e.Drop(c.operator, op.Late)
+	}
+	if slices.ContainsFunc(c.found, func(w op.StoredRow) bool { return first <= w.Start && w.Start <= r.Timestamp }) { // or the note covers no row
+		c.raw.NoteDeferred()
 	}
 	c.e.NoteEffect()
 	h.add(first, r.Timestamp, r.Headers, c.rows.headers != nil)
