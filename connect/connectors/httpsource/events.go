@@ -120,7 +120,7 @@ const endYear = 2262
 
 // parseUnixTime cuts a number off at the millisecond. A float would round it, perhaps into the next window.
 func parseUnixTime(text string) (at time.Time, ok bool) {
-	if n, err := strconv.ParseFloat(text, 64); err != nil || n < minSeconds || len(text) > maxNumberBytes {
+	if n, err := strconv.ParseFloat(text, 64); err != nil || n < minSeconds || len(text) > maxNumberBytes || strings.Contains(text, "_") {
 		return at, false
 	}
 	mantissa, exponent, _ := strings.Cut(strings.ToLower(text), "e")

@@ -59,6 +59,7 @@ func TestABadRequestStoresNothing(t *testing.T) {
 			{`{"at":20270110015416}`, 422, "the field at must be a time after 1973 and before 2262"},
 			{`{"at":"9999-01-01T00:00:00Z"}`, 422, "before 2262"},
 			{`{"at":"NaN"}`, 422, "after 1973"},
+			{`{"at":"170000000e0_1"}`, 422, "after 1973"},
 			{`{"at":-1}`, 422, "after 1973"},
 			{`{"at":1e300}`, 422, "after 1973"},
 			{`{"at":"0001-01-01T00:00:00Z"}`, 422, "after 1973"},
