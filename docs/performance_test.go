@@ -20,7 +20,7 @@ func TestHeadlineFiguresAreCurrent(t *testing.T) {
 	const ratio, plain, count, kill = ` .*\| ([\d.]+)×`, `mean of the plain forms \| \| `, `\| a count \| `, "`kill -9` \\| "
 	readme := contents(t, "README.md")
 	for claim, result := range map[string]string{
-		`Nexmark ran on (.*? cores)`:                 `on this machine: (.*? cores)`,
+		`beside its peer, on (.*? cores)`:            `on this machine: (.*? cores)`,
 		`([\d.]+) times as fast as in Kafka Streams`: `keyed count, exactly_once_v2 \| records/s` + ratio,
 		`([\d.]+) times as many page views`:          `against goka \| records per CPU s` + ratio,
 		`([\d.]+) times as many events`:              plain + `([\d.]+)×`,
@@ -32,6 +32,8 @@ func TestHeadlineFiguresAreCurrent(t *testing.T) {
 		`of Kafka Streams for ([\d.]+) s`:            kill + `[^|]*\| ([\d.]+) s`,
 		`([\d.]+) times as many records`:             `three replicas, franz-go, batches \| records/s` + ratio,
 		`([\d.]+) times Kafka's rate`:                `12 partitions, 64 producers, acks=all, fsync \| records/s` + ratio,
+		`([\d.]+) with large batches`:                `1 MB batches, 64 producers, acks=all, fsync \| records/s` + ratio,
+		`([\d.]+) of GoAccess's time`:                `\| 1000000 \| seconds` + ratio,
 		`An idle broker uses ([\d.]+ \w+)`:           `idle broker \| memory \| ([\d.]+ \w+)`,
 		`and Kafka's ([\d.]+ \w+) with a heap`:       `idle broker \| memory \|[^|]*\| ([\d.]+ \w+)`,
 	} {
