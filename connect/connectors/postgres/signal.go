@@ -57,7 +57,7 @@ func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error
 		return err
 	}
 	return s.at.queue.Execute(signal, debezium.SignalTarget{
-		Log: s.Log, Overrides: s.Overrides, Position: slog.Uint64("lsn", s.at.commit),
+		Log: s.Log, Overrides: s.Overrides, Position: slog.Uint64("lsn", s.at.commit), MustEnd: s.blockingRequest() != nil,
 		DropChunk: func() { s.chunk, s.signals.blocking = nil, "" },
 		Tables: func() (names []string, err error) {
 			tables, err := client.Detached(ctx, s.catalog.PublishedTables)

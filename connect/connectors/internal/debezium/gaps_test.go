@@ -54,7 +54,7 @@ func TestTimesOfEventsAlwaysAdvance(t *testing.T) {
 
 func TestStoppedSnapshotLeavesAGapOnceItHasBegun(t *testing.T) {
 	q := Queue{Requests: []Request{{Table: "s.a", Key: []string{"5"}}, {Table: "s.b"}}}
-	if q.stop(slog.New(slog.DiscardHandler), func(Request) bool { return true }); len(q.Requests) > 0 || len(q.Gaps) != 1 || q.Gaps[0].Table != "s.a" {
+	if q.stop(slog.New(slog.DiscardHandler), false, func(Request) bool { return true }); len(q.Requests) > 0 || len(q.Gaps) != 1 || q.Gaps[0].Table != "s.a" {
 		t.Errorf("got %+v", q)
 	}
 }

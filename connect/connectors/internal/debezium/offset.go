@@ -37,6 +37,9 @@ func (q *Queue) AddTo(offset map[string]any) {
 		if r.Blocking {
 			fields["blocking"] = true
 		}
+		if r.Appends {
+			fields["append"] = true
+		}
 		if r.Replaces {
 			fields["replaces"] = true
 		}
@@ -66,6 +69,7 @@ func ParseQueue(offset map[string]any) (q Queue) {
 		r.Outdated, _ = fields["outdated"].(bool)
 		r.SurrogateKey, _ = fields["surrogate_key"].(string)
 		r.Blocking, _ = fields["blocking"].(bool)
+		r.Appends, _ = fields["append"].(bool)
 		r.Replaces, _ = fields["replaces"].(bool)
 		if fields["repair"] != nil {
 			r.Repair = new(decodeGap(fields["repair"]))

@@ -18,6 +18,7 @@ type Request struct {
 
 	SurrogateKey string // a column to read the table by, in place of its primary key
 	Blocking     bool   // it is a blocking snapshot, which needs no key
+	Appends      bool   // the user wants the rows of a table without a key as they are, and sees to the copies
 	Replaces     bool   // a signal's rows replace those of a table without a key; [Repairer.Next] decides it
 
 	Repair *Gap // the gap that it repairs; nil if a signal has requested it
@@ -69,6 +70,7 @@ type SignalTarget struct {
 	Overrides Overrides
 	Position  slog.Attr                // shown by log signals
 	Tables    func() ([]string, error) // lists the captured tables
+	MustEnd   bool                     // the running request cannot be stopped: changes were dropped because its rows will have them
 	DropChunk func()                   // discards the rows that were read but not emitted
 }
 
@@ -85,7 +87,7 @@ func (q *Queue) Execute(signal Signal, target SignalTarget) error {
 	case "execute-snapshot":
 		return q.add(&c, target)
 	case "stop-snapshot":
-		q.stop(log, func(r Request) bool { return r.Repair == nil && (len(c.Tables) == 0 || c.AppliesTo(r.Table)) })
+		q.stop(log, target.MustEnd, func(r Request) bool { return r.Repair == nil && (len(c.Tables) == 0 || c.AppliesTo(r.Table)) })
 		target.DropChunk()
 	case "pause-snapshot":
 		q.Paused = true
@@ -100,7 +102,11 @@ func (q *Queue) Execute(signal Signal, target SignalTarget) error {
 }
 
 // stop removes requests. One that has begun leaves a gap: the copy may have been emptied for it, and its changed values were forgotten.
-func (q *Queue) stop(log *slog.Logger, stopped func(Request) bool) {
+func (q *Queue) stop(log *slog.Logger, keepsFirst bool, stopped func(Request) bool) {
+	if keepsFirst {
+		q.Requests = slices.Concat(q.Requests[:1], slices.DeleteFunc(slices.Clone(q.Requests[1:]), stopped))
+		return
+	}
 	if len(q.Requests) > 0 && (q.Requests[0].Key != nil || q.Requests[0].Replaces) && q.Requests[0].Condition == "" && stopped(q.Requests[0]) {
 		q.AddGap(log, Gap{Table: q.Requests[0].Table, Cause: "its snapshot was stopped", Kind: abandoned})
 	}
@@ -116,7 +122,7 @@ func (q *Queue) add(c *Command, target SignalTarget) error {
 	q.Requests = slices.Clone(q.Requests)
 	for _, name := range tables {
 		if c.AppliesTo(name) {
-			r := Request{Table: name, Condition: c.Filter(name), SurrogateKey: c.SurrogateKey, Blocking: c.Blocking()}
+			r := Request{Table: name, Condition: c.Filter(name), SurrogateKey: c.SurrogateKey, Blocking: c.Blocking(), Appends: c.Append}
 			if c.Blocking() && r.Condition == "" {
 				r.Condition = target.Overrides.ForTable(name)
 			}

@@ -224,23 +224,25 @@ func (r *Repairer) Next(now time.Time, describe func(Request) (sourcestate.Table
 //
 // No record can replace a row without a key, so a copy would keep each row that it gets again. Such a table is therefore sent again as it is
 // repaired: whole, in one view, and after a truncation. If there can be no truncation, its rows are sent only where the user is in charge
-// of the copies: the connector does not keep the topic complete, or has asked for a rebuild.
+// of the copies: the signal says so, or the connector does not keep the topic complete, or has asked for a rebuild.
 func (r *Repairer) admit(want Request) Step {
 	q := r.queue
 	t, captured := r.find(want.Table)
 	keyless, allowed := captured && !t.Keyed, r.obstacle(Gap{Table: want.Table}, t) == ""
 	skipped := plugin.TaskCondition{Code: signalSkipped, Table: want.Table}
-	want.Replaces = keyless && want.Condition == "" && r.mayTruncate(t)
+	want.Replaces = keyless && !want.Appends && want.Condition == "" && r.mayTruncate(t)
 	switch {
 	case !keyless:
 	case allowed && q.IsUnread(want.Table): // the repair that sends its first rows serves the signal
 		q.Requests = q.Requests[1:]
 		return Step{Finished: true}
+	case want.Appends:
+		r.status.Clear(skipped)
 	case want.Replaces:
 		want.SurrogateKey = ""
 		r.status.Clear(skipped)
 	case allowed && !q.SnapshotSkipped && r.config.String("snapshot.mode") != ExternalRows && !slices.ContainsFunc(q.Gaps, want.rebuilds):
-		skipped.Text = "A signal for " + want.Table + " was skipped. The connector sends its rows unasked, and without a key, copies would have them twice."
+		skipped.Text = "A signal for " + want.Table + " was skipped. The table has no key, so a copy that has its rows would have them twice."
 		r.status.Raise(skipped)
 		q.Requests = q.Requests[1:]
 		return Step{Finished: true}

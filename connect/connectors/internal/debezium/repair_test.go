@@ -414,6 +414,9 @@ func TestSignalForATableWithoutAKey(t *testing.T) {
 		{"", `, "surrogate-key": "n"`, nil, "was skipped"},
 		{none, `, "surrogate-key": "n"`, nil, "truncates true"},
 		{none, filter, nil, "was skipped"},
+		{"", `, "append": true`, nil, "read s.keyless, blocking false, truncates false"},
+		{none, filter + `, "append": true`, nil, "read s.keyless, blocking false, truncates false"},
+		{none, `, "append": true`, nil, "read s.keyless, blocking false, truncates false"},
 		{none + " repair.mode=archive", "", nil, "truncates false"},
 		{none + " snapshot.mode=no_data", "", nil, "truncates true"},
 		{none + " snapshot.mode=no_data", filter, nil, "truncates false"},
@@ -440,8 +443,11 @@ func TestSignalForATableWithoutAKey(t *testing.T) {
 			if b.want(b.schedule(), c.want); c.want != "truncates true" {
 				return
 			}
-			if err := b.q.Execute(Signal{Type: "stop-snapshot"}, target); err != nil {
-				t.Fatal(err)
+			for _, target.MustEnd = range []bool{true, false} {
+				b.want(b.schedule(), c.want)
+				if err := b.q.Execute(Signal{Type: "stop-snapshot"}, target); err != nil {
+					t.Fatal(err)
+				}
 			}
 			b.want(b.schedule(), "its snapshot was stopped") // the truncation may have emptied the copies
 		})

@@ -26,6 +26,7 @@ type Command struct {
 		Filter string `json:"filter"`
 	} `json:"additional-conditions"`
 	SurrogateKey string `json:"surrogate-key"`
+	Append       bool   `json:"append"`
 	Message      string `json:"message"`
 }
 

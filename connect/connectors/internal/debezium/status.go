@@ -62,9 +62,9 @@ func ConditionTypes(own ...plugin.ConditionType) []plugin.ConditionType {
 		},
 		conditions.Advice(signalsUnreadable, "The signal topic cannot be read, so signals have no effect.",
 			"Check signal.kafka.bootstrap.servers, the keys signal.consumer.*, and the ACL Read on the topic."),
-		conditions.LastingAdvice(signalSkipped, "A signal has asked for the rows of a table without a key, which copies would then have twice.",
-			"If a copy lacks rows, set skipped.operations=none, let its sink apply truncations, and send the signal without a filter. "+
-				"A truncation then precedes the rows. Otherwise dismiss this condition."),
+		conditions.DataDiffers(signalSkipped, "A signal for a table without a key was skipped, so a copy that was emptied for it lacks its rows.",
+			`If the copies are empty or overwrite by a column, send the signal again with "append": true in its data. `+
+				"If they need no rows, dismiss this condition."),
 		conditions.TopicInheritedType(),
 	}, lossy.Types(rebuildForNewType), own)
 }
