@@ -26,7 +26,7 @@ func (a *agenda) note(row []byte, live bool) error {
 
 // first returns the first entry from a time on, or nil.
 func (a *agenda) first(from int64) (entry []byte, err error) {
-	if err := a.s.WriteDeferred(); err != nil {
+	if err := a.s.writeDeferred(); err != nil {
 		return nil, err
 	}
 	if a.set == nil {

@@ -177,7 +177,7 @@ func (s *store) Flush() error {
 	if s.closed {
 		return s.fail(ErrClosed)
 	}
-	if err := s.WriteDeferred(); err != nil {
+	if err := s.writeDeferred(); err != nil {
 		return err
 	}
 	if err := s.logVersions(); err != nil {
@@ -297,7 +297,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 // without reads or writes avoids the cost. The same goes for deferred writes.
 func (s *store) indexLoaded() error {
 	if s.loaded.ops == nil {
-		return s.WriteDeferred()
+		return s.writeDeferred()
 	}
 	for op := range s.loaded.Ops() {
 		v := version{time: NoTimestamp}
@@ -310,7 +310,7 @@ func (s *store) indexLoaded() error {
 		s.pending.restore(op.Key, v.row, v.live, v.time)
 	}
 	s.loaded = Batch{}
-	return s.WriteDeferred()
+	return s.writeDeferred()
 }
 
 // Pending implements Store.

@@ -35,7 +35,7 @@ func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order
 
 func (q *keyScan) each(f func(rawRow) (bool, error)) error {
 	s, to := q.s, q.to
-	if err := s.WriteDeferred(); err != nil { // it uses s.scanKey too
+	if err := s.writeDeferred(); err != nil { // it uses s.scanKey too
 		return err
 	}
 	if s.spec.Kind == KindSession { // they are ordered by end, and none that ends later is long enough. In a backlog, most may end later.

@@ -2,6 +2,9 @@ package streams_test
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -44,7 +47,7 @@ func TestOnLate(t *testing.T) {
 			single(b).WindowedBySession(streams.Sessions(ms(10))).Count(late)
 		},
 		"cogroup": func(b *builder, late streams.Option) {
-			double(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Aggregate(zero, digits{}, late)
+			double(b).WindowedBy(streams.Hopping(ms(10), ms(5)).Grace(0)).Aggregate(zero, digits{}, late)
 		},
 		"join": func(b *builder, late streams.Option) {
 			streams.Join(from(b, "in"), from(b, "other"), joinPlus, streams.Within(ms(10)), late)
@@ -180,5 +183,31 @@ func TestForeignKeyResultBeforeAWindowHasTheLaterTimestamp(t *testing.T) {
 			}
 		})
 		wantOutput(t, pipe(t, d, "l a=x@100\nr x=R@50", new([]string)), map[bool]string{false: "joined a=x+R@50", true: "joined a=x+R@100"}[windowed])
+	}
+}
+
+func TestEachRecordCountsOrIsLate(t *testing.T) {
+	t.Parallel()
+	for name, w := range map[string]streams.Windows{
+		"tumbling": streams.Tumbling(ms(10)), "hopping": streams.Hopping(ms(10), ms(3)), "sliding": streams.Sliding(ms(10)),
+	} {
+		for _, emit := range []streams.EmitStrategy{streams.OnWindowUpdate, streams.OnWindowClose} {
+			counted, late := map[string]bool{}, map[string]bool{}
+			d := start(t, func(b *builder) {
+				add := func(_, v string, n int64) int64 { counted[v] = true; return n + 1 }
+				streams.AggregateWindow(single(b).WindowedBy(w.Grace(ms(2))).EmitStrategy(emit), zero, add, digits{},
+					streams.OnLate(func(s *strs) { s.ForEach(func(_, v string) { late[v] = true }) }))
+			})
+			random, input := rand.New(rand.NewPCG(1, 2)), "in"
+			for i := range 500 {
+				input += fmt.Sprintf(" %c=%d@%d", 'a'+random.IntN(4), i, 100+2*i-random.IntN(20))
+			}
+			pipe(t, d, input, new([]string))
+			for i := range 500 {
+				if v := strconv.Itoa(i); counted[v] == late[v] {
+					t.Fatalf("%s, strategy %v: record %s has counted: %t, is late: %t", name, emit, v, counted[v], late[v])
+				}
+			}
+		}
 	}
 }

@@ -76,7 +76,7 @@ func (l *lateRecords) around(a *assembly, store string, process op.Next) (op.Nex
 	if divert == nil {
 		return process, err
 	}
-	return op.WithLate(a.Env, store, process, divert)
+	return op.WithLate(a.Env, store, process, divert), nil
 }
 
 // open returns where a task sends the late records, or nil if l is nil.

@@ -78,9 +78,8 @@ func (c *sliceCounter) count(r op.Record, open []grid.Window) (err error) {
 	i, known := c.byID[string(c.id)]
 	if known && c.wall.isPlausible(c.e, r.Timestamp) {
 		c.e.NoteEffect()
-		c.raw.NoteDeferred()
 		s := &c.slices[i]
-		s.records, s.at = s.records+1, max(s.at, r.Timestamp)
+		s.records, s.at, *c.rows.counted = s.records+1, max(s.at, r.Timestamp), true
 		return nil
 	}
 	c.raw.Defer(c.from, nil)

@@ -215,7 +215,7 @@ func (s *slider) createRightWindow(r *op.Record, later op.Row) error {
 	if !later.OK || later.At <= r.Timestamp {
 		return nil
 	}
-	return s.noteWrite(r.Timestamp+1, s.rows.put(r.Key, r.Timestamp+1, later, r.Headers))
+	return s.noteWrite(r.Timestamp+1, s.rows.putOther(r.Key, r.Timestamp+1, later, r.Headers))
 }
 
 // update folds a record into a window's row, unless the window is closed.

@@ -44,8 +44,6 @@ func SlideCount(e *op.Env, s op.State, rows *WindowRows, diff, grace int64) (op.
 // deferringStore is the part of a window store that is not in statestore.Store.
 type deferringStore interface {
 	Defer(from int64, write func() error)
-	NoteDeferred()
-	WriteDeferred() error
 }
 
 // slidingCounter is a slider that defers the updates of keys with many windows.
@@ -65,11 +63,6 @@ type slidingCounter struct {
 
 // count adds a record.
 func (c *slidingCounter) count(r *op.Record) (err error) {
-	if r.Timestamp < c.diff || c.notes >= maxNotes {
-		if err := c.raw.WriteDeferred(); err != nil {
-			return err
-		}
-	}
 	c.raw.Defer(c.from, nil)
 	defer func() {
 		if len(c.keys) > 0 || c.failed != nil {
@@ -78,6 +71,11 @@ func (c *slidingCounter) count(r *op.Record) (err error) {
 			c.raw.Defer(statestore.Forever, nil)
 		}
 	}()
+	if r.Timestamp < c.diff || c.notes >= maxNotes {
+		if err := c.writeNotes(); err != nil {
+			return err
+		}
+	}
 	if r.Timestamp < c.diff {
 		return c.add(r)
 	}
@@ -129,7 +127,7 @@ func (c *slidingCounter) note(h *hotKey, r *op.Record) error {
 		c.e.Drop(c.operator, op.Late)
 	}
 	if slices.ContainsFunc(c.found, func(w op.StoredRow) bool { return first <= w.Start && w.Start <= r.Timestamp }) { // or the note covers no row
-		c.raw.NoteDeferred()
+		*c.rows.counted = true
 	}
 	c.e.NoteEffect()
 	h.add(first, r.Timestamp, r.Headers, c.rows.headers != nil)
@@ -227,7 +225,7 @@ func (c *slidingCounter) writeKey(h *hotKey) error {
 	}
 	headers := h.lastHeaders(starts)
 	for i, start := range slices.Backward(starts) {
-		if err := c.rows.put(h.key, start, op.Row{Value: op.Int64(c.e.Values, counts[i]), OK: true, At: times[i]}, headers[i]); err != nil {
+		if err := c.rows.putOther(h.key, start, op.Row{Value: op.Int64(c.e.Values, counts[i]), OK: true, At: times[i]}, headers[i]); err != nil {
 			return err
 		}
 		c.e.Values.Release(values)

@@ -166,6 +166,14 @@ func (t *WindowRows) put(key op.Value, start int64, now op.Row, h []processor.He
 	return t.written(stored, err, key, start, 0, now, old, h)
 }
 
+// putOther is put for a row that does not get the current record.
+func (t *WindowRows) putOther(key op.Value, start int64, now op.Row, h []processor.Header) error {
+	counted := *t.counted
+	err := t.put(key, start, now, h)
+	*t.counted = counted
+	return err
+}
+
 // OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after time has
 // passed its window, so the lookup also finds rows that have expired since the last commit.
 func OpenWindowRows(e *op.Env, s op.State, keys *op.WindowedKeys) (op.Lookup, error) {

@@ -70,6 +70,7 @@ type windowedRows struct {
 	open      *watermark.Hold // keeps the windows of other tables while ours can change
 	cached    *watermark.Hold // for the changes in the cache
 	headers   *op.HeaderCache // nil unless cached
+	counted   *bool           // see [op.Env.Counted]
 	key       op.KeyOf
 	retention int64
 	next      op.Next
@@ -85,7 +86,7 @@ func openWindowed[S op.CachedStore](e *op.Env, s op.State, as op.StoreKind[S], r
 	t = windowedRows{
 		e: e, operator: s.Operator, clock: op.OpenClock(e, op.ClockMark(s.Store), s.Operator), key: key, next: next, closed: math.MinInt64,
 		open: e.Timeline().HoldOpenWindows(s.Operator, s.Store), cached: e.Timeline().HoldCache(s.Operator, s.Store),
-		retention: raw.Spec().RetentionMs,
+		retention: raw.Spec().RetentionMs, counted: e.Counted(s.Store),
 	}
 	op.OfferRows(e, s, true, next, key)
 	if raw.Spec().Held {
@@ -101,6 +102,7 @@ func openWindowed[S op.CachedStore](e *op.Env, s op.State, as op.StoreKind[S], r
 // written forwards a change after it was written to the store with the given results, unless a cache or the emitter will. A row that
 // the store has expired cannot be replaced, because its aggregate is gone, so the record is dropped as late.
 func (t *windowedRows) written(stored bool, err error, key op.Value, start, end int64, now, old op.Row, h []processor.Header) error {
+	*t.counted = *t.counted || stored
 	switch {
 	case err != nil:
 	case !stored:

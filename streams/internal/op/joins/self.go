@@ -24,17 +24,18 @@ func (j Self) Open(e *op.Env, next op.Next) (op.Next, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &selfJoin{Self: j, env: e, rows: rows, clock: op.OpenClock(e, op.ClockMark(j.Side.Store), j.Side.Join), next: next}
+	s := &selfJoin{Self: j, env: e, rows: rows, clock: op.OpenClock(e, op.ClockMark(j.Side.Store), j.Side.Join), counted: e.Counted(j.Side.Store), next: next}
 	return s.process, nil
 }
 
 type selfJoin struct {
 	Self
 
-	env   *op.Env
-	rows  op.WindowStore
-	clock *op.Clock
-	next  op.Next
+	env     *op.Env
+	rows    op.WindowStore
+	clock   *op.Clock
+	counted *bool // see [op.Env.Counted]
+	next    op.Next
 }
 
 func (s *selfJoin) process(r op.Record) error {
@@ -47,7 +48,7 @@ func (s *selfJoin) process(r op.Record) error {
 	}
 	s.env.Enter(s.Side.Window)
 	stored, err := s.rows.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
-	if err == nil && !stored {
+	if *s.counted = stored; err == nil && !stored {
 		s.env.Drop(s.Side.Join, op.Late)
 	}
 	if err == nil {

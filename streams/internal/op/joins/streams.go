@@ -63,11 +63,11 @@ func (j Streams) Open(e *op.Env, next op.Next) (left op.Next, right op.Next, err
 	}
 	l := &joinSide{
 		env: e, side: j.Left, leftSide: true, outer: j.Kind.Left, before: j.Before, after: j.After, retention: j.Retention,
-		own: leftRows, other: rightRows, joiner: j.Join, unmatched: p, next: next,
+		own: leftRows, other: rightRows, joiner: j.Join, unmatched: p, counted: e.Counted(j.Left.Store), next: next,
 	}
 	r := &joinSide{
 		env: e, side: j.Right, outer: j.Kind.Right, before: j.After, after: j.Before, retention: j.Retention,
-		own: rightRows, other: leftRows, joiner: flip(j.Join), unmatched: p, next: next,
+		own: rightRows, other: leftRows, joiner: flip(j.Join), unmatched: p, counted: e.Counted(j.Right.Store), next: next,
 	}
 	if j.UnmatchedStore != "" {
 		p.emit[sideOf(true)], p.emit[sideOf(false)] = l.openUnmatched(j.Key, j.UnmatchedStore), r.openUnmatched(j.Key, j.UnmatchedStore)
@@ -94,6 +94,7 @@ type joinSide struct {
 	other         op.WindowStore
 	joiner        op.Joiner // takes this side first
 	unmatched     *unmatched
+	counted       *bool // see [op.Env.Counted]
 	next          op.Next
 }
 
@@ -107,7 +108,7 @@ func (s *joinSide) process(r op.Record) error {
 	}
 	s.env.Enter(s.side.Window)
 	stored, err := s.own.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
-	if err == nil && !stored {
+	if *s.counted = stored; err == nil && !stored {
 		s.env.Drop(s.side.Join, op.Late)
 	}
 	return op.Fail(s.side.Window, processor.Process, err)
