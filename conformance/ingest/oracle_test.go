@@ -111,9 +111,23 @@ func (o *oracle) awaitProgress(requests int) {
 	rig.Wait(o.t, "acknowledgments", func() bool { return o.acknowledged.Load() >= want })
 }
 
-// faults returns what can happen to two workers and their broker. Each leaves all of them running.
-func (o *oracle) faults(workers [2]*rig.Worker) []func() {
-	cluster := o.worker.Cluster
+// brokerFaults returns what can happen to the broker of two workers. Each leaves all of them running.
+func brokerFaults(cluster *rig.Cluster, workers [2]*rig.Worker) []func() {
+	return []func(){
+		func() { cluster.Kill(); cluster.Start() },
+		func() {
+			cluster.Kill()
+			workers[0].Kill()
+			workers[1].Kill()
+			cluster.Start()
+			workers[0].Start()
+			workers[1].Start()
+		},
+	}
+}
+
+// workerFaults is the same for the workers alone.
+func (o *oracle) workerFaults(workers [2]*rig.Worker) []func() {
 	owner := func() *rig.Worker {
 		_, tasks, _ := strings.Cut(o.request(http.MethodGet, "/status", nil), `"tasks"`)
 		if strings.Contains(tasks, strings.TrimPrefix(workers[0].URL, "http://")+`"`) {
@@ -128,15 +142,6 @@ func (o *oracle) faults(workers [2]*rig.Worker) []func() {
 			o.awaitProgress(2 * senders)
 			w.Start()
 		},
-		func() { cluster.Kill(); cluster.Start() },
-		func() {
-			cluster.Kill()
-			workers[0].Kill()
-			workers[1].Kill()
-			cluster.Start()
-			workers[0].Start()
-			workers[1].Start()
-		},
 		func() { o.request(http.MethodPost, "/restart?includeTasks=true", nil) },
 		func() {
 			o.request(http.MethodPut, "/pause", nil)
@@ -148,11 +153,11 @@ func (o *oracle) faults(workers [2]*rig.Worker) []func() {
 
 func TestAcknowledgedEventsAreStoredOnce(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runOracle(t, rig.StartWeir(t), seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runOracle(t, rig.StartWeir(t), seed, true) })
 	}
 }
 
-func runOracle(t *testing.T, cluster *rig.Cluster, seed uint64) {
+func runOracle(t *testing.T, cluster *rig.Cluster, seed uint64, killsBroker bool) {
 	workers := [2]*rig.Worker{startWorker(t, cluster), startWorker(t, cluster)}
 	o := &oracle{endpoint: create(t, workers[0], "events", strings.Fields(*settings)...)}
 	var stop atomic.Bool
@@ -162,7 +167,10 @@ func runOracle(t *testing.T, cluster *rig.Cluster, seed uint64) {
 	for i := range senders {
 		group.Go(func() { results <- o.send(t.Context(), rand.New(rand.NewPCG(seed, uint64(i))), i, &stop) })
 	}
-	random, faults := rand.New(rand.NewPCG(seed, senders)), o.faults(workers)
+	random, faults := rand.New(rand.NewPCG(seed, senders)), o.workerFaults(workers)
+	if killsBroker {
+		faults = append(faults, brokerFaults(cluster, workers)...)
+	}
 	o.awaitProgress(keysInAPack - 300) // so that the faults come before and after the first pack
 	for range testkit.Size(1, 4) {
 		for _, i := range random.Perm(len(faults)) {

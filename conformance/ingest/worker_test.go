@@ -26,7 +26,8 @@ func TestInAWorker(t *testing.T) { testInAWorker(t, rig.StartWeir(t)) }
 
 func TestOnKafka(t *testing.T) {
 	cluster := rig.StartSecureKafka(t)
-	t.Run("oracle", func(t *testing.T) { runOracle(t, cluster, *firstSeed) })
+	// After a kill, a single broker of Kafka 4.4 can log a prepared transaction as complete without writing its markers. No reader passes it then.
+	t.Run("oracle", func(t *testing.T) { runOracle(t, cluster, *firstSeed, false) })
 	t.Run("worker", func(t *testing.T) { testInAWorker(t, cluster) })
 }
 
