@@ -167,7 +167,7 @@ func TestRecordsThatWereLateByTheWatermark(t *testing.T) {
 	a.catchUp(app)
 	a.buy("2", purchase{"c", 1}, old) // it is the first in its partition
 	a.catchUp(app)
-	a.expect(app, trial.Options{}, "verdict: cannot tell", "unknown c@", "were overtaken")
+	a.expect(app, trial.Options{}, "verdict: cannot tell", "can differ without a change) changed c@", "were overtaken")
 	start := trial.Options{Backup: a.backupDir, From: trial.Point{Number: a.takePoint()}}
 	a.buyEachMinute(old.Add(time.Minute), 10)
 	a.catchUp(app)
