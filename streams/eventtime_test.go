@@ -47,6 +47,9 @@ func TestOnLate(t *testing.T) {
 			single(b).WindowedBySession(streams.Sessions(ms(10))).Count(late)
 		},
 		"cogroup": func(b *builder, late streams.Option) {
+			double(b).WindowedBy(streams.Tumbling(ms(10)).Grace(0)).Aggregate(zero, digits{}, late)
+		},
+		"hopping cogroup": func(b *builder, late streams.Option) {
 			double(b).WindowedBy(streams.Hopping(ms(10), ms(5)).Grace(0)).Aggregate(zero, digits{}, late)
 		},
 		"join": func(b *builder, late streams.Option) {

@@ -67,7 +67,9 @@ func TestABadRequestStoresNothing(t *testing.T) {
 			r.post(c.body).want(c.status, c.cause)
 		}
 		r.post(`{}`, "Content-Encoding", "br").want(415, "br")
+		r.post(`{}`, "Content-Encoding", "br").want(415, "uncompressed")
 		r.send(http.MethodPost, "/other", nil).want(404, "/other")
+		r.send(http.MethodPost, "/other", nil).want(404, "http.path")
 		r.send(http.MethodGet, "/", nil).want(405, "POST")
 		if r.post(`{"ok":1}`); strings.Count(r.log.String(), "a request has failed") != 1 {
 			t.Errorf("want one line about failures in:\n%s", &r.log)
