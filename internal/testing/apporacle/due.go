@@ -28,8 +28,11 @@ func RunDueResults(t *testing.T, world World, seed uint64, options Options) {
 		if seed%10 == 3 && options == (Options{}) {
 			m.options.Steps, m.options.Queries = backlog+","+liveInput, longestChain
 		}
+		if seed%5 == 2 && options == (Options{}) {
+			m.options.Steps, m.options.Queries = m.chooseReplay()
+		}
 		m.chains, m.tiesDue = [][]operator{m.dueChain(all)}, seed%4 != 0
-		m.settlePrograms(all)
+		m.settlePrograms(append(all, distinctOperators()...))
 		m.inOrder = hasTimersInOneTask(m.chains[0])
 	})
 }

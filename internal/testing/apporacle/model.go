@@ -366,6 +366,7 @@ type windowing struct {
 	advance, grace int64
 	hasGrace       bool // the app sets it
 	final, counts  bool
+	distinct       bool // it counts ids, so a repeated record changes nothing
 	suppressed     bool // a suppression makes the results final
 }
 

@@ -21,6 +21,7 @@ type dialer = func(ctx context.Context, network, address string) (net.Conn, erro
 type link struct {
 	next    dialer
 	latency atomic.Int64 // of each request, in nanoseconds
+	fetches atomic.Int64 // the same for fetches, on top of that
 	trap    atomic.Pointer[trap]
 	resumes atomic.Int64 // no request is written before this Unix time, in nanoseconds
 
@@ -70,8 +71,12 @@ type linkConn struct {
 
 // Write writes after the latency of the link.
 func (c *linkConn) Write(b []byte) (int, error) {
-	if t := c.link.trap.Load(); t != nil && len(b) >= 6 && kmsg.Key(binary.BigEndian.Uint16(b[4:])) == t.key && c.link.trap.CompareAndSwap(t, nil) {
+	is := func(key kmsg.Key) bool { return len(b) >= 6 && kmsg.Key(binary.BigEndian.Uint16(b[4:])) == key }
+	if t := c.link.trap.Load(); t != nil && is(t.key) && c.link.trap.CompareAndSwap(t, nil) {
 		t.f()
+	}
+	if d := c.link.fetches.Load(); d > 0 && is(kmsg.Fetch) {
+		pause(time.Duration(d))
 	}
 	if d := max(time.Duration(c.link.latency.Load()), time.Until(time.Unix(0, c.link.resumes.Load()))); d > 0 {
 		pause(d)

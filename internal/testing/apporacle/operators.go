@@ -197,6 +197,8 @@ func (l *pipeline[K]) addKeyed(s *streams.Stream[K, item], o operator) *streams.
 		return streams.MapValues(streams.GroupByKey(s).Count().ToStream(), asItem)
 	case "filter-count":
 		return streams.MapValues(streams.GroupByKey(s).Count().ToStream().Filter(func(_ K, n int64) bool { return n%3 == 0 }), asItem)
+	case deduplicate:
+		return streams.Deduplicate(s, func(_ K, v item) string { return v.ID }, millis(updatesGrace), streams.PerKey())
 	case limitedList, joinVersions:
 		return l.addBuffering(s, o)
 	case "join-table":
@@ -247,8 +249,12 @@ func (l *pipeline[K]) windows(s *streams.Stream[K, item], w windowing) *streams.
 	if w.final && !w.suppressed {
 		grouped = grouped.EmitStrategy(streams.OnWindowClose)
 	}
+	asItem := func(w streams.Windowed[K], n int64) item { return counted(l.number(w.Key), n) }
+	if w.distinct {
+		return streams.MapValues(grouped.CountDistinct(func(_ K, v item) string { return v.ID }).ToStream(), asItem)
+	}
 	if w.counts {
-		return streams.MapValues(grouped.Count().ToStream(), func(w streams.Windowed[K], n int64) item { return counted(l.number(w.Key), n) })
+		return streams.MapValues(grouped.Count().ToStream(), asItem)
 	}
 	lists := streams.AggregateWindow(grouped, emptyList, addToList[K], serde.JSON[item]())
 	if w.suppressed {

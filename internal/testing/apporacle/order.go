@@ -193,8 +193,8 @@ func (m *modelRun) chooseConditions() []string {
 	m.has[backlog] = m.has[backlog] || !m.has[liveInput]
 	// Compaction must be over before the app reads, or the input would depend on the moment.
 	m.has[compaction] = m.has[compaction] && !m.has[liveInput] && slices.Contains(m.topics, tableTopic) && !m.uses(joinVersions)
-	// Without transactions, results are repeated after a kill.
-	m.has[atLeastOnce] = m.has[atLeastOnce] && !m.has[kills]
+	// Without transactions, records are repeated after a kill.
+	m.has[atLeastOnce] = m.has[atLeastOnce] && (!m.has[kills] || m.ignoresRepeats())
 	m.has[disorder] = m.has[disorder] && !m.uses(tableWindows) && !m.inOrder
 	// The output of an app is placed by that app.
 	m.has[upstreamApp] = m.has[upstreamApp] && !m.has[partitioners]
@@ -351,17 +351,22 @@ func (m *modelRun) maybeKill(worked int64) {
 			m.writeLive(10)
 		}
 	}
-	switch m.rng.IntN(3) {
-	case 0:
+	switch n := m.rng.IntN(3); {
+	case m.replays():
+		work()
+		m.sleep(m.upTo(3 * time.Second))
+	case n == 0:
 		m.pauseInTransaction(i, work)
 		return
-	case 1:
+	case n == 1:
 		m.killInTransaction(i, work)
 	}
 	if m.kill(i); m.rng.IntN(3) == 0 {
 		m.deleteState(i)
 	}
-	m.start(i)
+	if m.start(i); m.replays() { // so that time is known before any record is there
+		i.process.link.fetches.Store(int64(m.upTo(time.Second)))
+	}
 }
 
 // complaints returns the warnings of the instances, and their counts of overtaken records.
@@ -382,7 +387,9 @@ func (m *modelRun) complaints() (all []string) {
 
 // checkNoComplaints fails the run if there are complaints, for which the input gives no reason.
 func (m *modelRun) checkNoComplaints() {
-	isOvertaken := func(complaint string) bool { return m.has[silentSource] && strings.Contains(complaint, "overtaken") }
+	isOvertaken := func(complaint string) bool {
+		return (m.has[silentSource] || m.replays()) && strings.Contains(complaint, "overtaken")
+	}
 	if all := slices.DeleteFunc(m.complaints(), isOvertaken); len(all) > 0 {
 		m.fail("false-warning: %s", strings.Join(all, "\n"))
 	}
@@ -420,7 +427,7 @@ func (m *modelRun) compare(answers []answer, refused bool) (c comparison) {
 	defer m.results.mu.Unlock()
 	for n, chain := range m.chains {
 		kind := records
-		if chain[len(chain)-1].table {
+		if chain[len(chain)-1].table || m.replays() {
 			kind = updates
 		}
 		c.add(outputOf(n), kind, m.results.topics[m.topic(outputOf(n))], answers[n], func(string) bool { return refused })

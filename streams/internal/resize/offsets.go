@@ -169,7 +169,7 @@ func (l *lineage) newTime(topic string, partition int32) commit.Metadata {
 	m, e, timed := commit.Metadata{Time: watermark.None}, watermark.NoEventTime(), false
 	order, clock := watermark.Order{}, watermark.UnknownClock
 	for _, parent := range l.parents(l.p.inputs[topic], partition) {
-		old := l.old[topic][parent]
+		old := l.old[topic][parent].AtOffset()
 		if m.Time = max(m.Time, old.Time); old.Progress != nil {
 			c := old.Progress.Committed
 			e.Past, e.Latest, e.Futures, e.Present = max(e.Past, c.Past), max(e.Latest, c.Latest), max(e.Futures, c.Futures), e.Present || c.Present

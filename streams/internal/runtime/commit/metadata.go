@@ -20,6 +20,7 @@ type Metadata struct {
 	Marks map[string]int64 // of the whole task
 
 	Progress *watermark.Progress // nil if no watermark depends on the partition
+	Base     *watermark.Progress // see [Metadata.Interim]; nil for other commits
 	Cursor   sorter.Cursor       // the records after the offset that are processed
 	Sample   *sorter.Sample      // a record that shows whether the times are still those of the cursor; may be nil
 	Held     int64               // the lowest timestamp of the results that the task has yet to emit, or 0 if it has none; for a reset
@@ -34,6 +35,7 @@ const (
 	writerTag
 	originTag // of the cursor
 	heldTag
+	baseTag
 	lowestTag = 0xff_ff_ff_00
 )
 
@@ -42,6 +44,27 @@ func (m Metadata) With(p *watermark.Progress) Metadata {
 	own := *p
 	own.Holds = slices.Clone(p.Holds)
 	m.Marks, m.Progress = maps.Clone(m.Marks), &own
+	return m
+}
+
+// Interim returns the metadata with which a task commits the offset of m again, to tell other tasks of its progress since then.
+//
+// Invariant: an interim commit changes nothing from which a task starts. The task processes the records after the offset again, and its
+// stores may not have them. With the later time, it would close their windows first.
+func (m Metadata) Interim(p *watermark.Progress) Metadata {
+	m.Base = m.Progress
+	return m.With(p)
+}
+
+// AtOffset undoes [Metadata.Interim].
+func (m Metadata) AtOffset() Metadata {
+	switch p := m.Progress; {
+	case m.Base != nil:
+		m.Progress, m.Base = m.Base, nil
+	case p != nil && p.Order.Known && (p.Ahead > 0 || p.Sent != p.Committed): // format 5 has no base, but the offset's time is early enough
+		m = m.With(p)
+		m.Progress.Order.Time, m.Progress.Order.Origin = min(p.Order.Time, m.Time), ""
+	}
 	return m
 }
 
@@ -76,6 +99,9 @@ func (m Metadata) Encode() string {
 	}
 	if m.Progress != nil && m.Held > 0 {
 		b = appendSection(b, heldTag, appendNumbers(nil, m.Held))
+	}
+	if m.Base != nil {
+		b = appendSection(b, baseTag, m.Base.Append(nil))
 	}
 	return base64.StdEncoding.EncodeToString(b)
 }
@@ -122,6 +148,8 @@ func decodeSections(b []byte, m *Metadata) {
 		switch r := (&numbers{b: b[6:end]}); tag {
 		case progressTag:
 			m.Progress = watermark.DecodeProgress(r.b)
+		case baseTag:
+			m.Base = watermark.DecodeProgress(r.b)
 		case cursorTag:
 			c := sorter.Cursor{Position: sorter.Position{Time: r.next()}, Next: r.next(), End: r.next(), Keyed: r.next() == 1, Moved: r.next() == 1, TimedFrom: r.next()}
 			if !r.bad {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -53,6 +54,26 @@ func TestProgressFollowsTheMarks(t *testing.T) {
 		if diff := cmp.Diff(m, Decode(m.Encode())); diff != "" {
 			t.Error(diff)
 		}
+	}
+}
+
+func TestInterimCommitChangesNoStart(t *testing.T) {
+	at := func(n int64) watermark.EventTime { return watermark.EventTime{Past: n, Latest: n} }
+	progress := func(ahead, sent int64, origin string) *watermark.Progress {
+		return &watermark.Progress{Committed: at(100), Ahead: ahead, Sent: at(sent), Order: watermark.Order{Known: true, Time: sent + 5, Origin: origin}}
+	}
+	full, later := Metadata{Time: 100, Marks: map[string]int64{}, Progress: progress(0, 100, "a")}, progress(7, 200, "b")
+	interim := Decode(full.Interim(later).Encode())
+	for _, m := range []Metadata{full, interim} {
+		if diff := cmp.Diff(full, m.AtOffset(), cmpopts.EquateEmpty()); diff != "" {
+			t.Error(diff)
+		}
+	}
+	if !interim.Progress.Equal(later) {
+		t.Errorf("other tasks see %+v", interim.Progress)
+	}
+	if format5 := full.With(later).AtOffset().Progress.Order; format5 != (watermark.Order{Known: true, Time: 100}) {
+		t.Errorf("without a base, a task starts at %+v", format5)
 	}
 }
 

@@ -115,13 +115,14 @@ func (t *Task) Resume(from Offset, committed bool) {
 	if committed {
 		q.committed = from.Offset
 	}
-	m := commit.Decode(from.Metadata)
+	last := commit.Decode(from.Metadata)
+	m := last.AtOffset()
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	if q.reports = (reports{start: from.Offset, metadata: m, writer: m.Writer}); q.input != nil {
 		q.input.Resume(m.Time, m.Progress)
 		q.resumeOrder(m.Progress)
-		if m.Progress != nil && committed {
-			q.reports.published = m.Progress
+		if committed {
+			q.reports.published = last.Progress
 		}
 		if m.Progress == nil {
 			q.reports.metadata.Progress = new(q.input.Progress(nil))

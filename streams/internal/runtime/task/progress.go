@@ -148,7 +148,7 @@ func (t *Task) InterimOffsets() (offsets []Offset) {
 		}
 		m := q.reports.metadata
 		if q.input != nil {
-			m = m.With(new(q.interim(t.progress(q))))
+			m = m.Interim(new(q.interim(t.progress(q))))
 		}
 		m.Writer = t.writer(q, q.position()-q.lastOffset())
 		q.reports.sending = m
