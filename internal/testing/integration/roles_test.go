@@ -28,15 +28,25 @@ func TestClientsRunWithTheirRoles(t *testing.T) {
 				t.Fatalf("the role has no valid scenario: %v", err)
 			}
 			denials, err := play(t, acls, s.play)
-			// A service with fewer brokers than its replication factor looks at default.replication.factor if it may.
-			denials = slices.DeleteFunc(denials, func(line string) bool {
-				return (r.Name == "connect" || r.Name == "registry") && strings.Contains(line, "operation=DescribeConfigs resource=Cluster")
-			})
+			denials = slices.DeleteFunc(denials, func(line string) bool { return losesNothing(r.Name, line) })
 			if err != nil || len(denials) > 0 {
 				t.Errorf("error: %v\ndenials: %s", err, denials)
 			}
 		})
 	}
+}
+
+// losesNothing reports whether a denial is that of a lookup for which the client has a safe default.
+func losesNothing(name, denial string) bool {
+	const replicas, sizeLimit = "DescribeConfigs resource=Cluster", "DescribeConfigs resource=Topic:"
+	lookups := map[string][]string{
+		"connect":  {replicas}, // with fewer brokers than its replication factor
+		"registry": {replicas, "Describe resource=Topic:__transaction_state"},
+		"producer": {sizeLimit + "out"}, // the role is for any client, and only ours look
+		"delay":    {sizeLimit + "__delay_"},
+		"dlq":      {sizeLimit + "__dlq.state"},
+	}
+	return slices.ContainsFunc(lookups[name], func(lookup string) bool { return strings.Contains(denial, "operation="+lookup) })
 }
 
 // notExercised reports whether an ACL is for a feature that the scenario of its role does not reach, or that the client
@@ -51,6 +61,11 @@ func notExercised(name string, b acl.Binding) bool {
 		"connect AlterConfigs __connect.weir-connect.", // only for an HTTP source
 		"delay DescribeConfigs delay-", "delay Delete delay-", "delay Delete __delay_commands", "delay Alter __delay_state",
 		"delay Read __delay_state", "delay Write dlq.delay", "dlq Describe *", "registry Describe schema-registry",
+		"streams Read out", // only after a reset
+		// These are only for records above Kafka's default size.
+		"weir-consumer DescribeConfigs out", "weir-consumer AlterConfigs g.retry", "weir-consumer AlterConfigs dlq.g", "streams AlterConfigs dlq.app",
+		"delay DescribeConfigs out", "delay DescribeConfigs delayed", "delay DescribeConfigs dlq.delay", "delay-producer DescribeConfigs delay-",
+		"dlq DescribeConfigs dlq.",
 	}, fmt.Sprint(name, " ", b.Operation, " ", b.Name))
 }
 
