@@ -3,6 +3,7 @@
 package streams_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -303,6 +304,44 @@ func TestKeyInTwoPartitionsStopsACount(t *testing.T) {
 	r.accept = []string{id}
 	_, err := r.run(countByKey)
 	must(t, err)
+}
+
+// marksAndLooksUp has two processors that share a store.
+func marksAndLooksUp[K any](keys serde.Serde[K], keyOf func(string) K) func(*builder) {
+	return func(b *builder) {
+		marks := streams.NewStore(b, "marks", keys, str)
+		streams.ProcessFunc(from(b, "right"), func(ctx streams.Context[string, string], r streams.Record[string, string]) error {
+			return mustValue(marks.Open(ctx)).Put(keyOf(r.Key), "met")
+		}, marks)
+		streams.ProcessFunc(from(b, "left"), func(ctx streams.Context[string, string], r streams.Record[string, string]) (err error) {
+			r.Value, _, err = mustValue(marks.Open(ctx)).Get(keyOf(r.Key))
+			return cmp.Or(err, ctx.Forward(r))
+		}, marks).To("out", str, str)
+	}
+}
+
+func TestProcessorsThatKeepRowsByKeyAreChecked(t *testing.T) {
+	t.Parallel()
+	byKey := marksAndLooksUp(str, func(key string) string { return key })
+	for name, c := range map[string]struct {
+		define func(*builder)
+		left   func([]byte, int32) int32
+		stops  bool
+	}{
+		"one partitioner":  {byKey, asLibrdkafka, false},
+		"two partitioners": {byKey, streams.KeyPartition, true},
+		"other keys":       {marksAndLooksUp(serde.Int64(), func(string) int64 { return 0 }), streams.KeyPartition, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newKeysRig(t, 4)
+			r.put("right", "%d", 0, 100, asLibrdkafka)
+			if r.put("left", "%d", 0, 100, c.left); c.stops {
+				r.wantStop(c.define, "met", "ProcessFunc", "Repartition()")
+			} else {
+				r.want(c.define, 100, "met")
+			}
+		})
+	}
 }
 
 // Only the stores still have the first records.

@@ -54,7 +54,13 @@ func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, v
 	if st.UseRefs(); st.Failed {
 		return failedStream()
 	}
-	s.b.Graph.SetCustom(st.Name, !s.rekeyed)
+	var keyed []string
+	for i, store := range o.Refs {
+		if !s.rekeyed && o.RefKeys[i] == s.key.Type.Reflect {
+			keyed = append(keyed, store)
+		}
+	}
+	s.b.Graph.SetCustom(st.Name, keyed)
 	s.b.Graph.SeesOrder(st.Name)
 	out := &stream{b: s.b, out: &flow{Name: st.Name}, key: cmp.Or(key, s.key), value: value, rekeyed: s.rekeyed || key != nil}
 	s.out.Then(out.out.Into(func(a *assembly, next op.Next) (op.Next, error) {

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
@@ -44,7 +45,7 @@ type ref[K, V any] struct {
 func (r ref[K, V]) apply(o *build.Options) {
 	o.Set |= build.StoreRef
 	o.Refs = append(o.Refs, r.name)
-	o.Owners = append(o.Owners, r.b)
+	o.Owners, o.RefKeys = append(o.Owners, r.b), append(o.RefKeys, reflect.TypeFor[K]())
 }
 
 // Name returns the name of the store.

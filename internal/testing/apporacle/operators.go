@@ -105,14 +105,14 @@ type pipeline[K comparable] struct {
 	stage   int  // see [model.stage]
 	bounded bool // see [model.bounded]
 	moved   bool // the stream has keys that may belong to other tasks
-	hashed  bool // the app has placed its keys, and so checks those that a processor gets with them
+	mapped  bool // a Map or a processor has kept its keys, which only the user knows
 }
 
 func (k keyType[K]) declare(p *program, chains [][]operator, bounded bool) {
 	l := &pipeline[K]{program: p, keyType: k, sources: map[string]*streams.Stream[K, item]{}, bounded: bounded}
 	for n, chain := range chains {
 		s := l.source(mainTopic)
-		l.moved, l.hashed = l.isMisplaced, false // nothing checks the keys of a processor that gets only the user's topics
+		l.moved, l.mapped = false, false
 		for i, o := range chain {
 			l.stage = i
 			s = l.add(s, o)
@@ -137,7 +137,7 @@ func (l *pipeline[K]) otherKey(key K, v item) K { return l.of(otherKey(l.number(
 func (l *pipeline[K]) add(s *streams.Stream[K, item], o operator) *streams.Stream[K, item] {
 	switch o.name {
 	case rekey:
-		l.moved, l.hashed = true, true
+		l.moved = true
 		return streams.SelectKey(s, l.otherKey)
 	case "flat-map":
 		l.moved = true
@@ -156,7 +156,7 @@ func (l *pipeline[K]) add(s *streams.Stream[K, item], o operator) *streams.Strea
 		even := s.Filter(func(_ K, v item) bool { return v.N%2 == 0 })
 		return streams.Map(even, func(key K, v item) (K, item) { return l.otherKey(key, v), v.marked(sign) }).Repartition().Merge(s)
 	case "merge":
-		l.moved = l.moved || l.serdes[mainTopic] != l.serdes[mergedTopic] || l.isMisplaced && !l.hashed
+		l.moved = l.moved || l.serdes[mainTopic] != l.serdes[mergedTopic] || l.mapped && l.isMisplaced
 		return s.Merge(l.source(mergedTopic))
 	case restamp:
 		return streams.ProcessFunc(s, func(ctx streams.Context[K, item], r streams.Record[K, item]) error {
@@ -167,6 +167,7 @@ func (l *pipeline[K]) add(s *streams.Stream[K, item], o operator) *streams.Strea
 		if l.moved {
 			s, l.moved = s.Repartition(), false
 		}
+		l.mapped = true
 		return l.processor(s, o)
 	}
 	l.moved = false
@@ -235,8 +236,8 @@ func (l *pipeline[K]) addTimed(s *streams.Stream[K, item], o operator) *streams.
 	default:
 		results = l.windows(s, *o.window)
 	}
-	// The key stays that of the task, so a processor can follow without a repartition.
-	l.hashed = false
+	// The key stays that of the task, so a processor can follow without a repartition. Behind a Map, the app cannot know that.
+	l.mapped = true
 	return streams.Map(results, func(w streams.Windowed[K], v item) (K, item) { return w.Key, v.inWindow(l.number(w.Key), w.Start) })
 }
 

@@ -2,6 +2,7 @@ package build
 
 import (
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -97,8 +98,9 @@ type Options struct {
 	KeepNil     bool           // a nil pointer is a row
 	Late        []LateHandler
 	Migrations  []Migration
-	Refs        []string   // store names
-	Owners      []*Builder // the builder of each store in Refs
+	Refs        []string       // store names
+	Owners      []*Builder     // the builder of each store in Refs
+	RefKeys     []reflect.Type // and the type of its keys
 }
 
 // LateHandler is the argument of one OnLate.

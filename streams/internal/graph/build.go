@@ -326,9 +326,9 @@ func (b *Builder) SetCombines(node string) { b.nodes[node].Combines = true }
 // SetKeepsEmpty sets [Node.KeepsEmpty].
 func (b *Builder) SetKeepsEmpty(node string) { b.nodes[node].KeepsEmpty = true }
 
-// SetCustom sets [Node.Custom] and [Node.SourceKeys].
-func (b *Builder) SetCustom(node string, sourceKeys bool) {
-	b.nodes[node].Custom, b.nodes[node].SourceKeys = true, sourceKeys
+// SetCustom sets [Node.Custom] and [Node.Keyed].
+func (b *Builder) SetCustom(node string, keyed []string) {
+	b.nodes[node].Custom, b.nodes[node].Keyed = true, keyed
 }
 
 // SetDeadLetters sets [Node.DeadLetters].

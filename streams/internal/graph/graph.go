@@ -44,6 +44,7 @@ type Node struct {
 	Order    Order
 	Recall   Recall
 	Groups   []int     // of the sources of a sorted repartition topic's sink; each writes it in its own order
+	Keyed    []string  // the stores of a processor with the key type of its records, if those have the keys that they were read with
 	Lag      *Lag      // nil unless it holds results back, or fires timers in event time
 	Grouping *Grouping // the GroupByKey between its parent and it, or nil
 
@@ -53,7 +54,6 @@ type Node struct {
 	Async       bool // it calls another system in the background
 	Timed       bool // it depends on a watermark, even without a store whose rows expire
 	Custom      bool // a processor of the user's, which may or may not read its watermark
-	SourceKeys  bool // such a processor, whose records have the keys that they were read with
 	Rekeyed     bool // a sink whose records have other keys than they were read with
 	WallClock   bool // a source whose timestamps are those of the wall clock, or a processor whose timers follow it
 	Effects     bool // it calls a function of the user's that is there to reach other systems

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// KeyGroup is a set of sources whose records meet by key, in a join, an aggregation or a deduplication. Its results are right only if
-// equal keys are in partitions with the same number.
+// KeyGroup is a set of sources whose records meet by key, in a join, an aggregation, a deduplication or a processor. Its results are right
+// only if equal keys are in partitions with the same number.
 type KeyGroup struct {
 	Operator string   // the label of one such operator, for messages
 	Sources  []string // nodes, sorted
@@ -21,7 +21,7 @@ type KeyGroup struct {
 	// the others are the same as while that task is behind. That holds for a count, but not for a final one, or for the table of a join.
 	Local []string
 	// Stores has the stores of those operators and of the tables before them. Their changelogs have the keys that still matter, unless
-	// HasHiddenKeys is set: one has no changelog, or other bytes for its keys.
+	// HasHiddenKeys is set: one has no changelog or other bytes for its keys, or is a processor's, whose keys need not be those of records.
 	Stores        []Store
 	HasHiddenKeys bool
 }
@@ -53,11 +53,10 @@ func (s *Subtopology) KeyGroups() (groups []KeyGroup) {
 }
 
 // meetsByKey reports whether a node needs all records of a key. A table that is only stored does not, since a query asks all tasks.
-// Neither does a deduplication across keys. The stores of a processor may have any keys, so it counts only if the application has
-// repartitioned some of its records, and those of a user's topic join them.
+// Neither does a deduplication across keys.
 func (s *Subtopology) meetsByKey(n *Node) bool {
 	if n.Custom {
-		return n.SourceKeys && len(n.Stores) > 0 && s.getsFrom(n, true) && s.getsFrom(n, false)
+		return len(n.Keyed) > 0
 	}
 	if n.Role == TableInput || len(n.Stores) == 0 {
 		return n.Role == Regrouping
@@ -66,22 +65,19 @@ func (s *Subtopology) meetsByKey(n *Node) bool {
 	return !store.Seen || store.Keys.Layout == GroupKeys
 }
 
-// getsFrom reports whether a node gets the records of a topic that the application has partitioned by key, or else of a user's topic.
-func (s *Subtopology) getsFrom(n *Node, repartition bool) bool {
-	if n.Kind == Source {
-		at := slices.IndexFunc(s.Repartitions, func(r Repartition) bool { return slices.Contains(n.Topics, r.Name) })
-		return repartition == (at >= 0) && (at < 0 || !s.Repartitions[at].Custom)
+// keyedStores returns the stores in which a node is taken to look up the keys of its records. A processor's others may have any keys.
+func (n *Node) keyedStores() []string {
+	if n.Custom {
+		return n.Keyed
 	}
-	return slices.ContainsFunc(s.Nodes, func(parent Node) bool {
-		return slices.Contains(n.Parents, parent.Name) && s.getsFrom(&parent, repartition)
-	})
+	return n.Stores
 }
 
 // joinInputs puts an operator into one set with the nodes that feed it or its stores.
 func (s *Subtopology) joinInputs(sets union, nodes map[string]*Node, operator *Node) {
 	next := []string{operator.Name}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; !n.Custom && slices.ContainsFunc(n.Stores, func(store string) bool { return slices.Contains(operator.Stores, store) }) {
+		if n := &s.Nodes[i]; slices.ContainsFunc(n.keyedStores(), func(store string) bool { return slices.Contains(operator.keyedStores(), store) }) {
 			next = append(next, n.Name)
 		}
 	}
@@ -130,6 +126,7 @@ func (s *Subtopology) keyGroup(operator *Node, has func(source string) bool) Key
 }
 
 func (s *Subtopology) addStores(g *KeyGroup, has func(node string) bool) {
+	g.HasHiddenKeys = slices.ContainsFunc(s.Nodes, func(n Node) bool { return has(n.Name) && len(n.Keyed) > 0 })
 	for _, store := range s.Stores {
 		uses := func(n Node) bool {
 			return has(n.Name) && !n.Custom && slices.Contains(n.Stores, store.Name) && (n.Role != Derivation || n.Rows == store.Name)
