@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,6 +28,28 @@ func TestInterruptedCommitLosesNothing(t *testing.T) {
 			r.run()
 			r.report(t, slices.Concat(r.missing(r.results), r.surplus()))
 		})
+	}
+}
+
+// A processor that forwards only what its store lacks would take a record for a repetition, although its output was lost.
+func TestInterruptedCommitLosesNoOutputOfAProcessor(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(40) {
+		p := emptyPipeline(seed, "t", time.UnixMilli(1_000_000), 60)
+		p.local = true
+		source := p.source()
+		r := newInterruptedRun(t, p.endWith(relation{events: source.events, build: func(b *streams.Builder) factStream {
+			seen := streams.NewStore(b, "seen", serde.String(), factsSerde, []streams.Option{streams.NoCache()}[:seed%2]...)
+			return streams.ProcessValuesFunc(source.build(b), func(ctx streams.FixedContext[facts], r streams.Record[string, facts]) error {
+				rows, id := mustValue(seen.Open(ctx)), fmt.Sprint(r.Value)
+				if _, ok, err := rows.Get(id); ok || err != nil {
+					return err
+				}
+				return errors.Join(rows.Put(id, r.Value), ctx.Forward(r.Value))
+			}, seen)
+		}}))
+		r.run()
+		r.report(t, r.missing(r.results))
 	}
 }
 

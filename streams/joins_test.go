@@ -139,6 +139,15 @@ func TestJoinsRequireEqualPartitionCounts(t *testing.T) {
 			},
 			want: `^j \(joins_test.go:\d+\): co-partition: l has 6 partitions, x-repartition 3$`,
 		},
+		"processors that share a store": {
+			build: func(b *builder) {
+				store := streams.NewStore(b, "rows", str, str)
+				for _, topic := range []string{"l", "r"} {
+					streams.ProcessFunc(from(b, topic), func(streams.Context[string, string], streams.Record[string, string]) error { return nil }, store)
+				}
+			},
+			want: `^the store rows: co-partition: l has 6 partitions, r 4$`,
+		},
 		"equal": {build: func(b *builder) { streams.Join(from(b, "l"), from(b, "same"), both, joinWindow()) }},
 		"repartition topics adapt": {
 			build: func(b *builder) { streams.Join(from(b, "l"), rekeyed(from(b, "r")), both, joinWindow()) },

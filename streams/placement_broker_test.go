@@ -336,7 +336,7 @@ func TestProcessorsThatKeepRowsByKeyAreChecked(t *testing.T) {
 			r := newKeysRig(t, 4)
 			r.put("right", "%d", 0, 100, asLibrdkafka)
 			if r.put("left", "%d", 0, 100, c.left); c.stops {
-				r.wantStop(c.define, "met", "ProcessFunc", "Repartition()")
+				r.wantStop(c.define, "met", "ProcessFunc", "Repartition()", "weir streams reset")
 			} else {
 				r.want(c.define, 100, "met")
 			}

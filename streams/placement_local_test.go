@@ -50,6 +50,16 @@ func TestOnlySourcesThatNoTaskCanMissAreLocal(t *testing.T) {
 	}
 }
 
+func TestKeysOfAProcessorAreNotCheckedBehindPartitionBy(t *testing.T) {
+	t.Parallel()
+	b := streams.NewBuilder()
+	byValue := from(b, "left").Repartition(streams.PartitionBy(func(_, value string, n int32) int32 { return int32(len(value)) % n }))
+	streams.ProcessFunc(byValue, func(streams.Context[string, string], streams.Record[string, string]) error { return nil }, streams.NewStore(b, "own", str, str))
+	if groups := mustValue(b.Build()).Graph().Subtopologies[1].KeyGroups(); len(groups) > 0 {
+		t.Errorf("got %+v", groups)
+	}
+}
+
 func TestStoresOfATransformerSayNothingAboutKeys(t *testing.T) {
 	t.Parallel()
 	b := streams.NewBuilder()

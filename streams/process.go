@@ -54,13 +54,7 @@ func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, v
 	if st.UseRefs(); st.Failed {
 		return failedStream()
 	}
-	var keyed []string
-	for i, store := range o.Refs {
-		if !s.rekeyed && o.RefKeys[i] == s.key.Type.Reflect {
-			keyed = append(keyed, store)
-		}
-	}
-	s.b.Graph.SetCustom(st.Name, keyed)
+	s.b.Graph.SetCustom(st.Name, s.keyedStores(o))
 	s.b.Graph.SeesOrder(st.Name)
 	out := &stream{b: s.b, out: &flow{Name: st.Name}, key: cmp.Or(key, s.key), value: value, rekeyed: s.rekeyed || key != nil}
 	s.out.Then(out.out.Into(func(a *assembly, next op.Next) (op.Next, error) {
@@ -74,4 +68,14 @@ func (s *stream) process(supplier func(*custom.Context) custom.Processor, key, v
 		return p.Process, nil
 	}))
 	return out
+}
+
+// keyedStores returns [graph.Node.Keyed] for a processor of s.
+func (s *stream) keyedStores(o *build.Options) (keyed []string) {
+	for i, store := range o.Refs {
+		if !s.rekeyed && o.RefKeys[i] == s.key.Type.Reflect && s.placement() != nil {
+			keyed = append(keyed, store)
+		}
+	}
+	return keyed
 }

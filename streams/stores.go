@@ -113,6 +113,7 @@ func (s storeShape) add(b *build.Builder, name string, key, value *untyped.Serde
 		st.Retain(&desc, s.span, false)
 	default:
 	}
+	desc.AfterOutput = true // the processor may forward only what its store lacks
 	b.RecordUserNames(name)
 	if st.AddProcessorStore(desc); !st.Failed {
 		build.RecordSerdes(b, name, key, value)

@@ -326,9 +326,15 @@ func (b *Builder) SetCombines(node string) { b.nodes[node].Combines = true }
 // SetKeepsEmpty sets [Node.KeepsEmpty].
 func (b *Builder) SetKeepsEmpty(node string) { b.nodes[node].KeepsEmpty = true }
 
-// SetCustom sets [Node.Custom] and [Node.Keyed].
+// SetCustom sets [Node.Custom] and [Node.Keyed]. The nodes that share such a store are like the sides of a join.
 func (b *Builder) SetCustom(node string, keyed []string) {
 	b.nodes[node].Custom, b.nodes[node].Keyed = true, keyed
+	for _, store := range keyed {
+		users := slices.DeleteFunc(b.Users(store), func(name string) bool { return !slices.Contains(b.nodes[name].keyedStores(), store) })
+		if len(users) > 1 && b.keys[store].Layout != TimerKeys { // timers ask for that whatever their keys are
+			b.Copartition("the store "+store, users...)
+		}
+	}
 }
 
 // SetDeadLetters sets [Node.DeadLetters].

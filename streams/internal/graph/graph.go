@@ -44,7 +44,7 @@ type Node struct {
 	Order    Order
 	Recall   Recall
 	Groups   []int     // of the sources of a sorted repartition topic's sink; each writes it in its own order
-	Keyed    []string  // the stores of a processor with the key type of its records, if those have the keys that they were read with
+	Keyed    []string  // the stores of a processor with the key type of its records, if those are still partitioned by their keys
 	Lag      *Lag      // nil unless it holds results back, or fires timers in event time
 	Grouping *Grouping // the GroupByKey between its parent and it, or nil
 

@@ -202,8 +202,9 @@ var ErrMisplaced = errors.New("would not get all records of a key")
 // misplaced returns the error for a misplaced key. No worker of the instance commits after it.
 func (j *judge) misplaced(format string, args ...any) error {
 	err := fmt.Errorf("%s %w: %s. Call Repartition() on the streams that it reads from topics, and "+
-		"ToStream().Repartition().ToTable() on such tables, with one KeySerde if theirs differ. Stores behind those calls that have rows "+
-		"then need new names. If a topic has gained partitions, see App.Resize. To go on with such keys, add %q to Config.AcceptChanges",
+		"ToStream().Repartition().ToTable() on such tables, with one KeySerde if theirs differ. They drop records without a key. "+
+		"Stores behind those calls that have rows then need new names. If one is a processor's, it would start empty, so rebuild it with "+
+		"weir streams reset instead. If a topic has gained partitions, see App.Resize. To go on with such keys, add %q to Config.AcceptChanges",
 		j.group.Operator, ErrMisplaced, fmt.Sprintf(format, args...), j.partitionsID())
 	j.shared.verdict.CompareAndSwap(nil, &err)
 	return err
