@@ -294,7 +294,7 @@ func sessions() topologyCase {
 				in = append(in, record("sessions-in", fmt.Sprint("user", r.IntN(12)), fmt.Sprint(i), i*400+r.IntN(20_000)))
 			}
 			for p := range 4 { // advance stream time in every partition, so that all sessions close
-				end := record("sessions-in", "end", "end", 3_600_000)
+				end := record("sessions-in", fmt.Sprint("end", p), "end", 3_600_000)
 				end.Partition, end.Context = int32(p), context.Background()
 				in = append(in, end)
 			}
@@ -303,7 +303,7 @@ func sessions() topologyCase {
 		want: func(in []*kgo.Record) (out []string) {
 			times := map[string][]int64{}
 			for _, r := range in {
-				if string(r.Key) != "end" {
+				if string(r.Value) != "end" {
 					times[string(r.Key)] = append(times[string(r.Key)], r.Timestamp.UnixMilli())
 				}
 			}
