@@ -59,7 +59,6 @@ func secureClients() []secureClient {
 		{
 			name: "franz-go", start: func(*testing.T) runJob { return runFranz }, reauthenticates: true,
 			loginError: "SASL_AUTHENTICATION_FAILED", topicError: "TOPIC_AUTHORIZATION_FAILED", groupError: "GROUP_AUTHORIZATION_FAILED",
-			tokenError: "unexpected data in oauth response",
 		},
 		{
 			name: "sarama", start: func(*testing.T) runJob { return runSarama }, reauthenticates: true,
