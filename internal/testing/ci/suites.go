@@ -150,12 +150,13 @@ func otherSuites() []suite {
 		{dir: "pvuv", part: part{builds: "examples/pv-uv", needs: "browser"}},
 		{dir: "query", part: part{components: "query", needs: "duckdb"}, parts: []part{
 			{name: "answers", run: "^TestAnswersEqualDuckDBs$", seeds: 200, perUnit: 100},
+			{name: "running-app", run: "^TestRunningAppEqualsSQL$", alone: true},
 			{name: "on-kafka", run: "^TestOnKafka$", needs: "kafka", fullOnly: true},
 			{name: "pv-uv", run: "PVUV$", builds: "examples/pv-uv", needs: "access_log", fullOnly: true},
 			{name: "speed", run: "^TestSpeed$", fullOnly: true, alone: true},
 		}},
 		{dir: "registry", part: part{components: "registry connect sql", needs: "kafka pip gcc"}},
-		{dir: "statements", newer: true, part: part{components: "query", needs: "databases"}},
+		{dir: "statements", newer: true, part: part{components: "query", needs: "databases", alone: true}},
 		{dir: "trial", part: part{components: "broker"}, parts: []part{
 			{name: "oracle", run: "^TestOracleOnWeir$", tests: "streams streams/trial", seeds: 100, perUnit: 50, fullOnly: true, alone: true},
 			{name: "on-kafka", run: "OnKafka$", tests: "streams streams/trial", needs: "kafka", fullOnly: true, alone: true},
