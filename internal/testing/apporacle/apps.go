@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/apporacle/network"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -54,7 +55,7 @@ type instance struct {
 // process is one run of an instance.
 type process struct {
 	app     *streams.App
-	link    *link
+	link    *network.Link
 	bounded bool
 	cancel  func()
 	killed  chan struct{}
@@ -116,14 +117,14 @@ func (r *run) start(i *instance) {
 	if i.process != nil {
 		return
 	}
-	p := &process{link: newLink(r.link.dial), killed: make(chan struct{}), ended: make(chan struct{})}
+	p := &process{link: network.NewLink(r.link.Dial), killed: make(chan struct{}), ended: make(chan struct{})}
 	b := streams.NewBuilder()
 	i.declare(&program{b: b, topic: r.topic, input: i.input, work: func() { i.work(p) }, tables: map[string]*streams.Table[string, row]{}})
 	topology, err := b.Build()
 	r.must(err)
 	config := streams.Config{
 		ApplicationID: i.id, Brokers: r.world.Brokers,
-		StateDir: i.dir, ClientOptions: []kgo.Opt{kgo.Dialer(p.link.dial)}, Logger: slog.New(untilKilled{r.log.With(slog.String("instance", i.name)).Handler(), p}),
+		StateDir: i.dir, ClientOptions: []kgo.Opt{kgo.Dialer(p.link.Dial)}, Logger: slog.New(untilKilled{r.log.With(slog.String("instance", i.name)).Handler(), p}),
 	}
 	if r.options.ExactlyOnce {
 		config.Guarantee = streams.ExactlyOnceV2
@@ -197,7 +198,7 @@ func (r *run) kill(instances ...*instance) {
 	for _, i := range instances {
 		if p := i.process; p != nil {
 			r.note("%s is killed", i.name)
-			p.link.setCut(true)
+			p.link.SetCut(true)
 			i.dir, i.process = r.copyOf(i.dir), nil
 			close(p.killed)
 			p.cancel()

@@ -102,7 +102,7 @@ func (r *run) compact() {
 
 // countRemovedTombstones counts the compacted topics in which nothing is left of the dormant user.
 func (r *run) countRemovedTombstones() {
-	ctx, cluster := r.t.Context(), kafka.Cluster{Brokers: r.world.Brokers, Dial: r.link.dial}
+	ctx, cluster := r.t.Context(), kafka.Cluster{Brokers: r.world.Brokers, Dial: r.link.Dial}
 	topics, err := r.admin.ListTopics(ctx)
 	r.must(err)
 	for _, topic := range []string{r.topic(flags), r.main.id + "-balances-changelog", r.main.id + "-accounts-changelog"} {

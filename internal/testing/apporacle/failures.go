@@ -197,7 +197,7 @@ func (r *recomputation) serveLetters() (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	s, err := deadletter.New(ctx, deadletter.Config{
 		Properties: map[string]string{"bootstrap.servers": r.world.Brokers[0]}, Topics: []string{"dlq." + r.main.id},
-		ClientOptions: []kgo.Opt{kgo.Dialer(r.link.dial)}, Logger: r.log,
+		ClientOptions: []kgo.Opt{kgo.Dialer(r.link.Dial)}, Logger: r.log,
 	})
 	if err != nil {
 		cancel()

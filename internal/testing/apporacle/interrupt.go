@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/testing/apporacle/network"
 )
 
 // The interruptions that have hit a transaction.
@@ -23,9 +25,9 @@ func (r *run) killInTransaction(i *instance, work func()) {
 		return
 	}
 	l := i.process.link
-	l.trap.Store(&trap{r.lastRequest(), func() { l.setCut(true) }})
+	l.Trap.Store(&network.Trap{Key: r.lastRequest(), F: func() { l.SetCut(true) }})
 	work()
-	if r.sleep(500 * time.Millisecond); l.trap.Swap(nil) == nil {
+	if r.sleep(500 * time.Millisecond); l.Trap.Swap(nil) == nil {
 		r.world.Count(killedInTransaction, 1)
 	}
 	r.kill(i)
@@ -39,9 +41,9 @@ func (r *run) pauseInTransaction(i *instance, work func()) {
 	}
 	l, d := i.process.link, sessionTimeout+r.upTo(sessionTimeout)
 	r.note("%s is going to pause for %v", i.name, d)
-	l.trap.Store(&trap{r.lastRequest(), func() { l.resumes.Store(time.Now().Add(d).UnixNano()) }})
+	l.Trap.Store(&network.Trap{Key: r.lastRequest(), F: func() { l.Resumes.Store(time.Now().Add(d).UnixNano()) }})
 	work()
-	if r.sleep(500 * time.Millisecond); l.trap.Swap(nil) == nil {
+	if r.sleep(500 * time.Millisecond); l.Trap.Swap(nil) == nil {
 		r.world.Count(pausedInTransaction, 1)
 	}
 }

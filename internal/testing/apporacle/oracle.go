@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/apporacle/network"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
@@ -114,7 +115,7 @@ type run struct {
 	closedAt int64         // the windows that began until then must have closed
 	results  results
 
-	link       *link
+	link       *network.Link
 	client     *kgo.Client
 	admin      *kadm.Client
 	disconnect func()
@@ -148,7 +149,7 @@ func Run(t *testing.T, world World, seed uint64, options Options) {
 func newRun(t *testing.T, world World, options Options, prefix string, rng *rand.Rand) *run {
 	r := &run{
 		t: t, world: world, options: options, prefix: prefix, rng: rng, data: rand.New(rand.NewPCG(rng.Uint64(), 0)), //nolint:gosec // a seed must repeat
-		logged: new(testkit.LogBuffer), link: newLink(world.Dial), disconnect: func() {},
+		logged: new(testkit.LogBuffer), link: network.NewLink(world.Dial), disconnect: func() {},
 		partitions: 2 + rng.Int32N(3), keepsAll: rng.IntN(2) == 0, inputs: map[string]bool{events: true},
 		history: history{changes: map[string][]change{}}, clock: time.Now().Add(-6 * time.Hour).UnixMilli(),
 		results: results{topics: map[string]*result{}},
@@ -358,7 +359,7 @@ func (r *run) createTopics() {
 }
 
 func (r *run) newClient(opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.world.Brokers...), kgo.Dialer(r.link.dial), kgo.MetadataMinAge(250*time.Millisecond),
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.world.Brokers...), kgo.Dialer(r.link.Dial), kgo.MetadataMinAge(250*time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1))...)
 	r.must(err)
 	return client
@@ -393,6 +394,8 @@ func (r *run) must(err error) {
 }
 
 func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.rng.Int64N(int64(d))) }
+
+func pause(d time.Duration) { <-time.After(d) }
 
 func (r *run) sleep(d time.Duration) {
 	pause(d)

@@ -306,7 +306,7 @@ func (m *modelRun) play() {
 	}
 	for _, i := range m.main.instances {
 		if i.process != nil {
-			i.process.link.latency.Store(int64(m.upTo(10 * time.Millisecond)))
+			i.process.link.Latency.Store(int64(m.upTo(10 * time.Millisecond)))
 		}
 	}
 	m.writeLive(60)
@@ -365,7 +365,7 @@ func (m *modelRun) maybeKill(worked int64) {
 		m.deleteState(i)
 	}
 	if m.start(i); m.replays() { // so that time is known before any record is there
-		i.process.link.fetches.Store(int64(m.upTo(time.Second)))
+		i.process.link.Fetches.Store(int64(m.upTo(time.Second)))
 	}
 }
 

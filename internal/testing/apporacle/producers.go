@@ -271,7 +271,7 @@ func (p *producers) awaitCompaction() {
 		pause(2 * time.Second)
 		left := 0
 		for n, end := range ends[topic] {
-			p.must(kafka.ReadPartition(ctx, kafka.Cluster{Brokers: p.world.Brokers, Dial: p.link.dial}, topic, n, 0, end.Offset, func(*kgo.Record) { left++ }))
+			p.must(kafka.ReadPartition(ctx, kafka.Cluster{Brokers: p.world.Brokers, Dial: p.link.Dial}, topic, n, 0, end.Offset, func(*kgo.Record) { left++ }))
 		}
 		if left != want {
 			return fmt.Sprintf("never-compacted: %s has %d records, want %d", topic, left, want)

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/recompute"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/internal/testing/apporacle/network"
 	"github.com/weirstream/weir/internal/tools/reset"
 )
 
@@ -65,8 +66,8 @@ func (r *recomputation) anyOptions() (o reset.Options) {
 func (r *recomputation) runReset(o reset.Options, fails bool) *reset.Plan {
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 	defer cancel()
-	l := newLink(r.link.dial)
-	app := &saved.App{ID: r.main.id, Cluster: kafka.Cluster{Brokers: r.world.Brokers, Dial: l.dial, Logger: r.log}}
+	l := network.NewLink(r.link.Dial)
+	app := &saved.App{ID: r.main.id, Cluster: kafka.Cluster{Brokers: r.world.Brokers, Dial: l.Dial, Logger: r.log}}
 	var err error
 	app.Client, err = app.Cluster.Client(ctx)
 	r.must(err)
@@ -84,16 +85,16 @@ func (r *recomputation) runReset(o reset.Options, fails bool) *reset.Plan {
 	r.must(app.RemoveMembers(ctx, 0))
 	if fails {
 		keys, skips := []kmsg.Key{kmsg.OffsetCommit, kmsg.DeleteTopics, kmsg.Produce}, r.rng.IntN(2)
-		t := &trap{key: keys[r.rng.IntN(len(keys))]}
-		t.f = func() {
+		t := &network.Trap{Key: keys[r.rng.IntN(len(keys))]}
+		t.F = func() {
 			if skips--; skips >= 0 {
-				l.trap.Store(t)
+				l.Trap.Store(t)
 				return
 			}
-			l.setCut(true)
+			l.SetCut(true)
 			cancel()
 		}
-		l.trap.Store(t)
+		l.Trap.Store(t)
 	}
 	if err = plan.Apply(ctx); err != nil && fails {
 		r.world.Count(resetsInterrupted, 1)

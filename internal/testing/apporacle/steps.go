@@ -197,11 +197,11 @@ func (r *run) restoreUpstream() {
 	r.deleteState(i)
 	r.start(i)
 	slow := i.process.link
-	slow.latency.Store(int64(500 * time.Millisecond))
+	slow.Latency.Store(int64(500 * time.Millisecond))
 	for range 3 {
 		r.traffic()
 	}
-	slow.latency.Store(0)
+	slow.Latency.Store(0)
 }
 
 func (r *run) outage(d time.Duration) {
@@ -210,9 +210,9 @@ func (r *run) outage(d time.Duration) {
 		r.world.Outage(d)
 		return
 	}
-	r.link.setCut(true)
+	r.link.SetCut(true)
 	pause(d)
-	r.link.setCut(false)
+	r.link.SetCut(false)
 }
 
 func (r *run) outageInTraffic() {
